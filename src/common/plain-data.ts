@@ -47,7 +47,9 @@ export class PlainData {
       const path = this.#path.slice(0, 8).map((key) => String(key).slice(0, 40))
       throw argumentError(
         `The default codec cannot encode ${this.#problem}${path.length === 0 ? '' : ` at \`${path.join('.')}\``}`,
-        'Use plain data. With a `stateMachine`, you can also set the `codecs` option',
+        ['a table', 'an iterator'].includes(this.#problem)
+          ? 'Copy the rows or items into an array'
+          : 'Use plain data. With a `stateMachine`, you can also set the `codecs` option',
         undefined,
       )
     }
@@ -165,6 +167,7 @@ function classNameOf({ constructor }: object): string {
 }
 
 function describeInstance(value: object): string {
+  if (Object.prototype.toString.call(value) === '[object Table]') return 'a table'
   if ('next' in value && Symbol.iterator in value) return 'an iterator'
   const name = classNameOf(value)
   return name === '' || name === 'Object' ? 'an object with a custom prototype' : `an instance of ${name}`

@@ -139,7 +139,7 @@ export function unknownOptionError(option: string, names: readonly string[], val
 /** A method was called with an invalid argument or in an invalid state. The call had no effect. */
 export class UsageError extends RaftError {
   static override readonly name = 'UsageError'
-  /** If a schema of a machine has rejected an argument, its first 100 issues. Each `path` is relative to the argument. */
+  /** If a schema of a machine has rejected an argument, its first 20 issues. Each `path` is relative to the argument. */
   declare readonly issues?: readonly { readonly message: string; readonly path: readonly string[] }[]
 }
 

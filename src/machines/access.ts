@@ -73,7 +73,7 @@ export class MachineAccess {
   }
 
   /**
-   * Compares a client's definition of a machine with this member's, whose schemas, queries and events the client would use.
+   * Compares a client's definition of a machine with this member's, whose queries and events the client would use.
    * @throws RefusedError if this release no longer handles the client, or if the data is too old for the client
    */
   assertServes(name: unknown, client: VersionRange): void {

@@ -49,6 +49,18 @@ describe('map', () => {
     await expect(values.set('a', 1, { ttl: 5 } as never)).rejects.toThrow('Unknown option `ttl`')
   })
 
+  clusterTest('refuses an update with a part that would have no effect', async (cluster) => {
+    const { values } = (await start(cluster, { values: map() }))(2)
+    const valid = { key: 'a', value: 1 }
+    for (const part of [{}, { ttlMs: 5 }, { expected: undefined, ttlMs: 5 }, { value: undefined, ttlMs: 5 }])
+      await expect(values.update([valid, { key: 'b', ...part } as never])).rejects.toMatchObject({
+        code: 'ERR_INVALID_ARGUMENT',
+        issues: [{ path: ['1'] }],
+      })
+    await expect(Reflect.apply(values.update, null, [[valid], { ttlMs: 5 }])).rejects.toThrow('no options')
+    expect(await values.get('a')).toBeUndefined()
+  })
+
   clusterTest('bounds the work of one call', async (cluster) => {
     const { values } = (await start(cluster, { values: map() }))(1)
     const updates = Array.from({ length: 10_001 }, (_, i) => ({ key: `small/${i}`, value: i }))

@@ -24,7 +24,7 @@ const bank = defineMachine({
   },
   queries: { account: ({ state }, account: string) => state.accounts.get(account) },
   schemas: {
-    deposit: [z.string().trim(), z.number().refine((amount) => Promise.resolve(amount > 0), 'too small')],
+    deposit: [z.string().trim(), z.number().refine((amount) => amount > 0, 'too small')],
   },
 })
 
@@ -104,6 +104,17 @@ clusterTest('bad calls fail for their caller alone', async (cluster) => {
     expect(await on(id).bank.account('a')).toBeUndefined()
     expect(cluster.host(id).warnings).toEqual(id === 1 ? ['The command bank.deposit threw: unlucky'] : [])
   }
+})
+
+clusterTest('`this` works in handlers that the compiler cannot check', async (cluster) => {
+  const commands = {
+    one: () => 1,
+    two(): number {
+      return this.one() + 1
+    },
+  }
+  const on = await start(cluster, { numbers: defineMachine({ state: () => ({}), commands }) })
+  expect(await on(2).numbers.two()).toBe(2)
 })
 
 const asyncStep: unknown = async () => {}

@@ -4,7 +4,6 @@ import { inspect } from 'node:util'
 import { CommandRejectedError, defineMachine, HandlerError, map, table } from 'quorate/machines'
 import { describe, expect } from 'vitest'
 import { z } from 'zod'
-import { z as z3 } from 'zod/v3'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
 import { accessOf, start } from './cluster.ts'
@@ -164,25 +163,14 @@ clusterTest('neither the error of a call nor the log of a member shows the argum
   }
 })
 
-const isSecure = async (text: string) => (await Promise.resolve(new URL(text))).protocol === 'https:'
-
-for (const [version, link] of [
-  [3, z3.string().refine(isSecure)],
-  [4, z.string().refine(isSecure)],
-] as const)
-  clusterTest(
-    `an asynchronous refinement of Zod ${version} that throws fails only its call`,
-    async (cluster) => {
-      const links = defineMachine({
-        state: () => ({}),
-        commands: { add: (_, url: string) => url },
-        schemas: { add: [link] },
-      })
-      const on = await start(cluster, { links, urls: map({ schema: link }) })
-      // Vitest fails the run if a rejection is unhandled.
-      await expect(on(2).links.add('no URL')).rejects.toMatchObject({ code: 'ERR_HANDLER_FAILED' })
-      await expect(on(2).urls.update([{ key: 'a', value: 'no URL' }])).rejects.toBeInstanceOf(HandlerError)
-      await expect(on(2).links.add('http://a.test')).rejects.toThrow('argument 1 is invalid: Invalid input')
-      expect(await on(2).links.add('https://a.test')).toBe('https://a.test')
-    },
-  )
+clusterTest('the error for a returned table or iterator says what to return instead', async (cluster) => {
+  const shop = defineMachine({
+    state: () => ({ items: table<number>() }),
+    commands: { all: ({ state }) => ({ items: state.items }) },
+    queries: { items: ({ state }) => state.items, keys: ({ state }) => state.items.keys() },
+  })
+  const { all, items, keys } = (await start(cluster, { shop }))(2).shop
+  await expect(all()).rejects.toThrow(/a table at `items`. Copy the rows or items into an array$/)
+  await expect(items()).rejects.toThrow('a table. Copy the rows')
+  await expect(keys()).rejects.toThrow('an iterator. Copy the rows')
+})

@@ -162,6 +162,8 @@ export class TestCluster {
     send: () => Promise<Uint8Array>,
   ) => Promise<Uint8Array> = (_, send) => send()
 
+  /** The limit that the transports declare. They do not enforce it. */
+  maxMessageBytes = 2 ** 30
   /** The signals of the requests that the transports report as in transit. */
   readonly inTransit = new Set<AbortSignal | undefined>()
 
@@ -411,6 +413,7 @@ export class TestCluster {
     const { id: from, clock, transport } = host
     const turn = (): Promise<void> => new Promise((resolve) => clock.dispatch(resolve))
     return {
+      maxMessageBytes: this.maxMessageBytes,
       advertisedAddress: transport.advertisedAddress,
       discover: (...args) => this.discover(() => transport.discover(...args)),
       resolve: (address) => this.resolve(address, from),

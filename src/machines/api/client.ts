@@ -94,8 +94,8 @@ export interface ClientContext {
 export interface Signatures extends VersionRange {
   readonly commands: ReadonlyMap<string, unknown>
   readonly queries: ReadonlyMap<string, unknown>
-  /** Returns the arguments with which to call a method. */
-  validate(method: string, args: unknown[]): unknown[] | Promise<unknown[]>
+  /** Runs the `memberSchemas`, and returns the arguments that the call carries. */
+  validate(method: string, args: unknown[]): unknown[]
 }
 
 /** The methods of a node that a client uses. */
@@ -127,9 +127,7 @@ export async function callMethod(
   options: MachineCallOptions,
 ): Promise<unknown> {
   try {
-    const valid = signatures.validate(method, input)
-    // An unconditional `await` would let the caller change an argument before it is encoded.
-    const args = Array.isArray(valid) ? valid : await valid
+    const args = signatures.validate(method, input)
     // JSON has no `undefined`, so an omitted argument would make the codec take its slow path.
     while (args.length > 0 && args.at(-1) === undefined) args.pop()
     // A query may wait for the leader, and the caller may change an argument meanwhile.

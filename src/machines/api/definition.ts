@@ -4,16 +4,10 @@ import { OptionsError } from '../../core/errors.ts'
 import { assertInteger, assertKnownOptions, isObject } from '../../core/validate.ts'
 import type { ApplyContext } from '../../common/state-machine.ts'
 import type { ClientContext, MachineClient } from './client.ts'
-import type {
-  CallerSignatures,
-  DeepReadonly,
-  SchemasFor,
-  HandlersFor,
-  SynchronousHandlers,
-} from './handler-types.ts'
+import type { CallerSignatures, DeepReadonly, SchemasFor, HandlersFor } from './handler-types.ts'
 import type { HistoryOptions } from '../watch/history.ts'
 import { type AnyMigration, functionsOf, type Migration } from '../releases/migrations.ts'
-import type { StandardSchema } from './schema.ts'
+import { assertSchema, type MachineSchemas } from './schema.ts'
 import { assertSynchronous } from './synchronous.ts'
 import type { TimerOptions } from '../data/timers.ts'
 
@@ -43,7 +37,7 @@ export interface QueryContext<State> {
 export type Uninferred<T> = [T][T extends unknown ? 0 : never]
 
 /** Commands or queries by name. */
-export type Handlers<Context> = Record<string, (context: Context, ...args: never[]) => unknown>
+export type Handlers<Context> = Record<string, (this: void, context: Context, ...args: never[]) => unknown>
 
 /** A return type of `void` alone would accept an asynchronous function. */
 type NotPromise = void | null | boolean | number | string | (object & { readonly then?: never })
@@ -52,10 +46,7 @@ type NotPromise = void | null | boolean | number | string | (object & { readonly
 type Tuples = Readonly<Record<string, readonly [] | readonly unknown[] | undefined>>
 
 /** The commands or the queries of a definition. */
-type Checked<Own, Context, Schemas> = Own &
-  Handlers<Context> &
-  Uninferred<HandlersFor<Schemas, Context>> &
-  Uninferred<SynchronousHandlers<Own>>
+type Checked<Own, Context, Schemas> = Own & Handlers<Context> & Uninferred<HandlersFor<Schemas, Context>>
 
 /** The argument of {@link defineMachine}. */
 export interface MachineDefinition<State, Event, Commands, Queries, Client, Schemas = unknown> {
@@ -82,7 +73,10 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client, Sche
    * and is reported by `quorate status`.
    */
   readonly onTimer?: ((context: CommandContext<State, Event>, key: string) => NotPromise) | undefined
-  /** Validates the arguments of commands and queries on the member that receives the call. Callers pass the input of a schema, and handlers receive its output. */
+  /**
+   * Validates the arguments of commands and queries. A schema is synchronous and runs with its handler, so on the leader for a
+   * command. Callers pass its input, which must be plain data, and the handler receives its output.
+   */
   readonly schemas?: (Schemas & Tuples & Uninferred<SchemasFor<Schemas, Commands, Queries>>) | undefined
   /**
    * The earliest version whose data and clients this definition handles: 1, or the version of one of its migrations. While
@@ -128,12 +122,11 @@ export type MachineClients<M extends Machines> = {
 type Handler<Context> = (context: Context, ...args: readonly unknown[]) => unknown
 
 /** A validated definition. Its lookups are Maps, so that a name such as `constructor` finds nothing. */
-export interface ResolvedMachine {
+export interface ResolvedMachine extends MachineSchemas {
   readonly state: () => unknown
   readonly kind: string | undefined
   readonly commands: ReadonlyMap<string, Handler<CommandContext<unknown>>>
   readonly queries: ReadonlyMap<string, Handler<QueryContext<unknown>>>
-  readonly schemas: ReadonlyMap<string, readonly (StandardSchema | undefined)[]>
   readonly minVersion: number
   /** The version of the latest migration, or 1. */
   readonly version: number
@@ -183,7 +176,7 @@ export function defineMachine<
   Schemas = unknown,
   Client = MachineClient<CallerSignatures<Commands, Queries, Schemas>, Event>,
 >(
-  definition: MachineDefinition<State, Event, Commands, Queries, Client, Schemas>,
+  definition: MachineDefinition<State, Event, Commands, Queries, Client, Schemas> & ThisType<void>,
 ): Machine<Uninferred<Client>, Uninferred<State>> {
   return { resolved: resolveDefinition(definition as never) }
 }
@@ -214,12 +207,11 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
       )
 
   assertKnownOptions('schemas', schemas, names)
-  for (const [name, list] of Object.entries(schemas))
-    if (
-      !Array.isArray(list) ||
-      !list.every((schema) => schema === undefined || '~standard' in Object(schema))
-    )
+  for (const [name, list] of Object.entries(schemas)) {
+    if (!Array.isArray(list))
       throw new OptionsError(`schemas.${name}`, 'an array with a Standard Schema for each argument', list)
+    for (const schema of list) if (schema !== undefined) assertSchema(`schemas.${name}`, schema)
+  }
   const migrations = new Map<number, AnyMigration>()
   // The integer keys of an object are in ascending order.
   for (const [version, migration] of Object.entries(definition.migrations ?? {})) {
@@ -263,8 +255,10 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
 
 function toHandlers(option: string, handlers: unknown): Map<string, Handler<unknown>> {
   if (!isObject(handlers)) throw new OptionsError(option, 'an object of functions', handlers)
-  for (const [name, handler] of Object.entries(handlers)) assertSynchronous(`${option}.${name}`, handler)
-  return new Map(Object.entries(handlers as Record<string, Handler<unknown>>))
+  const entries = Object.entries(handlers as Record<string, Handler<unknown>>)
+  for (const [name, handler] of entries) assertSynchronous(`${option}.${name}`, handler)
+  // The compiler cannot refuse `this` in an object that is declared outside the definition.
+  return new Map(entries.map(([name, handler]) => [name, handler.bind(handlers)]))
 }
 
 /**

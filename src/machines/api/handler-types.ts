@@ -37,24 +37,6 @@ export type DeepWritable<T> = T extends Leaf
           ? { -readonly [Name in keyof T]: DeepWritable<T[Name]> }
           : T
 
-/**
- * A function is assignable to this type unless `Result` is a promise.
- *
- * A plain conditional type would also refuse a result whose type is a type parameter, as in a generic machine. The compiler
- * ignores a branch of type `any` when it cannot decide a condition, so such a result requires no key.
- */
-type MustNotBeAPromise<Result> = {
-  // oxlint-disable-next-line typescript/no-explicit-any -- the compiler ignores no other type of branch
-  [Key in unknown extends Result ? never : Result extends PromiseLike<unknown> ? any : never]: unknown
-}
-
-export type SynchronousHandlers<Handlers> = {
-  // oxlint-disable-next-line typescript/no-generated-empty-object-type -- it is empty unless the result is a promise
-  readonly [Name in keyof Handlers]: MustNotBeAPromise<
-    Handlers[Name] extends (...args: never) => infer Result ? Result : never
-  >
-}
-
 /** Requires each list of schemas to belong to a handler. The compiler also checks them before it has inferred the handlers. */
 export type SchemasFor<Schemas, Commands, Queries> = {
   readonly [Name in keyof Schemas]: Name extends (

@@ -2,14 +2,17 @@
 
 import { argumentError, OptionsError } from '../../core/errors.ts'
 import { withoutFix } from '../../common/errors.ts'
-import { copyValue } from '../../common/plain-data.ts'
-import { isThenable, promiseTry } from '../../common/async.ts'
+import { isObject } from '../../core/validate.ts'
+import { copyValue, isPlainObject } from '../../common/plain-data.ts'
+import { isThenable } from '../../common/async.ts'
+import { type Issue, toIssues } from './issues.ts'
+import { refusePromise } from './synchronous.ts'
 
-/** A schema of Zod, Valibot, ArkType or another library that implements Standard Schema, version 1. */
+/** A synchronous schema of Zod 4, Valibot, ArkType or another library that implements Standard Schema, version 1. */
 export interface StandardSchema<Output = unknown, Input = Output> {
   /** The part of the standard that quorate uses. */
   readonly '~standard': {
-    /** Returns the valid value, or the issues. */
+    /** Returns the valid value, or the issues. A promise fails the call. */
     readonly validate: (value: unknown) => SchemaResult<Output> | Promise<SchemaResult<Output>>
     /** Exists only for type inference. */
     readonly types?: { readonly input: Input } | object | undefined
@@ -26,41 +29,47 @@ export type SchemaResult<Output> =
       }[]
     }
 
-type Issue = NonNullable<SchemaResult<unknown>['issues']>[number]
+type SchemasByMethod = ReadonlyMap<string, readonly (StandardSchema | undefined)[]>
+
+export interface MachineSchemas {
+  /** They run with the handler. Otherwise, during a rollout, a handler would receive what only another release accepts. */
+  readonly schemas: SchemasByMethod
+  /** They run on the member that is called, and the call carries their output. Only a map has them. */
+  readonly memberSchemas?: SchemasByMethod
+}
 
 interface SchemaOwner {
   readonly name: string
+  readonly machine: MachineSchemas
   reportException(label: string, error: unknown): Error
 }
 
-/** What a schema has returned, in a form that is safe to read. */
-type Verdict = { readonly value: unknown } | Error
+type Verdict<T> = { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly Issue[] }
 
 /**
- * Returns the output of the schemas. It returns a promise only if a schema does, so that calls keep their order.
+ * Returns the output of the schemas.
  * @throws UsageError with `issues`, or HandlerError if a schema fails
  */
 export function validateArguments(
   owner: SchemaOwner,
+  kind: keyof MachineSchemas,
   method: string,
-  schemas: readonly (StandardSchema | undefined)[] | undefined,
-  args: unknown[],
-): unknown[] | Promise<unknown[]> {
-  if (schemas === undefined) return args
-  const verdicts = schemas.map((schema, i): Verdict | Promise<Verdict> => {
-    if (schema === undefined) return { value: args[i] }
+  args: readonly unknown[],
+): unknown[] {
+  const output = [...args]
+  for (const [i, schema] of owner.machine[kind]?.get(method)?.entries() ?? []) {
+    let verdict: Verdict<unknown>
     try {
-      const result = runSchema(schema, args[i])
-      if (!isThenable(result)) return toVerdict(owner, method, args, i, result)
-      return promiseTry(() => result)
-        .then((settled) => toVerdict(owner, method, args, i, settled))
-        .catch((error: unknown) => toFailure(owner, method, error))
+      verdict = schema === undefined ? { value: args[i] } : runSchema(schema, args[i])
     } catch (error) {
-      return toFailure(owner, method, error)
+      // The schemas of a map report an invalid option in this way.
+      if (kind === 'memberSchemas' && isOptionsError(error)) throw error
+      throw owner.reportException(`A schema of ${owner.name}.${method}`, error)
     }
-  })
-  if (!verdicts.some(isThenable)) return collect(args, verdicts as Verdict[])
-  return Promise.all(verdicts.map(async (verdict) => verdict)).then((settled) => collect(args, settled))
+    if (verdict.issues !== undefined) throw invalidArgumentError(`${owner.name}.${method}`, i, verdict.issues)
+    output[i] = verdict.value
+  }
+  return output
 }
 
 interface ZodResult {
@@ -68,84 +77,63 @@ interface ZodResult {
   readonly issues: readonly unknown[]
 }
 
-/** The parts of a schema of Zod that {@link runSchema} uses. */
+/** The parts of a schema of Zod that this module uses. */
 interface ZodSchema {
-  readonly '~standard': { readonly vendor?: string }
+  readonly '~standard'?: { readonly vendor?: string }
   /** Zod 3 lacks it. */
-  readonly _zod?: { run(input: ZodResult, options: { async: true }): ZodResult | Promise<ZodResult> }
-  safeParseAsync(value: unknown): Promise<{ data?: unknown; error?: { issues: readonly Issue[] } }>
+  readonly _zod?: { run(input: ZodResult, options: { async: true }): ZodResult }
 }
 
-/**
- * The standard `validate` of Zod starts synchronously, and drops the promise of an asynchronous refinement. If an argument made
- * that refinement throw, the unhandled rejection would end the process, and the client would try the next member.
- * `safeParseAsync` alone would delay synchronous schemas too, and so change the order of calls. Zod 3 offers nothing else.
- */
-export function runSchema<T>(
-  schema: StandardSchema<T>,
-  value: unknown,
-): SchemaResult<T> | Promise<SchemaResult<T>> {
-  const zod = schema as StandardSchema<T> & ZodSchema
-  if (zod['~standard'].vendor !== 'zod') return schema['~standard'].validate(value)
-  if (zod['_zod'] === undefined) return parseAsync(zod, value)
-  const result = zod['_zod'].run({ value, issues: [] }, { async: true })
-  // The issues of `run` have no messages, so an invalid value is validated again.
-  if (!(result instanceof Promise))
-    return result.issues.length === 0 ? { value: result.value as T } : schema['~standard'].validate(value)
-  return result.then((settled) =>
-    settled.issues.length === 0 ? { value: settled.value as T } : parseAsync(zod, value),
-  )
+/** @throws OptionsError unless {@link runSchema} supports the value */
+export function assertSchema(option: string, value: unknown): void {
+  const { '~standard': standard, _zod: internals } = Object(value) as ZodSchema
+  if (standard === undefined) throw new OptionsError(option, 'a Standard Schema', value)
+  if (standard.vendor === 'zod' && internals === undefined)
+    throw new OptionsError(option, 'a schema of Zod 4 instead of Zod 3', value, 'Import `z` from "zod/v4"')
 }
 
-async function parseAsync<T>(zod: ZodSchema, value: unknown): Promise<SchemaResult<T>> {
-  const { data, error } = await zod.safeParseAsync(value)
-  return error === undefined ? { value: data as T } : { issues: error.issues }
+/** @throws whatever the schema throws, or TypeError if it is asynchronous */
+export function runSchema<T>(schema: StandardSchema<T>, input: unknown): Verdict<T> {
+  // The standard `validate` of Zod drops the promise of an asynchronous refinement. If that refinement threw, the unhandled
+  // rejection would end the leader's process, and then that of its successor. Zod 3 offers no synchronous alternative.
+  const zod = refusePromise((schema as ZodSchema)['_zod']?.run({ value: input, issues: [] }, { async: true }))
+  if (zod?.issues.length === 0) return { value: detach(zod.value as T, input) }
+  // The issues of `run` have no messages, so Zod validates an invalid value again.
+  const result = refusePromise(schema['~standard'].validate(input)) as SchemaResult<T>
+  if (result.issues === undefined) return { value: detach(result.value, input) }
+  return { issues: toIssues(result.issues, input) }
 }
 
-function toVerdict(
-  owner: SchemaOwner,
-  method: string,
-  args: readonly unknown[],
-  index: number,
-  result: SchemaResult<unknown>,
-): Verdict {
-  if (result.issues === undefined) return { value: result.value }
-  const issues = result.issues.slice(0, 100).map((issue) => withoutInput(issue, args[index]))
-  const problems = issues
-    .slice(0, 10)
-    .map(({ message, path }) => (path.length === 0 ? message : `${path.join('.')}: ${message}`).slice(0, 500))
-  const summary = `Cannot call ${owner.name}.${method}, because argument ${index + 1} is invalid: ${problems.join('; ')}`
-  return Object.assign(argumentError(summary, '', args[index]), { issues })
-}
-
-function toFailure(owner: SchemaOwner, method: string, error: unknown): Error {
+/** Copies an output that is plain data. A handler that changed a schema's default value would otherwise affect later calls. */
+function detach<T>(output: T, input: unknown): T {
   try {
-    // The schemas of the built-in machines report an invalid option in this way.
-    if (error instanceof Error && error instanceof OptionsError) return error
+    return output === input ? output : (copyValue(output) as T)
+  } catch {
+    // Valibot and ArkType put the promise of an asynchronous transformation into their output.
+    const promises = promisesIn(output)
+    if (promises.length > 0) void refusePromise(Promise.all(promises))
+    return output
+  }
+}
+
+function promisesIn(value: unknown): unknown[] {
+  if (isThenable(value)) return [value]
+  const isContainer = isObject(value) && (Array.isArray(value) || isPlainObject(value))
+  return isContainer ? Object.values(value).flatMap(promisesIn) : []
+}
+
+function invalidArgumentError(method: string, index: number, issues: readonly Issue[]): Error {
+  const problems = issues.map(({ message, path }) => (path.length > 0 ? `${path.join('.')}: ` : '') + message)
+  const summary = `Cannot call ${method}, because argument ${index + 1} is invalid: ${problems.join('; ')}`
+  return Object.assign(argumentError(summary.slice(0, 1000), '', undefined), { issues })
+}
+
+function isOptionsError(error: unknown): boolean {
+  try {
+    return error instanceof Error && error instanceof OptionsError
   } catch {
     // A Proxy may throw, and is reported like any other value.
-  }
-  return owner.reportException(`A schema of ${owner.name}.${method}`, error)
-}
-
-function collect(args: readonly unknown[], verdicts: readonly Verdict[]): unknown[] {
-  const output = verdicts.map((verdict) => {
-    if (verdict instanceof Error) throw verdict
-    return verdict.value
-  })
-  return args.length > output.length ? [...output, ...args.slice(output.length)] : output
-}
-
-/** The issues of some libraries refer to the whole argument, and their messages quote the invalid part. A logger would print both. */
-function withoutInput({ message, path = [] }: Issue, argument: unknown): { message: string; path: string[] } {
-  const keys = path.map((segment) => String(typeof segment === 'object' ? segment.key : segment))
-  const part = keys.reduce((parent, key) => (parent as Record<string, unknown> | null)?.[key], argument)
-  const text = typeof part === 'string' || typeof part === 'number' ? String(part) : ''
-  // A shorter text would match ordinary words and limits.
-  if (text.length < 4) return { message, path: keys }
-  return {
-    message: message.replaceAll(text, '…').replaceAll(JSON.stringify(text).slice(1, -1), '…'),
-    path: keys,
+    return false
   }
 }
 

@@ -5,7 +5,7 @@ import { CommandRejectedError } from '../../common/errors.ts'
 import type { CommonMethods } from '../api/client.ts'
 import { type CommandContext, defineMachine, type Machine } from '../api/definition.ts'
 import type { HistoryOptions } from '../watch/history.ts'
-import type { SchemaResult, StandardSchema } from '../api/schema.ts'
+import { assertSchema, runSchema, type SchemaResult, type StandardSchema } from '../api/schema.ts'
 import { type ReadonlyTable, type Table, table, type TableRange } from '../data/table.ts'
 import { follow, type Followed, type FollowOptions } from './follow.ts'
 import type { MapChange, MapPage } from './map-types.ts'
@@ -22,7 +22,7 @@ import {
 
 /** Options of {@link map}. */
 export interface MapOptions<Value, Input = Value> {
-  /** Validates each value that is written. Writers pass its input, and the map stores its output. */
+  /** Validates each value that is written, on the member that is called. Writers pass its input, and the map stores its output. */
   readonly schema?: StandardSchema<Value, Input> | undefined
   /** Limits the changes that are retained for watchers. */
   readonly history?: HistoryOptions | undefined
@@ -34,14 +34,14 @@ export interface SetOptions {
   readonly ttlMs?: number | undefined
 }
 
-/** One key of {@link MapMethods.update}. */
-export interface MapUpdate<Value, Input = Value> extends SetOptions {
+/** One key of {@link MapMethods.update}. It needs `value` or `expected`, and `ttlMs` needs a value to store. */
+export type MapUpdate<Value, Input = Value> = SetOptions & {
   readonly key: string
   /** The new value. `undefined` deletes the key. Without this property, the key is only compared. */
   readonly value?: Input | undefined
   /** The value that the key must have. `undefined` requires it to be missing. Without this property, any value will do. */
   readonly expected?: Value | undefined
-}
+} & ({ readonly value: unknown } | { readonly expected: unknown; readonly ttlMs?: undefined })
 
 /** The commands and queries of a map. Values are copied, and compared by their contents. */
 export interface MapMethods<Value, Input = Value> {
@@ -95,6 +95,8 @@ const maxUpdates = 1000
 const maxPageEntries = 10_000
 const maxPageBytes = 2 ** 20
 
+const anyValue = ['any value', () => true] as const
+
 /**
  * Returns a replicated map, with compare-and-set, atomic updates of several keys, expiry and watch.
  *
@@ -117,12 +119,14 @@ export function map<Value, Input = Value>(
   options: MapOptions<Value, Input> = {},
 ): Machine<MapClient<Value, Input>, { values: Table<Value> }> {
   checkOptions(options, {
-    schema: ['a Standard Schema', (value) => '~standard' in Object(value)],
+    schema: anyValue,
     history: ['an object', (value) => typeof value === 'object'],
   })
+  if (options.schema !== undefined) assertSchema('schema', options.schema)
   const valueSchema = options.schema ?? schema<Value>('a value', (value) => value !== undefined)
   const setOptions = optionsSchema<SetOptions>({ ttlMs: positiveInteger })
-  return defineMachine({
+  const noOptions = schema('no options; set `ttlMs` in each update', (value) => typeof value !== 'object')
+  const { resolved } = defineMachine({
     kind: 'map',
     state: () => ({ values: table<Value>() }),
     eventKey: (change: MapChange<Value>) => change.key,
@@ -164,7 +168,7 @@ export function map<Value, Input = Value>(
       set: [text, valueSchema, setOptions],
       delete: [text],
       compareAndSet: [text, undefined, optional(valueSchema), setOptions],
-      update: [updatesSchema(optional(valueSchema))],
+      update: [updatesSchema(optional(valueSchema)), noOptions],
       get: [text],
       list: [
         optionsSchema<TableRange>({
@@ -182,6 +186,9 @@ export function map<Value, Input = Value>(
       return { ...methods, follow: (followOptions) => follow(methods, context, followOptions) }
     },
   })
+  // The handlers accept any value, so they need not share a release with the schema. An older leader's schema would drop
+  // the new fields of a value.
+  return { resolved: { ...resolved, schemas: new Map(), memberSchemas: resolved.schemas } }
 }
 
 function write<Value>(
@@ -239,10 +246,7 @@ function isEqual(a: unknown, b: unknown): boolean {
 }
 
 function updatesSchema<Value>(values: StandardSchema<Value | undefined>): StandardSchema<MapUpdate<Value>[]> {
-  const any = ['any value', () => true] as const
-  const validate = (
-    input: unknown,
-  ): SchemaResult<MapUpdate<Value>[]> | Promise<SchemaResult<MapUpdate<Value>[]>> => {
+  const validate = (input: unknown): SchemaResult<MapUpdate<Value>[]> => {
     const updates = input as readonly MapUpdate<Value>[]
     if (
       !Array.isArray(input) ||
@@ -251,23 +255,21 @@ function updatesSchema<Value>(values: StandardSchema<Value | undefined>): Standa
       return { issues: [{ message: 'expected an array of objects with a string as `key`' }] }
     if (updates.length > maxUpdates)
       return { issues: [{ message: `expected at most ${maxUpdates} updates, got ${updates.length}` }] }
-    for (const one of updates)
-      checkOptions(one, { key: string, value: any, expected: any, ttlMs: positiveInteger })
-    const collect = (
-      results: readonly SchemaResult<Value | undefined>[],
-    ): SchemaResult<MapUpdate<Value>[]> => {
-      const output: MapUpdate<Value>[] = []
-      for (const [i, result] of results.entries()) {
-        if (result.issues !== undefined) return result
-        const one = updates[i] as MapUpdate<Value>
-        output.push('value' in one ? { ...one, value: result.value } : one)
-      }
-      return { value: output }
+    const output: MapUpdate<Value>[] = []
+    for (const [i, one] of updates.entries()) {
+      checkOptions(one, { key: string, value: anyValue, expected: anyValue, ttlMs: positiveInteger })
+      if (one.ttlMs !== undefined && one.value === undefined)
+        return { issues: [{ message: 'expected a `value` to store with `ttlMs`', path: [i] }] }
+      if (!('value' in one || 'expected' in one))
+        return { issues: [{ message: 'expected the property `value` or `expected`', path: [i] }] }
+      const result = runSchema(values, one.value)
+      if (result.issues !== undefined)
+        return {
+          issues: result.issues.map(({ message, path }) => ({ message, path: [i, 'value', ...path] })),
+        }
+      output.push('value' in one ? { ...one, value: result.value } : one)
     }
-    const results = updates.map(({ value }) => values['~standard'].validate(value))
-    return results.some((result) => 'then' in result)
-      ? Promise.all(results.map((result) => Promise.resolve(result))).then(collect)
-      : collect(results as SchemaResult<Value | undefined>[])
+    return { value: output }
   }
   return { '~standard': { validate } }
 }

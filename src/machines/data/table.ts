@@ -29,11 +29,11 @@ export interface ReadonlyTable<Value> extends Iterable<[key: string, value: Valu
   /** Returns whether the key exists, without decoding its value. */
   has(key: string): boolean
   /** Yields keys in order. The table may change meanwhile: each step continues from the previous key. */
-  keys(range?: TableRange): IterableIterator<string>
+  keys(range?: TableRange): Generator<string, undefined>
   /** Yields the values in the order of `keys`. */
-  values(range?: TableRange): IterableIterator<Value>
+  values(range?: TableRange): Generator<Value, undefined>
   /** Like `keys`, with the values. */
-  entries(range?: TableRange): IterableIterator<[key: string, value: Value]>
+  entries(range?: TableRange): Generator<[key: string, value: Value], undefined>
 }
 
 /**
@@ -94,8 +94,13 @@ interface Row<Value> {
   readonly isWritten: boolean
 }
 
-/** Makes `console.log` show the first rows. An exported class cannot have this key under `isolatedDeclarations`. */
+/** Makes `console.log` show the first rows. An exported class cannot have these keys under `isolatedDeclarations`. */
 const Inspectable: new () => object = class {
+  /** Lets the codec name a table in its error. */
+  get [Symbol.toStringTag](): string {
+    return 'Table'
+  }
+
   [Symbol.for('nodejs.util.inspect.custom')](this: ReadonlyTable<unknown>): object {
     return { size: this.size, rows: new Map(this.entries({ limit: 100 })) }
   }
@@ -172,7 +177,7 @@ export class BufferedTable<Value = unknown> extends Inspectable implements Table
     this.#unindexed = []
   }
 
-  *keys(range: TableRange = {}): IterableIterator<string> {
+  *keys(range: TableRange = {}): Generator<string, undefined> {
     assertKnownOptions('range', range, ['prefix', 'after', 'before', 'reverse', 'limit'])
     const { reverse = false, limit = Infinity } = range
     checkBoolean('reverse', reverse)
@@ -189,15 +194,15 @@ export class BufferedTable<Value = unknown> extends Inspectable implements Table
     }
   }
 
-  *values(range?: TableRange): IterableIterator<Value> {
+  *values(range?: TableRange): Generator<Value, undefined> {
     for (const key of this.keys(range)) yield this.get(key) as Value
   }
 
-  *entries(range?: TableRange): IterableIterator<[string, Value]> {
+  *entries(range?: TableRange): Generator<[string, Value], undefined> {
     for (const key of this.keys(range)) yield [key, this.get(key) as Value]
   }
 
-  [Symbol.iterator](): IterableIterator<[string, Value]> {
+  [Symbol.iterator](): Generator<[string, Value], undefined> {
     return this.entries()
   }
 

@@ -32,6 +32,7 @@ import {
   versionWrites,
   visibleVersion,
 } from '../releases/migrations.ts'
+import { validateArguments } from '../api/schema.ts'
 import { refusePromise } from '../api/synchronous.ts'
 import { type DueTimer, dueTimer, retryTimer } from '../data/timers.ts'
 
@@ -77,7 +78,7 @@ export class MachineDraft implements Draft {
   #runCommand(
     instance: Instance,
     method: string,
-    args: readonly unknown[],
+    input: readonly unknown[],
     entry: ApplyContext,
     caller?: VersionRange,
   ): Uint8Array {
@@ -93,6 +94,9 @@ export class MachineDraft implements Draft {
     if (refusal !== null) throw refusal
     if (caller !== undefined) assertCaller(instance, caller)
     const command = machine.commands.get(method) as (...args: unknown[]) => unknown
+    this.#start()
+    // A schema does not read the state, so its error needs no place in the log.
+    const args = validateArguments(instance, 'schemas', method, input)
     let candidate: Candidate
     try {
       candidate = this.#run(instance, label, entry, (context) => command(context, ...args))
@@ -224,7 +228,7 @@ export class MachineDraft implements Draft {
     if (progress !== undefined && progress.term !== term) return finish('idle', 'discard', [])
     const label = `The migration of ${name} to version ${next[0]}`
     const step = (): Candidate => {
-      const endsAt = this.#start() + timeSliceMs
+      const endsAt = clock.now() + timeSliceMs
       // An effect escapes its rows, and a converted row may be larger than the old one.
       const maxCharacters = Math.min(maxCharactersPerStep, maxEffectBytes / 16)
       const isFull = (characters: number): boolean => characters > maxCharacters || clock.now() >= endsAt
@@ -256,7 +260,6 @@ export class MachineDraft implements Draft {
     handler: (context: CommandContext<unknown>) => unknown,
   ): Candidate {
     const { name, machine } = instance
-    this.#start()
     const [store, initial] = instance.complete(this.#current(instance).store, entry.version)
     const version = visibleVersion(machine, store, entry.version)
     const context = version === entry.version ? entry : { ...entry, version }
@@ -311,6 +314,7 @@ export class MachineDraft implements Draft {
   #attempt(instance: Instance, id: string, run: () => Candidate): Candidate {
     for (let attempts = 0; instance.tooSlow !== id; attempts++)
       try {
+        this.#start()
         return run()
       } catch (error) {
         if (!this.#isLate()) throw error
@@ -319,11 +323,9 @@ export class MachineDraft implements Draft {
     throw this.#tooSlow('It')
   }
 
-  /** Starts to measure the time of the application's code, and returns the current time. */
-  #start(): number {
-    const now = this.#limits.clock.now()
-    this.#deadline = now + this.#limits.maxCommandMs
-    return now
+  /** Starts to measure the time of the application's code. */
+  #start(): void {
+    this.#deadline = this.#limits.clock.now() + this.#limits.maxCommandMs
   }
 
   #isLate(): boolean {

@@ -77,7 +77,7 @@ export class Instance {
     this.machine = machine
     this.signatures = {
       ...machine,
-      validate: (method, args) => validateArguments(this, method, machine.schemas.get(method), args),
+      validate: (method, args) => validateArguments(this, 'memberSchemas', method, args),
     }
     this.history = new History(machine.history.maxBytes)
     this.#owner = owner
@@ -170,11 +170,13 @@ export class Instance {
 
   /**
    * Returns a copy of the result, which does not refer to the tables.
+   * @throws UsageError if a schema rejects an argument
    * @throws CommandRejectedError if the query throws one, and HandlerError if it fails in any other way
    */
-  query(method: string, args: readonly unknown[], version: number): unknown {
+  query(method: string, input: readonly unknown[], version: number): unknown {
     const { clock, maxCommandMs } = this.#owner.queryLimits()
     this.#queryDeadline = clock.now() + maxCommandMs
+    const args = validateArguments(this, 'schemas', method, input)
     try {
       return this.#runQuery(method, args, version)
     } catch (error) {

@@ -38,7 +38,8 @@ export interface Draft {
   /**
    * Runs a command, applies its effect to the draft, and returns the effect. After an exception, the draft is unchanged.
    * @throws RefusedError if this leader cannot run the command now
-   * @throws HandlerError if the command has exceeded `maxCommandMs`
+   * @throws HandlerError if the command has exceeded `maxCommandMs`, or its schema has thrown
+   * @throws UsageError with `issues`, if a schema rejects an argument
    */
   evaluate(command: unknown, context: ApplyContext, caller?: VersionRange): Uint8Array
 }

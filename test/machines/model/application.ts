@@ -1,5 +1,6 @@
 /** The releases of the application that the model runs. It has two machines, whose migrations interleave. */
 
+import assert from 'node:assert/strict'
 import {
   type CommandContext,
   CommandRejectedError,
@@ -9,6 +10,7 @@ import {
   type Table,
   table,
 } from 'quorate/machines'
+import { z } from 'zod'
 
 export const names = ['bank', 'shop'] as const
 export const tables = ['accounts', 'cards'] as const
@@ -36,6 +38,17 @@ export const faultyKey = 'h'
 /** A step of a migration converts about five rows, and the effects of three timers do not fit. */
 export const maxEffectBytes = 2400
 const timerEvent = '.'.repeat(700)
+
+/** Consecutive releases accept different amounts. */
+export const maxAmount = (version: number): number => 2 + (version % 2)
+
+/** By the version of the release, which each schema adds to its output. */
+const amountSchemas = Array.from({ length: latestVersion + 1 }, (_, version) =>
+  z
+    .number()
+    .max(maxAmount(version))
+    .transform((amount) => ({ amount, validatedBy: version })),
+)
 
 type State = Record<TableName, Table<{ amount: number }>> & { sum: number }
 
@@ -77,9 +90,10 @@ export function machinesOf(
           context: CommandContext<State>,
           tableName: TableName,
           key: string,
-          amount: number,
+          { amount, validatedBy }: { amount: number; validatedBy: number },
           afterMs: number | null,
         ) {
+          assert.equal(validatedBy, releaseVersion, 'The command has an argument of another release')
           const { state, emit, setTimer, clearTimer, timestamp, version } = context
           const result = add(state, tableName, key, amount)
           emit(key)
@@ -91,6 +105,7 @@ export function machinesOf(
         },
       },
       queries: { sum: ({ state, version }) => [state.sum, version] },
+      schemas: { change: [undefined, undefined, amountSchemas[releaseVersion]!] },
       onTimer({ state, emit }, key) {
         onTimer(name, key)
         add(state, 'cards', key, 1)

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import {
   faultyKey,
   initialKeys,
+  maxAmount,
   migrationVersions,
   type Name,
   type Release,
@@ -74,6 +75,7 @@ export class Reference {
 
   /** Returns the result, or the reason of the rejection. */
   change([table, key, amount, afterMs]: ChangeArguments, moment: Moment): unknown {
+    if (amount > maxAmount(moment.release.version)) return 'invalid'
     if (amount < 0) return 'negative'
     const result = this.#add(table, key, amount)
     if (amount === 0) this.#rows[table].delete(key)

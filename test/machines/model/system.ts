@@ -4,7 +4,7 @@
  */
 
 import assert from 'node:assert/strict'
-import { CommandRejectedError, RefusedError } from 'quorate/machines'
+import { CommandRejectedError, RefusedError, UsageError } from 'quorate/machines'
 import type { MachineCall } from '../../../src/machines/api/call.ts'
 import { resultOf } from '../../../src/machines/replica/effect.ts'
 import { MachineSet } from '../../../src/machines/machine-set.ts'
@@ -19,6 +19,11 @@ import { type ChangeArguments, type Moment, Reference } from './reference.ts'
 const limits = { clock: { ...systemClock, now: () => 0 }, maxEffectBytes, maxCommandMs: Infinity }
 
 class Replica extends MachineSet {
+  /** Returns the call that this member would forward to the leader. */
+  forward(name: Name, args: ChangeArguments): MachineCall {
+    return [name, 'change', ...this.instances.get(name)!.signatures.validate('change', [...args])]
+  }
+
   /** Returns the counterpart of {@link Reference.data}. */
   data(name: Name): object {
     const instance = this.instances.get(name)!
@@ -43,7 +48,7 @@ class Replica extends MachineSet {
 interface Entry {
   readonly context: ApplyContext
   /** A refusal is not in a real log, but it must be right at the same point. */
-  readonly effect: Uint8Array | RefusedError
+  readonly effect: Uint8Array | RefusedError | 'invalid'
   readonly check: (outcome: unknown) => void
 }
 
@@ -51,6 +56,8 @@ export class System {
   readonly #references: Record<Name, Reference>
   #moment: Moment
   #leader: Replica
+  /** The member that is called. It has the release before the latest deployment. */
+  #caller: Replica
   #draft: Draft
   #inFlight: Entry[] = []
   #timerCalls: [Name, string][] = []
@@ -62,6 +69,7 @@ export class System {
     this.#references = { bank: new Reference('bank', version), shop: new Reference('shop', version) }
     this.#moment = { release, version, now: 0 }
     this.#leader = this.#createReplica()
+    this.#caller = this.#leader
     this.#draft = this.#leader['quorate:effects'].draft(limits)
     this.activate()
     // This stores the initial values.
@@ -75,7 +83,7 @@ export class System {
 
   change(name: Name, args: ChangeArguments): void {
     const [reference, moment] = [this.#references[name], this.#moment]
-    this.#evaluate([name, 'change', ...args], (outcome) => {
+    this.#evaluate(this.#caller.forward(name, args), (outcome) => {
       const isRefused = outcome instanceof RefusedError
       assert.notEqual(reference.runs(moment), isRefused ? 'yes' : 'no', `Whether ${name} runs is wrong`)
       if (!isRefused) assert.deepEqual(outcome, reference.change(args, moment))
@@ -108,7 +116,7 @@ export class System {
 
   commit(count = Infinity): void {
     for (const { context, effect, check } of this.#inFlight.splice(0, count)) {
-      if (effect instanceof RefusedError) check(effect)
+      if (effect instanceof RefusedError || effect === 'invalid') check(effect)
       else {
         assert(effect.length <= maxEffectBytes, 'An effect is too large')
         check(apply(this.#leader, effect, context))
@@ -126,6 +134,7 @@ export class System {
   /** Replaces the leader with a process that starts from its snapshot. A release is never older than the version in effect. */
   async deploy(release: Release): Promise<void> {
     const former = this.#leader
+    this.#caller = former
     const version = Math.max(release.version, this.#moment.version)
     this.#moment = { ...this.#moment, release: { ...release, version } }
     this.#leader = this.#createReplica()
@@ -174,8 +183,8 @@ export class System {
     try {
       this.#inFlight.push({ context, effect: this.#draft.evaluate(call, context), check })
     } catch (error) {
-      if (!(error instanceof RefusedError)) throw error
-      this.#inFlight.push({ context, effect: error, check })
+      if (!(error instanceof RefusedError || error instanceof UsageError)) throw error
+      this.#inFlight.push({ context, effect: error instanceof RefusedError ? error : 'invalid', check })
     }
   }
 }

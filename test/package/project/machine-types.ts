@@ -51,8 +51,6 @@ export const users = defineMachine({
     partly: (_, _id: number, at: Date) => at.getTime(),
     plain: ({ state }, _amount: number, _note?: string) => state.users.clear(),
     untyped: (_, value: unknown) => value,
-    // oxlint-disable-next-line typescript/no-unsafe-return -- a result of type `any` must not count as a promise
-    parse: (_, json: string) => JSON.parse(json),
   },
   queries: {
     since: ({ state }, at) =>
@@ -99,6 +97,11 @@ typeOf(machines.users.with({}).since).is<(at: string) => Promise<number>>(true)
 typeOf(machines.dates.get('a')).is<Promise<Date | undefined>>(true)
 void machines.dates.set('a', '2030-01-01')
 void machines.dates.update([{ key: 'a', expected: new Date(), value: '2030-01-01' }])
+void machines.dates.update([{ key: 'a', expected: undefined }])
+// @ts-expect-error -- there is no value to expire
+void machines.dates.update([{ key: 'a', expected: new Date(), ttlMs: 5 }])
+// @ts-expect-error -- it neither writes nor compares
+void machines.dates.update([{ key: 'a' }])
 // @ts-expect-error -- the output of the schema
 void machines.dates.set('a', new Date())
 
@@ -111,14 +114,67 @@ defineMachine({ state, commands: { add: (_, at: string) => at }, schemas: { add:
 // @ts-expect-error -- there is no such query
 defineMachine({ state, commands: {}, queries: { get: (_, at: Date) => at }, schemas: { got: [date] } })
 
-// Handlers are synchronous.
+// A typo is one error, and the methods keep their types.
+export const mistyped = defineMachine({
+  state,
+  commands: {
+    add: (context, amount) => (context.state.total += amount),
+    // @ts-expect-error -- in the result of a command
+    reset: (context) => context.state.totl,
+    // @ts-expect-error -- in the context
+    clear: ({ stat }) => void stat,
+  },
+  queries: {
+    total: (context) => context.state.total,
+    // @ts-expect-error -- in the result of a query
+    get: (context) => context.state.totl,
+  },
+  schemas: { add: [count] },
+})
+declare const withTypos: MachineClients<{ one: typeof mistyped }>
+typeOf(withTypos.one.add).is<(amount?: number) => Promise<number>>(true)
+typeOf(withTypos.one.total).is<() => Promise<number>>(true)
+
+// A handler has no `this`.
+defineMachine({
+  state,
+  commands: {
+    plain() {
+      // @ts-expect-error -- a command
+      void this.validated
+    },
+    validated(_, _amount) {
+      // @ts-expect-error -- a command with a schema
+      void this.plain
+    },
+  },
+  queries: {
+    get() {
+      // @ts-expect-error -- a query
+      void this.get
+    },
+  },
+  onTimer() {
+    // @ts-expect-error -- a timer handler
+    void this.commands
+  },
+  migrations: {
+    2: {
+      name: 'a',
+      step() {
+        // @ts-expect-error -- a migration
+        void this.name
+      },
+    },
+  },
+  schemas: { validated: [count] },
+})
+
+// Generators have the iterator helpers if the `lib` of the project declares them.
+export const rows: Generator<number> = table<number>().values()
+
+// Timer handlers and migrations are synchronous.
 const later = Promise.resolve(1)
-// @ts-expect-error -- a command
-defineMachine({ state, commands: { add: async ({ state: { total } }) => total + (await later) } })
-// @ts-expect-error -- a command that sometimes returns a promise
-defineMachine({ state, commands: { add: (_, wait: boolean) => (wait ? later : 1) } })
-// @ts-expect-error -- a query
-defineMachine({ state, commands: {}, queries: { get: () => later } })
 // @ts-expect-error -- a timer handler
 defineMachine({ state, commands: {}, onTimer: async () => void (await later) })
 // @ts-expect-error -- a migration

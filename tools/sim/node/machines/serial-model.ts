@@ -10,6 +10,7 @@ import type { CommandContext, Machines, ResolvedMachine } from '../../../../src/
 import type { AnyMigration } from '../../../../src/machines/releases/migrations.ts'
 import { BufferedTable, type Table, type TableRange } from '../../../../src/machines/data/table.ts'
 import { jsonCodec } from '../../../../src/common/codecs.ts'
+import { validateArguments } from '../../../../src/machines/api/schema.ts'
 import { CommandRejectedError, HandlerError } from '../../../../src/common/errors.ts'
 import type { ApplyContext } from '../../../../src/common/state-machine.ts'
 
@@ -88,9 +89,12 @@ export class SerialModel {
     name: string,
     machine: ResolvedMachine,
     method: string,
-    args: unknown[],
+    input: unknown[],
     entry: ApplyContext,
   ): unknown {
+    // An error fails the run, because the leader must not append a call that its schemas refuse.
+    const owner = { name, machine, reportException: (_: string, error: unknown) => error as Error }
+    const args = validateArguments(owner, 'schemas', method, input)
     try {
       return this.#run(name, machine, entry, (context) => machine.commands.get(method)?.(context, ...args))
     } catch (error) {
@@ -313,13 +317,10 @@ class ModelTable implements Table<unknown> {
     this.#rows.clear()
   }
 
-  *keys({
-    prefix = '',
-    after,
-    before,
-    reverse = false,
-    limit = Infinity,
-  }: TableRange = {}): IterableIterator<string> {
+  *keys({ prefix = '', after, before, reverse = false, limit = Infinity }: TableRange = {}): Generator<
+    string,
+    undefined
+  > {
     const isSelected = (key: string): boolean =>
       key.startsWith(prefix) && (after === undefined || key > after) && (before === undefined || key < before)
     const precedes = (a: string | undefined, b: string | undefined): boolean =>
@@ -334,15 +335,15 @@ class ModelTable implements Table<unknown> {
     }
   }
 
-  *values(range?: TableRange): IterableIterator<unknown> {
+  *values(range?: TableRange): Generator<unknown, undefined> {
     for (const key of this.keys(range)) yield this.get(key)
   }
 
-  *entries(range?: TableRange): IterableIterator<[string, unknown]> {
+  *entries(range?: TableRange): Generator<[string, unknown], undefined> {
     for (const key of this.keys(range)) yield [key, this.get(key)]
   }
 
-  [Symbol.iterator](): IterableIterator<[string, unknown]> {
+  [Symbol.iterator](): Generator<[string, unknown], undefined> {
     return this.entries()
   }
 }

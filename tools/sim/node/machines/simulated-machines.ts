@@ -239,9 +239,9 @@ export function workloadClients<M extends Machines>(
     const refuse = (): never => {
       throw new Error(`A workload can call only commands and queries of ${name}`)
     }
-    const owner = { name, reportException: (_: string, error: unknown) => error as Error }
-    const validate = (method: string, args: unknown[]): unknown[] | Promise<unknown[]> =>
-      validateArguments(owner, method, resolved.schemas.get(method), args)
+    const owner = { name, machine: resolved, reportException: (_: string, error: unknown) => error as Error }
+    const validate = (method: string, args: unknown[]): unknown[] =>
+      validateArguments(owner, 'memberSchemas', method, args)
     const client = createClient(name, { ...resolved, validate }, node, refuse)
     const context = new Proxy({}, { get: refuse }) as ClientContext
     const get = (): unknown => resolved.client?.(client as never, context) ?? client

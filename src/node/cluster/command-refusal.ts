@@ -1,0 +1,42 @@
+/** The errors of the commands that a leader has not appended, as its response carries them. */
+
+import { argumentError, UsageError } from '../../core/errors.ts'
+import { isUint } from '../../core/validate.ts'
+import { HandlerError, type RefusalReason, RefusedError, withoutFix } from '../../common/errors.ts'
+
+type Issues = UsageError['issues']
+
+/** The operations of a submission that were refused with the same error. */
+export type CommandRefusal = readonly [reason: string, message: string, positions: number[], issues?: Issues]
+
+/** Keeps the response small if every command of a batch is refused. */
+const maxRefusalLength = 300
+
+/**
+ * Returns the approximate number of characters that it has added to the response.
+ * @throws `error`, unless it concerns only one command
+ */
+export function addRefusal(refusals: CommandRefusal[], position: number, error: unknown): number {
+  if (error instanceof UsageError && error.issues !== undefined) {
+    refusals.push(['invalid-argument', error.message, [position], error.issues])
+    return JSON.stringify(refusals.at(-1)).length
+  }
+  if (!(error instanceof RefusedError || error instanceof HandlerError)) throw error
+  const message = withoutFix(error).slice(0, maxRefusalLength)
+  const known = refusals.find((refusal) => refusal[1] === message)
+  if (known === undefined) refusals.push([error.reason, message, [position]])
+  else known[2].push(position)
+  return known === undefined ? message.length : 0
+}
+
+export function errorOfRefusal([reason, message, , issues]: CommandRefusal, leader: string): Error {
+  if (reason === 'invalid-argument') return Object.assign(argumentError(message, '', undefined), { issues })
+  if (reason === 'exception' || reason === 'too-slow') return new HandlerError(reason, message)
+  return new RefusedError(reason as RefusalReason, message, { leader })
+}
+
+export function isRefusal(item: unknown): boolean {
+  const [reason, message, positions, issues = []] = Array.isArray(item) ? (item as unknown[]) : []
+  const hasError = typeof reason === 'string' && typeof message === 'string' && Array.isArray(issues)
+  return hasError && Array.isArray(positions) && positions.every(isUint)
+}
