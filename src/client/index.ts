@@ -38,5 +38,6 @@ export {
   OutcomeUnknownError,
   RefusedError,
   ResultCodecError,
+  ResultOutdatedError,
 } from '../common/errors.ts'
 export { TransportError } from '../transport/tcp/errors.ts'

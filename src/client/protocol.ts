@@ -19,6 +19,7 @@ import {
   OutcomeUnknownError,
   RefusedError,
   ResultCodecError,
+  ResultOutdatedError,
 } from '../common/errors.ts'
 import type { Health } from '../common/health.ts'
 import type { ClusterTime } from '../common/state-machine.ts'
@@ -87,9 +88,11 @@ export interface MemberStatus {
   readonly migration: string | null
 }
 
+export type PushedEvent = readonly [position: string, data: string, version: number]
+
 /** The value of `events`. An event that several watchers select is included once. */
 export interface EventBatch {
-  readonly events: [position: string, data: string][]
+  readonly events: PushedEvent[]
   readonly deliveries: [id: number, eventIndex: number][]
 }
 
@@ -140,6 +143,7 @@ const errorClasses = [
   CommandRejectedError,
   HandlerError,
   ResultCodecError,
+  ResultOutdatedError,
   PositionError,
   OptionsError,
   UsageError,

@@ -8,7 +8,7 @@ import type { VersionRange } from '../common/version-range.ts'
 import { settlesWithin } from '../common/async.ts'
 import type { Clock } from '../common/clock.ts'
 import type { Calls } from './calls.ts'
-import { eventWindow } from './protocol.ts'
+import { eventWindow, type PushedEvent } from './protocol.ts'
 import type { Subscriber, Subscription } from './subscription.ts'
 
 const stalenessCheckMs = 500
@@ -29,7 +29,7 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
   readonly #source: RemoteSource
   readonly #subscriber: Subscriber
   readonly #failsIfStale: boolean
-  readonly #queue: { readonly position: string; readonly data: string }[] = []
+  readonly #queue: PushedEvent[] = []
   #queueLength = 0
   #isPaused = false
   /** Ends the stream after the queued events. */
@@ -46,7 +46,7 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
       machine,
       request: { type: 'watch', ...versions },
       selection: { key, prefix },
-      onEvent: (position, data) => this.#enqueue(position, data),
+      onEvent: (event) => this.#enqueue(event),
       onError: (error) => {
         this.#failure = error
         this.notify()
@@ -75,10 +75,10 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
       const item = this.#queue.shift()
       if (item === undefined) await this.#wait()
       else {
-        const { position, data } = item
+        const [position, data, version] = item
         this.#queueLength -= position.length + data.length
         if (this.#isPaused && this.#queue.length === 0) this.#subscribe(position)
-        return { done: false, value: { event: parseValue(data), position } }
+        return { done: false, value: { event: parseValue(data), position, version } }
       }
     }
     return this.finalResult()
@@ -89,11 +89,12 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
     if (!this.ended.aborted) this.#source.subscription.add(this.#subscriber, after)
   }
 
-  #enqueue(position: string, data: string): void {
+  #enqueue(event: PushedEvent): void {
+    const [position, data] = event
     // One large event is no sign of a slow consumer.
     this.#isPaused = this.#queueLength > maxQueueLength
     if (this.#isPaused) this.#source.subscription.delete(this.#subscriber)
-    this.#queue.push({ position, data })
+    this.#queue.push(event)
     this.#queueLength += position.length + data.length
     this.notify()
   }

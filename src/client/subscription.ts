@@ -1,13 +1,20 @@
 /** The stream of events that the watchers of a client share. After a failover, each watcher continues from its position. */
 
 import type { MemberConnection } from './member-connection.ts'
-import { decodeError, type EventBatch, eventWindow, type Progress, type Request } from './protocol.ts'
+import {
+  decodeError,
+  type EventBatch,
+  eventWindow,
+  type Progress,
+  type PushedEvent,
+  type Request,
+} from './protocol.ts'
 
 export interface Subscriber {
   readonly machine: string
   readonly request: Request
   readonly selection: { readonly key: string | undefined; readonly prefix: string | undefined }
-  onEvent(position: string, data: string): void
+  onEvent(event: PushedEvent): void
   onError(error: Error): void
 }
 
@@ -61,9 +68,9 @@ export class Subscription {
       const subscriber = this.#byId.get(id)
       if (subscriber === undefined) continue
       const registration = this.#registrations.get(subscriber) as Registration
-      const [position, data] = events[index] as [string, string]
-      registration.after = position
-      subscriber.onEvent(position, data)
+      const event = events[index] as PushedEvent
+      registration.after = event[0]
+      subscriber.onEvent(event)
     }
     this.#unacknowledged += text.length
     if (this.#unacknowledged < eventWindow / 4) return

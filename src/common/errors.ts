@@ -286,6 +286,25 @@ export class ResultCodecError extends RaftError {
 }
 
 /**
+ * An earlier call with the same idempotency key was applied, but its stored result is from before the caller's `minVersion` of
+ * the machine, so it may have another shape (`ERR_RESULT_OUTDATED`). The command was not applied again.
+ */
+export class ResultOutdatedError extends RaftError {
+  static override readonly name = 'ResultOutdatedError'
+  /** The command was applied. */
+  readonly applied = 'yes'
+
+  /** @internal */
+  constructor(version: number, minVersion: number) {
+    super(
+      'ERR_RESULT_OUTDATED',
+      `The command was applied, but its stored result has version ${version}, and the caller needs at least version ${minVersion}`,
+      'Do not retry; read the current state with a query',
+    )
+  }
+}
+
+/**
  * A membership change stopped after some of its steps (`ERR_CHANGE_INCOMPLETE`). The completed steps remain in effect.
  * Repeat the change to resume it.
  */

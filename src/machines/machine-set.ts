@@ -218,7 +218,9 @@ export class MachineSet
     const [outcome, ...changes] = decodeEffect(effect)
     for (const change of changes) this.#instanceOf(change[0]).apply(change, context)
     assertSucceeded(outcome)
-    return outcome
+    // A command that has succeeded has exactly one change, even if it writes nothing.
+    const [change] = changes
+    return { text: outcome, version: change === undefined ? 1 : this.#instanceOf(change[0]).dataVersion }
   }
 
   #instanceOf(name: string, machine = unknownMachine): Instance {

@@ -20,6 +20,7 @@ export {
   RefusedError,
   type RefusalReason,
   ResultCodecError,
+  ResultOutdatedError,
   StateMachineError,
   StateMismatchError,
   VersionError,

@@ -116,7 +116,7 @@ export class EventPublisher {
         const event = history.at(sequence) as StoredEvent
         if (!indexes.has(event)) {
           indexes.set(event, batch.events.length)
-          batch.events.push([history.positionOf(sequence), event.data])
+          batch.events.push([history.positionOf(sequence), event.data, event.version])
           room -= itemLength + event.data.length
         }
         batch.deliveries.push([id, indexes.get(event) as number])

@@ -39,8 +39,8 @@ export interface TestClusterOptions<Command, Result, Query = void, QueryResult =
   readonly size?: number | undefined
   /**
    * Runs the cluster on a virtual clock, with the default timeouts of production. The same integer gives the same run, if the test
-   * awaits only the cluster, and commands use neither `Date.now()` nor `Math.random()`. The clock starts on January 1, 2030, and
-   * jumps to the next timer whenever the test waits. It excludes the options `clock` and `random`.
+   * awaits only the cluster, and commands do not call `Date.now()`, `Math.random()` or `randomUUID()`. The clock starts on
+   * January 1, 2030, and jumps to the next timer whenever the test waits. It excludes the options `clock` and `random`.
    */
   readonly seed?: number | undefined
 }

@@ -172,6 +172,19 @@ test('the state is like an object, whose tables can be added, swapped, replaced 
   expect(await bytesOf(capture(set))).toEqual(await bytesOf(capture(fresh.set)))
 })
 
+test('`set` keeps the object until the command ends', () => {
+  const { run, read } = open(() => ({ carts: table<string[]>() }))
+  const cart: string[] = []
+  run(({ state }) => {
+    state.carts.set('ann', cart)
+    cart.push('tea')
+    state.carts.get('ann')!.push('milk')
+  })
+  cart.push('later')
+  expect(cart).toEqual(['tea', 'milk', 'later'])
+  expect(read(({ carts }) => carts.get('ann'))).toEqual(['tea', 'milk'])
+})
+
 test('a query changes nothing, and an object in two rows becomes two copies', () => {
   const { run, read } = open(() => ({ rows: table<number[]>() }))
   const shared = [1]

@@ -42,7 +42,8 @@ export interface ReadonlyTable<Value> extends Iterable<[key: string, value: Valu
  */
 export interface Table<Value> extends ReadonlyTable<Value> {
   /**
-   * Adds or replaces a row.
+   * Adds or replaces a row. Like a `Map`, the table keeps the object itself, and stores it as it is when the command ends. Copy an
+   * object that is shared, such as a default row, because a change of the row would also change that object.
    * @throws UsageError if the value is not plain data, or if the encoded row has more than 2^26 characters
    */
   set(key: string, value: Value): void

@@ -10,12 +10,12 @@ import { decodeText } from '../../codec/bytes.ts'
 import { describeValue, unsupportedFormatError } from '../../core/errors.ts'
 import { parseValue, stringifyValue, textToBytes } from '../../common/codecs.ts'
 import { CommandRejectedError, HandlerError, withoutFix } from '../../common/errors.ts'
-import type { EffectResult } from '../../node/state/effects.ts'
+import type { EffectResult, ResultText } from '../../node/state/effects.ts'
 import type { EncodedEvent } from '../watch/history.ts'
 import type { Store, Write } from '../data/store.ts'
 
 /** The version of the format of effects and snapshots. */
-export const format = 3
+export const format = 4
 const newline = 0x0a
 
 /** The replicated rows of one machine. */
@@ -40,7 +40,7 @@ export type Change = readonly [
   events: readonly EncodedEvent[],
 ]
 
-export type Outcome = EffectResult | Failure
+export type Outcome = ResultText | Failure
 
 interface Failure {
   readonly reason: HandlerError['reason']
@@ -72,15 +72,15 @@ export function toFailure(error: HandlerError): Outcome {
 }
 
 /** @throws HandlerError if that is the outcome */
-export function assertSucceeded(outcome: Outcome): asserts outcome is EffectResult {
+export function assertSucceeded(outcome: Outcome): asserts outcome is ResultText {
   if (typeof outcome !== 'string' && 'problem' in outcome)
     throw new HandlerError(outcome.reason, outcome.problem)
 }
 
 /** Decodes a result where there is no node to do so. @throws CommandRejectedError if that is the result */
-export function resultOf(result: EffectResult): unknown {
-  if (typeof result === 'string') return result === '' ? undefined : parseValue(result)
-  const [reason, message, details] = parseValue(result[0]) as [string, string, unknown]
+export function resultOf({ text }: EffectResult): unknown {
+  if (typeof text === 'string') return text === '' ? undefined : parseValue(text)
+  const [reason, message, details] = parseValue(text[0]) as [string, string, unknown]
   throw new CommandRejectedError(reason, { message, details })
 }
 

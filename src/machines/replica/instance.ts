@@ -69,6 +69,7 @@ export class Instance {
   /** What queries read while the store lacks initial fields. */
   #view: { readonly version: number; readonly store: Store } | null = null
   #isServable = false
+  #dataVersion = 1
   #hasWarned = false
   #queryDeadline = 0
 
@@ -87,6 +88,11 @@ export class Instance {
 
   get store(): Store {
     return this.#rows.store
+  }
+
+  /** The version of the latest migration that the applied data has had, or 1. It does not depend on this member's release. */
+  get dataVersion(): number {
+    return this.#dataVersion
   }
 
   /** Only {@link Instance.apply} may change them. */
@@ -159,13 +165,13 @@ export class Instance {
     const [, type, writes, events] = change
     applyChange(this.#rows, change)
     this.#view = null
+    // The first command of a machine may also store its initial values, whose version its events then have.
+    if (type !== 'stage' && writes.some(([table]) => table === 'meta')) this.#shapeChanged()
     for (const { key, data } of events) {
-      this.history.append({ key, data, revision, timestamp })
+      this.history.append({ key, data, revision, timestamp, version: this.#dataVersion })
       this.waiting.emitted(key, this.history.last)
     }
-    if (!writes.some(([table]) => table === 'timers' || table === 'meta')) return
-    if (type !== 'stage' && writes.some(([table]) => table === 'meta')) this.#shapeChanged()
-    this.#owner.dueChanged()
+    if (writes.some(([table]) => table === 'timers' || table === 'meta')) this.#owner.dueChanged()
   }
 
   /**
@@ -266,6 +272,7 @@ export class Instance {
   }
 
   #shapeChanged(): void {
+    this.#dataVersion = dataVersion(this.store)
     assertSameMigrations(this.name, this.machine, this.store)
     this.#isServable = this.isComplete(this.store) && this.#understands(this.store)
     this.#owner.shapeChanged(this)

@@ -34,6 +34,8 @@ export interface StoredEvent extends EncodedEvent {
   /** The revision and the timestamp of the command that emitted it. */
   readonly revision: number
   readonly timestamp: number
+  /** The version that the machine's data had then. */
+  readonly version: number
 }
 
 /** The memory of a retained event without its characters, approximately. */

@@ -36,6 +36,11 @@ export interface Watched<Event> {
   readonly event: Event
   /** An opaque string. Pass it as `after` to resume with the next event. */
   readonly position: string
+  /**
+   * The version that the machine's data had when the event was emitted: that of its latest completed migration, or 1. No migration
+   * converts events, so the event of another version may not have the declared type.
+   */
+  readonly version: number
 }
 
 /** What a watcher needs from the node. */
@@ -107,8 +112,9 @@ export class Watcher extends WatchStream<Watched<unknown>> {
         else if (slice.isOver()) await slice.next()
         else {
           const sequence = this.#cursor.take() as number
-          const event = eventOf(history.at(sequence) as StoredEvent)
-          return { done: false, value: { event, position: history.positionOf(sequence) } }
+          const stored = history.at(sequence) as StoredEvent
+          const position = history.positionOf(sequence)
+          return { done: false, value: { event: eventOf(stored), position, version: stored.version } }
         }
     } catch (error) {
       this.end(error)

@@ -17,7 +17,13 @@ export interface HasEffects {
  * The result of a command, or the reason, message and details of its rejection, as text of the default codec. Only the
  * proposer decodes it, so a value that cannot be decoded fails one call instead of stopping every replica.
  */
-export type EffectResult = string | readonly [rejection: string]
+export type ResultText = string | readonly [rejection: string]
+
+export interface EffectResult {
+  readonly text: ResultText
+  /** The version of the data on which the command has succeeded, and otherwise 1. */
+  readonly version: number
+}
 
 export interface Effects {
   /** Returns a copy of the applied state. It is used only while every effect that is applied has come from it. */

@@ -8,16 +8,20 @@ import { varintSize } from '../../core/entry-size.ts'
 import { describeCause, describeValue } from '../../core/errors.ts'
 import { isBytes } from '../../core/validate.ts'
 import { jsonCodec, textToBytes } from '../../common/codecs.ts'
-import { CommandRejectedError, ResultCodecError } from '../../common/errors.ts'
+import { CommandRejectedError, ResultCodecError, ResultOutdatedError } from '../../common/errors.ts'
 import type { Codec, Revision } from '../../common/state-machine.ts'
 import type { EffectResult } from './effects.ts'
 
 export interface EncodedResult {
   readonly kind: (typeof kinds)[number]
   readonly bytes: Uint8Array
+  /** The version of the machine's data from which a value was computed. The default is 1. */
+  readonly version?: number
 }
 
 const kinds = ['value', 'codecFailure', 'rejection'] as const
+/** A cached result starts with a varint, which has the kind in these low bits, and the version minus 1 in the others. */
+const kindBits = 2
 const rejectionCodec =
   /* @__PURE__ */ jsonCodec<readonly [reason: string, message: string, details?: unknown]>()
 
@@ -34,10 +38,10 @@ export function encodeValue(value: unknown, codec: Codec<unknown>): EncodedResul
   return { kind: 'codecFailure', bytes: encodeText(problem) }
 }
 
-export function fromEffect(result: EffectResult): EncodedResult {
-  return typeof result === 'string'
-    ? { kind: 'value', bytes: textToBytes(result) }
-    : { kind: 'rejection', bytes: textToBytes(result[0]) }
+export function fromEffect({ text, version }: EffectResult): EncodedResult {
+  return typeof text === 'string'
+    ? { kind: 'value', bytes: textToBytes(text), version }
+    : { kind: 'rejection', bytes: textToBytes(text[0]) }
 }
 
 export function encodeRejection({ reason, message, details }: CommandRejectedError): EncodedResult {
@@ -49,12 +53,17 @@ export function encodeRejection({ reason, message, details }: CommandRejectedErr
   }
 }
 
-/** Returns the value, or the error for the proposer. */
+/**
+ * Returns the value, or the error for the proposer.
+ * @param minVersion - that of the caller. No migration converts a cached value, so the caller would misread an earlier one
+ */
 export function decodeResult(
-  { kind, bytes }: EncodedResult,
+  { kind, bytes, version = 1 }: EncodedResult,
   codec: Codec<unknown>,
+  minVersion = 1,
 ): { readonly value: unknown } | Error {
   if (kind === 'codecFailure') return new ResultCodecError(decodeText(bytes))
+  if (kind === 'value' && version < minVersion) return new ResultOutdatedError(version, minVersion)
   try {
     if (kind === 'value') return { value: codec.decode(bytes) }
     const [reason, message, details] = rejectionCodec.decode(bytes)
@@ -70,16 +79,17 @@ export function decodeResult(
  * Returns a copy of a result in the form in which it is cached. It includes the revision of the command. A retry that
  * reported its own revision could give its caller a higher fencing token than that of a later holder.
  */
-export function packResult({ kind, bytes }: EncodedResult, revision: Revision): Uint8Array {
-  const packed = new Uint8Array(1 + varintSize(revision) + bytes.length)
-  packed[0] = kinds.indexOf(kind)
-  packed.set(bytes, putVarint(packed, 1, revision))
+export function packResult({ kind, bytes, version = 1 }: EncodedResult, revision: Revision): Uint8Array {
+  const tag = ((version - 1) << kindBits) | kinds.indexOf(kind)
+  const packed = new Uint8Array(varintSize(tag) + varintSize(revision) + bytes.length)
+  packed.set(bytes, putVarint(packed, putVarint(packed, 0, tag), revision))
   return packed
 }
 
 export function unpackResult(packed: Uint8Array): [result: EncodedResult, revision: Revision] {
   const reader = new ByteReader(packed, RangeError)
-  const kind = kinds[reader.byte()] as EncodedResult['kind']
+  const tag = reader.uvarint()
+  const kind = kinds[tag % 2 ** kindBits] as EncodedResult['kind']
   const revision = reader.uvarint()
-  return [{ kind, bytes: reader.rest() }, revision]
+  return [{ kind, bytes: reader.rest(), version: (tag >>> kindBits) + 1 }, revision]
 }

@@ -7,7 +7,7 @@ import { isBytes } from '../../../src/core/validate.ts'
 import type { MachineCall } from '../../../src/machines/api/call.ts'
 import type { NodeEnvironment } from '../../../src/node/raft-node.ts'
 import { decodeEffect } from '../../../src/machines/replica/effect.ts'
-import type { EffectResult, Effects } from '../../../src/node/state/effects.ts'
+import type { EffectResult, Effects, ResultText } from '../../../src/node/state/effects.ts'
 import { isThenable } from '../../../src/common/async.ts'
 import { timeSliceMs } from '../../../src/common/clock.ts'
 import { CommandRejectedError, HandlerError } from '../../../src/common/errors.ts'
@@ -203,14 +203,18 @@ export class ObservedMachine {
         const evaluated = evaluationOf(this.#world, tagged)
         if (evaluated.machines !== machine.definitions) this.#world.cover('effect of another release applied')
         // The checkers need the decoded result, and the node needs its text.
-        const [text] = decodeEffect(evaluated.effect) as [EffectResult]
+        const [text, change] = decodeEffect(evaluated.effect)
+        const encoded = (): EffectResult => ({
+          text: text as ResultText,
+          version: change === undefined ? 1 : machine.dataVersionOf(change[0]),
+        })
         const rejected = (error: unknown): EffectResult => {
-          if (error instanceof CommandRejectedError) return text
+          if (error instanceof CommandRejectedError) return encoded()
           throw error
         }
         try {
           const result = this.#apply({ id, bytes: evaluated.bytes, evaluated }, context)
-          return result instanceof Promise ? result.then(() => text, rejected) : text
+          return result instanceof Promise ? result.then(encoded, rejected) : encoded()
         } catch (error) {
           return rejected(error)
         }

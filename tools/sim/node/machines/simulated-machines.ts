@@ -115,6 +115,10 @@ export class SimulatedMachines extends MachineSet {
     return data
   }
 
+  dataVersionOf(name: string): number {
+    return this.allInstances.get(name)?.dataVersion ?? 1
+  }
+
   /** Returns those events of the latest command that are retained, and that a watcher can therefore receive. */
   eventsOf(revision: number): EmittedEvents {
     const events = new Map<string, [string, unknown][]>()

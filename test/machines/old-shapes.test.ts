@@ -1,0 +1,206 @@
+/** Events and stored results, which no migration converts. */
+
+import {
+  CommandRejectedError,
+  defineMachine,
+  type Machines,
+  ResultOutdatedError,
+  type Watched,
+} from 'quorate/machines'
+import { expect, test } from 'vitest'
+import { concatChunks } from '../../src/common/chunks.ts'
+import { callerVersions } from '../../src/common/version-range.ts'
+import { restoreBackup } from '../../src/node/operations/restore.ts'
+import { packResult, unpackResult } from '../../src/node/state/results.ts'
+import { connectTo } from '../client/cluster.ts'
+import { sessionCommand } from '../node/sessions.ts'
+import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { accessOf, running, start, take } from './cluster.ts'
+
+const amountOf = (euros: number, version: number) => (version < 2 ? { euros } : { cents: 100 * euros })
+
+/** @param step - the migration to version 2 */
+function release(step?: () => void, minVersion?: number) {
+  const bank = defineMachine({
+    state: () => ({}),
+    commands: {
+      deposit({ emit, version }, euros: number) {
+        const amount = amountOf(euros, version)
+        if (euros < 0) throw new CommandRejectedError('negative', { details: amount })
+        emit(amount)
+        return amount
+      },
+      quote: ({ version }, euros: number) => amountOf(euros, version),
+      depositLater: ({ setTimer }) => setTimer('deposit', { afterMs: 10 }),
+    },
+    onTimer: ({ emit, version }) => emit(amountOf(1, version)),
+    minVersion,
+    migrations: step === undefined ? {} : { 2: { name: 'cents', step } },
+  })
+  const other = defineMachine({ state: () => ({}), commands: { ping: ({ emit }) => emit('ping') } })
+  return { bank, other }
+}
+
+const first = release()
+const second = release(() => {})
+const tolerant = release(() => {}, 1)
+const before = { idempotencyKey: 'before' }
+const after = { idempotencyKey: 'after' }
+const rejected = { idempotencyKey: 'rejected' }
+const outdated = { code: 'ERR_RESULT_OUTDATED', applied: 'yes', machine: 'bank', method: 'deposit' }
+const oldItem = { event: { euros: 5 }, version: 1 }
+const newItem = { event: { cents: 700 }, version: 2 }
+
+async function deploy(cluster: TestCluster, machines: Machines, ids = cluster.ids): Promise<void> {
+  for (const id of ids) await (await cluster.restart(id, running(machines))).barrier()
+}
+
+function migrated(cluster: TestCluster): Promise<void> {
+  return cluster.until(() => cluster.ids.every((id) => accessOf(cluster, id).find('bank').dataVersion === 2))
+}
+
+function history(machine: { watch(options: object): AsyncIterator<Watched<unknown>> }, count: number) {
+  return take(machine.watch({ after: '0' }), count)
+}
+
+/** Each returns a node that has obtained its state in that way. */
+const sources: Record<string, (cluster: TestCluster) => Promise<number>> = {
+  'the rollout': () => Promise.resolve(2),
+  async 'a replay of the log'(cluster) {
+    await deploy(cluster, second, [2])
+    return 2
+  },
+  async 'a restart from a snapshot'(cluster) {
+    await cluster.node(2).snapshot()
+    await deploy(cluster, second, [2])
+    return 2
+  },
+  async 'a snapshot from the leader'(cluster) {
+    for (const id of cluster.ids) await cluster.node(id).snapshot()
+    cluster.options = running(second, cluster.options)
+    await cluster.join(4, 'learner')
+    return 4
+  },
+  async 'the restore of a backup'(cluster) {
+    const backup = await concatChunks(cluster.node(1).backup())
+    for (const id of cluster.ids) cluster.crash(id)
+    const clock = cluster.time.createClock()
+    cluster.host(4).clock = clock
+    const storage = await cluster.openStorage(4)
+    await restoreBackup(storage, { name: 'n4', backup, clock })
+    await storage.close()
+    await cluster.start(4, running(second))
+    return 4
+  },
+}
+
+for (const [source, obtainState] of Object.entries(sources))
+  clusterTest(`members and clients recognize old events and results after ${source}`, async (cluster) => {
+    const on = await start(cluster, first, { snapshots: { trailingEntries: 0 } })
+    await on(1).bank.with(before).deposit(5)
+    await expect(on(1).bank.with(rejected).deposit(-1)).rejects.toThrow(CommandRejectedError)
+    await deploy(cluster, second)
+    await migrated(cluster)
+    await on(2).bank.with(after).deposit(7)
+
+    const id = await obtainState(cluster)
+    const { machines } = await connectTo(cluster, second, [id])
+    for (const { bank } of [on(id), machines]) {
+      const retry = bank.with(before).deposit(5)
+      await expect(retry).rejects.toThrow(ResultOutdatedError)
+      await expect(retry).rejects.toThrow('The command was applied')
+      await expect(retry).rejects.toMatchObject(outdated)
+      await expect(bank.with(rejected).deposit(-1)).rejects.toMatchObject({ details: { euros: -1 } })
+      expect(await bank.with(after).deposit(7)).toEqual({ cents: 700 })
+    }
+    await on(id).bank.depositLater()
+    for (const { bank } of [on(id), machines])
+      expect(await history(bank, 3)).toMatchObject([oldItem, newItem, { event: { cents: 100 }, version: 2 }])
+  })
+
+clusterTest('the first upgraded member recognizes what the earlier release produces', async (cluster) => {
+  const on = await start(cluster, first)
+  await on(1).bank.quote(1)
+  await deploy(cluster, second, [2])
+  const { machines } = await connectTo(cluster, second, [2])
+  const watched = [on(2), machines].map(({ bank }) => history(bank, 2))
+  await on(1).bank.with(before).deposit(5)
+  await expect(on(2).bank.with(before).deposit(5)).rejects.toMatchObject(outdated)
+  expect(await on(3).bank.with(before).deposit(5)).toEqual({ euros: 5 })
+  await deploy(cluster, second, [3, 1])
+  await migrated(cluster)
+  await on(2).bank.deposit(7)
+  for (const items of watched) expect(await items).toMatchObject([oldItem, newItem])
+})
+
+clusterTest("neither a failed migration nor another machine's raises the version", async (cluster) => {
+  const on = await start(cluster, first)
+  await on(1).bank.quote(1)
+  let hasFailed = false
+  const fail = (): never => {
+    hasFailed = true
+    throw new Error('bad row')
+  }
+  await deploy(cluster, release(fail, 1))
+  await cluster.until(() => hasFailed)
+  await on(1).bank.with(before).deposit(5)
+  await deploy(cluster, second)
+  await migrated(cluster)
+  await on(1).other.ping()
+  await expect(on(1).bank.with(before).deposit(5)).rejects.toMatchObject(outdated)
+  expect(await history(on(1).bank, 1)).toMatchObject([oldItem])
+  expect(await history(on(1).other, 1)).toMatchObject([{ version: 1 }])
+})
+
+clusterTest('a new machine has its version at once, also on a member that lacks it', async (cluster) => {
+  const on = await start(cluster, { other: first.other } as typeof first)
+  await deploy(cluster, second, [1])
+  await cluster.elect(1)
+  await on(1).bank.deposit(7)
+  await on(1).bank.with(after).quote(7)
+  await cluster.node(2).barrier()
+  await cluster.node(2).snapshot()
+  await deploy(cluster, second, [2])
+  expect(await on(2).bank.with(after).quote(7)).toEqual({ cents: 700 })
+  expect(await history(on(2).bank, 1)).toMatchObject([newItem])
+})
+
+clusterTest("a client's own `minVersion` decides, also after it has lost a response", async (cluster) => {
+  const on = await start(cluster, first)
+  await on(1).bank.with(before).deposit(5)
+  await deploy(cluster, tolerant)
+  await migrated(cluster)
+  const { machines, network } = await connectTo(cluster, second)
+  network.route = (message) => {
+    if (!message.includes(outdated.code)) return 1
+    network.route = () => 1
+    return 'cut'
+  }
+  await expect(machines.bank.with(before).deposit(5)).rejects.toMatchObject(outdated)
+  await deploy(cluster, second)
+  const { bank } = (await connectTo(cluster, tolerant)).machines
+  expect(await bank.with(before).deposit(5)).toEqual({ euros: 5 })
+})
+
+clusterTest('the results in a session keep their versions in a snapshot', async (cluster) => {
+  await start(cluster, first)
+  const session = await cluster.node(2).sessions.open()
+  const deposit = (sequence: number, { bank }: typeof first) => {
+    const options = { ...sessionCommand(session, sequence, 0), [callerVersions]: bank.resolved }
+    return accessOf(cluster, 2).call('commands', ['bank', 'deposit', 5], options)
+  }
+  await deposit(1, first)
+  await deploy(cluster, second)
+  await migrated(cluster)
+  await deposit(2, second)
+  await cluster.node(2).snapshot()
+  await deploy(cluster, second, [2])
+  await expect(deposit(1, second)).rejects.toMatchObject(outdated)
+  expect(await deposit(1, tolerant)).toEqual({ euros: 5 })
+  expect(await deposit(2, second)).toEqual({ cents: 500 })
+})
+
+test.each([1, 32, 33, 10_000])('a cached result keeps the version %i', (version) => {
+  const result = { kind: 'value', bytes: Uint8Array.of(7), version } as const
+  expect(unpackResult(packResult(result, 300))).toEqual([result, 300])
+})
