@@ -143,7 +143,7 @@ defineMachine({
       // @ts-expect-error -- a command
       void this.validated
     },
-    validated(_, _amount) {
+    validated(_context, _amount) {
       // @ts-expect-error -- a command with a schema
       void this.plain
     },
