@@ -337,7 +337,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     id: 'C03',
     invariant: 'GapFreeWatch',
     description: "a client's watcher continues from before the events that it has received",
-    find: 'registration.after = position\n',
+    find: 'registration.after = event[0]\n',
     replace: '',
     faults: ['partition', 'pause'],
     machine: 'machines',
