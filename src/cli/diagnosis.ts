@@ -305,7 +305,8 @@ function ofMachine({ name, failingTimers, migration }: MachineStatus): Finding[]
   else if (migration !== null)
     findings.push({
       problem: migration.failure,
-      nextStep: 'The old data is unchanged. Correct the migration, and restart the members one at a time.',
+      nextStep:
+        'The old data is unchanged. Correct the migration, and restart the members one at a time. You can also roll back, unless another migration of the release has completed.',
     })
   if (failingTimers !== null)
     findings.push({

@@ -148,13 +148,15 @@ async function openBackup(file: string, { terminal }: Invocation): Promise<Sourc
     const { info, data } = await decodeBackup(backup)
     const reader = new ChunkReader(data)
     await readHeader({ ...info, confState: initialMembership([]).confState }, reader, false)
-    const stored = await readSnapshot(reader.rest(), new TimeSlice()).catch((error: unknown) => {
-      if (isRaftError(error) || terminal.signal.aborted) throw error
-      throw new CommandError(
-        'ERR_BACKUP',
-        `${file} has no machines that this release can read. Its members may have their own \`stateMachine\``,
-      )
-    })
+    const { machines: stored } = await readSnapshot(reader.rest(), new TimeSlice()).catch(
+      (error: unknown) => {
+        if (isRaftError(error) || terminal.signal.aborted) throw error
+        throw new CommandError(
+          'ERR_BACKUP',
+          `${file} has no machines that this release can read. Its members may have their own \`stateMachine\``,
+        )
+      },
+    )
     // The last frame shows that the backup is complete.
     for await (const _ of data);
     return stored

@@ -415,7 +415,7 @@ export class StateMismatchError extends RaftError {
   }
 }
 
-/** Fatal: the cluster or the backup uses a later version of the application than this code (`ERR_APP_VERSION`). No data is lost. */
+/** Fatal: the cluster or the backup needs a version of the application that this code lacks (`ERR_APP_VERSION`). No data is lost. */
 export class VersionError extends RaftError {
   static override readonly name = 'VersionError'
   /** The version that the data needs. */

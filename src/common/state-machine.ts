@@ -80,7 +80,7 @@ export interface SnapshotView {
  */
 export interface StateMachine<Command = Uint8Array, Result = unknown, Query = void, QueryResult = never> {
   /**
-   * The latest version of the application that this code supports, a positive integer. The version in effect rises to it once
+   * The latest version of the application that this code supports, from 1 to 10,000. The version in effect rises to it once
    * all members support it; until then, behave as the earlier version did. Afterwards, earlier code refuses to start.
    * @defaultValue 1
    */

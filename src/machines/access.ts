@@ -80,7 +80,7 @@ export class MachineAccess {
     const instance = this.find(name)
     assertCaller(instance, client)
     if (client.minVersion <= instance.machine.minVersion) return
-    const refusal = dataRefusal(instance, instance.rows, instance.activeVersion, client.minVersion)
+    const refusal = dataRefusal(instance, instance.rows, instance.upgrade.activeVersion, client.minVersion)
     if (refusal !== null) throw refusal
   }
 

@@ -20,6 +20,7 @@ import { Instance, type InstanceOwner } from './replica/instance.ts'
 import { LeaderWork } from './leader/leader-work.ts'
 import { createMember } from './member.ts'
 import { storedVersion } from './releases/migrations.ts'
+import { MachineUpgrade } from './releases/upgrade.ts'
 import { readSnapshot, writeSnapshot } from './replica/snapshot.ts'
 import { statusOf, warningsOf } from './replica/status.ts'
 import { TimeSlice } from '../common/time-slice.ts'
@@ -39,7 +40,8 @@ export class MachineSet
 {
   readonly version: number
   readonly 'quorate:effects': Effects = {
-    draft: (limits) => new MachineDraft(this.instances, limits),
+    draft: (limits) => new MachineDraft(this.allInstances, limits),
+    upgrade: () => this.upgrade,
     apply: (effect, context) => this.#applyEffect(effect, context),
     migration: () => findMigration(this.instances),
     checkHoldVersion: (holdVersion) => this.#checkHoldVersion(holdVersion),
@@ -53,8 +55,7 @@ export class MachineSet
    * members once it leads and sends its snapshot.
    */
   protected readonly allInstances: Map<string, Instance> = new Map()
-  /** The version in effect. */
-  protected activeVersion = 1
+  protected readonly upgrade: MachineUpgrade
   readonly #slice = new TimeSlice()
   readonly #warnings = new Set<string>()
   readonly #owner: InstanceOwner = {
@@ -62,9 +63,6 @@ export class MachineSet
       this.#attached?.environment.reads.retryWaiting()
       this.#warn(instance)
     },
-    activeVersion: () => this.activeVersion,
-    hasMigration: (version) =>
-      [...this.instances.values()].some(({ machine }) => machine.migrations.has(version)),
     blockers: () => this.#attached?.environment.versions.blockedBy() ?? [],
     dueChanged: () => this.#attached?.leaderWork.changed(),
     log: (...message) => this.#attached?.environment.config.log(...message) ?? false,
@@ -79,6 +77,7 @@ export class MachineSet
 
   constructor(machines: Machines) {
     this.version = versionOf(machines)
+    this.upgrade = new MachineUpgrade(this.instances, this.version)
     for (const [name, { resolved }] of Object.entries(machines).sort(byName))
       this.instances.set(name, this.#instanceOf(name, resolved))
   }
@@ -90,10 +89,9 @@ export class MachineSet
 
   'quorate:attach'(node: MachineHandle, environment: NodeEnvironment): object {
     const { clock } = environment.config
-    const instances = [...this.instances.values()]
     const member = createMember(node, environment, this.#slice)
     const clients = {}
-    for (const instance of instances) {
+    for (const instance of this.instances.values()) {
       const { name, machine } = instance
       // The node is running by now, so an exception in the `client` function must reach its first user and not fail the start.
       const get = once(() => {
@@ -109,14 +107,14 @@ export class MachineSet
     }
     const leaderWork = new LeaderWork(node, environment, {
       timers: () => this.timerInstances(),
-      migration: () => instances.find((one) => this.#needsLeader(one))?.name,
+      migration: () => [...this.allInstances.values()].find((one) => this.#needsLeader(one))?.name,
     })
     this.#slice.clock = clock
     this.#attached = { environment, leaderWork, initialValues: new InitialValues(node, environment), clients }
     for (const instance of this.allInstances.values()) this.#warn(instance)
     this.access = new MachineAccess(node, this.instances, this.#slice, () =>
       Array.from(this.allInstances, ([name, one]) =>
-        statusOf(one, this.activeVersion, this.instances.has(name)),
+        statusOf(one, this.upgrade.activeVersion, this.instances.has(name)),
       ),
     )
     return clients
@@ -127,14 +125,14 @@ export class MachineSet
     return [...this.instances.values()].flatMap((instance) => {
       const { name, machine } = instance
       if (machine.kind !== 'scheduler' || !machine.queries.has('metrics')) return []
-      const jobs = instance.query('metrics', [now], this.activeVersion) as JobMetrics[]
+      const jobs = instance.query('metrics', [now], this.upgrade.activeVersion) as JobMetrics[]
       return jobs.map((job) => Object.assign(job, { machine: name }))
     })
   }
 
   /** Only validates the call. The leader compares versions, because it knows the data on which a command would run. */
   commandVersion(call: MachineCall): number {
-    if (Array.isArray(call) && (call.length === 0 || (call.length === 1 && this.instances.has(call[0]))))
+    if (Array.isArray(call) && (call.length === 0 || (call.length === 1 && this.allInstances.has(call[0]))))
       return 1
     this.#find(call, 'commands')
     return 1
@@ -155,19 +153,26 @@ export class MachineSet
     return instance.query(call[1] as string, call.slice(2), version)
   }
 
-  /** The leader then converts the data of each machine in steps, which are effects like those of commands. */
-  migrate({ version }: VersionContext): void {
-    this.activeVersion = version
+  /**
+   * Follows the version in effect, which may also decrease. The leader then converts the data of each machine in steps, which are
+   * effects like those of commands.
+   */
+  migrate({ version, term }: VersionContext & Partial<ApplyContext>): void {
+    this.upgrade.setActiveVersion(version, term)
+    this.#attached?.environment.reads.retryWaiting()
     this.#owner.dueChanged()
   }
 
   snapshot(): SnapshotView {
-    const stored = new Map(this.#written().map(([name, instance]) => [name, instance.capture()]))
+    const machines = new Map(this.#written().map(([name, instance]) => [name, instance.capture()]))
+    const { activeVersion, requiredVersion } = this.upgrade
+    const stored = { machines, requiredVersion: requiredVersion < activeVersion ? requiredVersion : null }
     return { serialize: () => writeSnapshot(stored, this.#slice) }
   }
 
   async restoreFrom(chunks: AsyncIterable<Uint8Array>, context: VersionContext): Promise<void> {
-    const stored = await readSnapshot(chunks, this.#slice)
+    const { machines: stored, requiredVersion } = await readSnapshot(chunks, this.#slice)
+    this.upgrade.require(requiredVersion ?? context.version)
     for (const name of stored.keys()) this.#instanceOf(name)
     for (const [name, instance] of this.allInstances) instance.restore(stored.get(name))
     this.migrate(context)
@@ -186,12 +191,12 @@ export class MachineSet
 
   /** Returns the machines whose timers this member would fire now as the leader. */
   protected timerInstances(): Instance[] {
-    return [...this.instances.values()].filter((one) => one.firesTimers(one.rows, this.activeVersion))
+    return [...this.instances.values()].filter((one) => one.firesTimers(one.rows, this.upgrade.activeVersion))
   }
 
   #needsLeader(instance: Instance): boolean {
     const lacksValues = !instance.cannotInitialize && !instance.isComplete(instance.store)
-    return lacksValues || instance.isBehind(instance.rows, this.activeVersion)
+    return lacksValues || instance.isBehind(instance.rows, this.upgrade.activeVersion)
   }
 
   #checkHoldVersion(holdVersion: number): void {
@@ -208,7 +213,11 @@ export class MachineSet
   /** Logs each warning once. */
   #warn(instance: Instance): void {
     if (this.#attached === null) return
-    for (const message of warningsOf(instance, this.activeVersion, this.instances.has(instance.name))) {
+    for (const message of warningsOf(
+      instance,
+      this.upgrade.activeVersion,
+      this.instances.has(instance.name),
+    )) {
       if (!this.#warnings.has(message)) this.#owner.log('warn', message, { machine: instance.name })
       this.#warnings.add(message)
     }
@@ -226,7 +235,7 @@ export class MachineSet
   #instanceOf(name: string, machine = unknownMachine): Instance {
     let instance = this.allInstances.get(name)
     if (instance === undefined)
-      this.allInstances.set(name, (instance = new Instance(name, machine, this.#owner)))
+      this.allInstances.set(name, (instance = new Instance(name, machine, this.upgrade, this.#owner)))
     return instance
   }
 

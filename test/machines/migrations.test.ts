@@ -2,18 +2,18 @@ import { defineMachine, type MachineNode, map, type Migration, type Table, table
 import { expect } from 'vitest'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { running, start } from './cluster.ts'
+import { accessOf, running, start } from './cluster.ts'
 
 type Account = { euros: number } | { cents: number }
 type State = { accounts: Table<Account> }
 
-function release(migration?: Migration<State>, migratesTo = 2) {
+function release(migration?: Migration<State>) {
   const bank = defineMachine({
     state: (): State => ({ accounts: table([['initial', { euros: 1 }]]) }),
     commands: {
       open({ state, version }, first: number, count: number) {
         for (let i = first; i < first + count; i++)
-          state.accounts.set(String(i), version < migratesTo ? { euros: 1 } : { cents: 100 })
+          state.accounts.set(String(i), version < 2 ? { euros: 1 } : { cents: 100 })
         return version
       },
       audit() {},
@@ -24,7 +24,7 @@ function release(migration?: Migration<State>, migratesTo = 2) {
         ...new Set(Array.from(state.accounts, ([, row]) => JSON.stringify(row))),
       ],
     },
-    ...(migration && { minVersion: 1, migrations: { [migratesTo]: migration } }),
+    ...(migration && { minVersion: 1, migrations: { 2: migration } }),
   })
   return { bank, other: map<number>() }
 }
@@ -45,6 +45,13 @@ async function startBank(cluster: TestCluster) {
 
 async function rollOut(cluster: TestCluster, migration: Migration<State>): Promise<void> {
   for (const id of cluster.ids) await cluster.restart(id, running(release(migration)))
+}
+
+/** Waits until the members have confirmed another attempt, and it has succeeded. */
+function migrated(cluster: TestCluster): Promise<void> {
+  return cluster.until(() =>
+    cluster.ids.every((id) => accessOf(cluster, id).find('bank').upgrade.requiredVersion === 2),
+  )
 }
 
 const forms: [string, Migration<State>][] = [
@@ -80,8 +87,10 @@ for (const [form, migration] of forms)
       cluster.crash(leader.id)
       await cluster.restart(third, running(release(migration)))
       await (await cluster.leader([survivor, third])).transferLeadership(third)
-      expect(await opened).toBe(2)
+      // The next attempt waits for all members.
+      expect(await opened).toBe(1)
       await cluster.start(leader.id, running(release(migration)))
+      await migrated(cluster)
       for (const id of cluster.ids) expect(await on(id).bank.shapes()).toEqual(after)
       expect(cluster.ids.flatMap((id) => cluster.host(id).eventsOf('stateMismatch'))).toEqual([])
     },
@@ -101,6 +110,7 @@ for (const caller of ['member', 'client'])
     await cluster.until(() => cluster.node(2).status().version === 2)
     cluster.latencyMs = 10
     await cluster.elect(1)
+    await cluster.sleep(500)
     const { bank, other } =
       caller === 'member' ? on(2) : (await connectTo(cluster, release(migration))).machines
     const waiting = Array.from({ length: 600 }, (_, i) =>
@@ -137,12 +147,6 @@ clusterTest('a command that times out during a migration is refused', async (clu
     reason: 'migrating',
     applied: 'no',
   })
-  // A release with another migration ends it, and the old data is in service again.
-  await rollOut(cluster, cents)
-  expect(await on(1).bank.open(0, 1)).toBe(1)
-  await rollOut(cluster, { ...cents, name: 'endless' })
-  await on(1).bank.open(0, 1)
-  expect(await on(1).bank.shapes()).toEqual(after)
 })
 
 clusterTest(
@@ -163,7 +167,7 @@ clusterTest(
     await cluster.sleep(50)
     expect(cluster.node(2).status().lastIndex).toBeLessThan(lastIndex + 5)
     await rollOut(cluster, cents)
-    await on(2).bank.audit()
+    await migrated(cluster)
     expect(await on(2).bank.shapes()).toEqual(after)
   },
 )
@@ -196,9 +200,9 @@ clusterTest('a corrected migration does not continue a retry of the faulty one',
   await cluster.restart(3, running(release(cents)))
   await on(3).bank.shapes()
   await cluster.node(1).transferLeadership(2)
-  await cluster.sleep(20)
+  await cluster.until(() => accessOf(cluster, 2).find('bank').rows.staged !== null)
   await cluster.node(2).transferLeadership(3)
-  await on(3).bank.open(0, 1)
+  await migrated(cluster)
   expect(await on(3).bank.shapes()).toEqual(after)
 })
 
@@ -214,7 +218,7 @@ clusterTest('a corrected migration does not continue one that has not ended', as
   await cluster.until(() => cluster.node(1).status().version === 2)
   await cluster.sleep(100)
   await rollOut(cluster, cents)
-  await on(1).bank.open(1000, 1)
+  await migrated(cluster)
   expect(await on(1).bank.shapes()).toEqual(after)
 })
 
@@ -223,26 +227,11 @@ clusterTest('a renamed correction stops no member, and is reported', async (clus
   expect(await failMigration(cluster, miscounted)).toContain('the same version and the name "cents"')
   await cluster.restart(3, running(release({ ...cents, name: 'all-cents' })))
   await cluster.elect(3)
-  await on(3).bank.open(0, 1)
+  await cluster.sleep(1000)
   expect(cluster.host(3).warnings.join()).toContain(
     `it was started as "cents", which the leader's release lacks`,
   )
   for (const id of cluster.ids) expect(await on(id).bank.shapes()).toEqual(before)
-})
-
-clusterTest('a correction under the next version runs once all members have it', async (cluster) => {
-  const on = await startBank(cluster)
-  await failMigration(cluster, miscounted)
-  await cluster.restart(3, running(release(cents, 3)))
-  await cluster.elect(3)
-  await cluster.sleep(100)
-  for (const id of [1, 2]) {
-    expect(await on(id).bank.shapes()).toEqual(before)
-    await cluster.restart(id, running(release(cents, 3)))
-  }
-  await cluster.until(() => cluster.node(3).status().version === 3)
-  await on(3).bank.audit()
-  expect(await on(3).bank.shapes()).toEqual([3, '{"cents":100}'])
 })
 
 type Untyped = Record<string, unknown>
@@ -265,7 +254,7 @@ for (const [mistake, migration, problem] of [
 clusterTest('a row function that lacks its `return` changes no data', async (cluster) => {
   const on = await startBank(cluster)
   const migration = { name: 'cents', rows: { accounts: (row: Account) => void toCents(row) } }
-  expect(await failMigration(cluster, migration)).toContain('has neither changed nor returned any row')
+  expect(await failMigration(cluster, migration as never)).toContain('the function returned nothing')
   expect(await on(1).bank.shapes()).toEqual(before)
 })
 
@@ -273,8 +262,9 @@ clusterTest(
   'a row function may change a single row in place, in the first of many steps',
   async (cluster) => {
     const on = await startBank(cluster)
-    const accounts = (row: Account, key: string): void => {
+    const accounts = (row: Account, key: string): Account => {
       if (key === '0') Object.assign(row, { euros: 2 })
+      return row
     }
     await rollOut(cluster, { name: 'gift', rows: { accounts } })
     await cluster.until(() => cluster.node(1).status().version === 2)

@@ -209,31 +209,6 @@ clusterTest('a release that lacks a migration of the data is paused', async (clu
   await expect(on(2).bank.load()).rejects.toMatchObject(lacking)
 })
 
-clusterTest('a migration does not start while the release lacks the one before it', async (cluster) => {
-  const withCurrency = (earlier: { 2?: { name: string; rows: { accounts: typeof toCents } } }) => ({
-    bank: defineMachine({
-      state: () => ({ accounts: table<Account & { currency?: string }>() }),
-      commands: {},
-      queries: { load: ({ state }) => state.accounts.get('ann') },
-      migrations: {
-        ...earlier,
-        3: { name: 'currency', rows: { accounts: (row) => ({ ...row, currency: 'EUR' }) } },
-      },
-    }),
-  })
-  const on = await start(cluster, release())
-  await on(1).bank.deposit(5)
-  await deploy(cluster, withCurrency({}))
-  await cluster.until(() => cluster.node(1).status().version === 3)
-  await cluster.sleep(2000)
-  await expect(on(1).bank.load()).rejects.toMatchObject(
-    refused('incompatible-data', 'the release has no migration for version 2'),
-  )
-  expect(accessOf(cluster, 1).statuses()[0]?.migration?.failure).toContain('has none for version 2')
-  await deploy(cluster, withCurrency({ 2: { name: 'cents', rows: { accounts: toCents } } }))
-  expect(await on(1).bank.load()).toEqual({ cents: 500, currency: 'EUR' })
-})
-
 clusterTest('a migration that never ends on the initial state pauses only its machine', async (cluster) => {
   const endless = defineMachine({
     state: () => ({}),

@@ -30,6 +30,7 @@ const operation = fc.oneof(
     formatLevel: id,
     confIndex: fc.option(positive),
   }),
+  fc.record({ type: fc.constant('revertVersion'), version: id }),
   fc.record({ type: fc.constant('openSession'), nonce: id }),
   fc.record({ type: fc.constant('closeSession'), session: id }),
   fc.record({ type: fc.constant('admit'), node: id, storageId: id }),

@@ -3,6 +3,7 @@
 import { OptionsError } from '../../core/errors.ts'
 import { assertInteger, assertKnownOptions, isObject } from '../../core/validate.ts'
 import type { ApplyContext } from '../../common/state-machine.ts'
+import { assertVersion } from '../../common/version-range.ts'
 import type { ClientContext, MachineClient } from './client.ts'
 import type { CallerSignatures, DeepReadonly, SchemasFor, HandlersFor } from './handler-types.ts'
 import type { HistoryOptions } from '../watch/history.ts'
@@ -15,6 +16,8 @@ import type { TimerOptions } from '../data/timers.ts'
 export interface CommandContext<State, Event = unknown> extends ApplyContext {
   /** Change it in place. The changes take effect when the function returns, and are discarded if it throws. */
   readonly state: State
+  /** The version that the machine's data has reached. It rises once a migration has completed, and never decreases. */
+  readonly version: number
   /** Appends a copy of `event` to the history that watchers read, unless the function throws. */
   readonly emit: (event: Event) => void
   /** Has `onTimer` called with `key` once the time has come. It replaces a pending timer with the same key. */
@@ -29,7 +32,7 @@ export interface QueryContext<State> {
   readonly state: DeepReadonly<State>
   /** The position of the last event that the state reflects. A watcher that starts after it misses nothing. */
   readonly position: string
-  /** The version in effect, or the one before a migration that this machine has yet to complete. */
+  /** See {@link CommandContext.version}. */
   readonly version: number
 }
 
@@ -86,7 +89,7 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client, Sche
   readonly minVersion?: number | undefined
   /**
    * Converts the data when a version is activated, once all members run a release that has it. A new cluster runs every
-   * migration on the initial state.
+   * migration on the initial state. The versions of all machines together are consecutive, from 2 to at most 10,000.
    */
   readonly migrations?: Uninferred<Readonly<Record<number, Migration<State>>>> | undefined
   /** Limits the events that each member retains for watchers. */
@@ -215,12 +218,7 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
   const migrations = new Map<number, AnyMigration>()
   // The integer keys of an object are in ascending order.
   for (const [version, migration] of Object.entries(definition.migrations ?? {})) {
-    assertInteger(
-      'migrations',
-      Number(version),
-      2,
-      'Name each migration after the version that it converts to',
-    )
+    assertVersion('migrations', Number(version), 2)
     const option = `migrations.${version}`
     for (const one of functionsOf(option, migration)) assertSynchronous(option, one)
     migrations.set(Number(version), migration)

@@ -25,12 +25,11 @@ import {
   type Attempt,
   failureOf,
   failureWrites,
-  nextMigration,
   progressOf,
   runStep,
+  storedVersion,
   toAttempt,
   versionWrites,
-  visibleVersion,
 } from '../releases/migrations.ts'
 import { validateArguments } from '../api/schema.ts'
 import { refusePromise } from '../api/synchronous.ts'
@@ -195,9 +194,9 @@ export class MachineDraft implements Draft {
     return null
   }
 
-  /** Runs the next step of the machine's migration, or records that it has none for the version in effect. */
+  /** Runs the next step of the machine's migration, discards an abandoned attempt, or records a version that needs no migration. */
   #migrate(instance: Instance, entry: ApplyContext): Uint8Array {
-    const { name, machine } = instance
+    const { name, upgrade } = instance
     const { version, term } = entry
     const { clock, maxEffectBytes } = this.#limits
     const rows = this.#current(instance)
@@ -206,26 +205,27 @@ export class MachineDraft implements Draft {
     const fail = (attempt: Attempt, problem: string, error?: unknown): Uint8Array => {
       const message = `The migration of ${name} to version ${attempt.version} has failed: ${problem}`
       const advice = `Deploy a corrected migration with the same version and the name ${JSON.stringify(attempt.name)}`
-      instance.failedAtVersion = version
+      instance.failedVersion = attempt.version
       instance.logError(`${message}. The data is unchanged. ${advice}`, error)
       return finish('failed', 'discard', failureWrites(attempt, message))
     }
-    if (!instance.isBehind(rows, version)) return encodeEffect(toOutcome('idle'), [])
-    const next = nextMigration(machine, rows.store, version)
-    const progress = rows.staged === null ? undefined : progressOf(rows.staged)
-    const earlier = progress ?? failureOf(rows.store)
-    const isSame = earlier?.version === next?.[0] && earlier?.name === next?.[1].name
-    // The release of the earlier attempt may be running until a later version is activated. If the data reached that version
-    // without its migration, all members with that release would stop, and the cluster could lose its quorum in mid-rollout.
-    if (earlier?.activeVersion === version && !isSame)
-      return fail(
-        earlier,
-        `it was started as ${JSON.stringify(earlier.name)}, which the leader's release lacks`,
-      )
-    if (next === null) return finish('idle', 'discard', versionWrites(version))
+    const next = instance.dueMigration(rows.store, version)
     // A correction has the name of the faulty migration, so a leader cannot tell which code its predecessor has run. If it
     // continued that leader's copy, it could publish rows that the faulty code has converted.
-    if (progress !== undefined && progress.term !== term) return finish('idle', 'discard', [])
+    if (rows.staged !== null && (next === null || progressOf(rows.staged)?.term !== term))
+      return finish('idle', 'discard', [])
+    const reached = instance.versionToRecord(rows.store)
+    if (reached !== null) return finish('idle', 'discard', versionWrites(reached))
+    if (next === null) return encodeEffect(toOutcome('idle'), [])
+    if (next[0] > upgrade.confirmedVersion(term))
+      throw new RefusedError('version-not-active', `The members have yet to confirm version ${next[0]}`)
+    // Members with the faulty release confirm the same version, but could not run on the result of another migration.
+    const failure = failureOf(rows.store)
+    if (failure?.version === next[0] && failure.name !== next[1].name)
+      return fail(
+        failure,
+        `it was started as ${JSON.stringify(failure.name)}, which the leader's release lacks`,
+      )
     const label = `The migration of ${name} to version ${next[0]}`
     const step = (): Candidate => {
       const endsAt = clock.now() + timeSliceMs
@@ -233,7 +233,7 @@ export class MachineDraft implements Draft {
       const maxCharacters = Math.min(maxCharactersPerStep, maxEffectBytes / 16)
       const isFull = (characters: number): boolean => characters > maxCharacters || clock.now() >= endsAt
       const [store, initial] = instance.complete(rows.staged ?? rows.store, version)
-      const { writes, isDone } = runStep(name, store, next, entry, { onAccess: this.#assertInTime, isFull })
+      const { writes, isDone } = runStep(name, store, next, term, { onAccess: this.#assertInTime, isFull })
       const outcome: MigrationOutcome = isDone ? 'published' : 'staged'
       return this.#check(label, toOutcome(outcome), [
         name,
@@ -245,7 +245,7 @@ export class MachineDraft implements Draft {
     try {
       return this.#commit(instance, this.#attempt(instance, 'migration', step))
     } catch (error) {
-      return fail(toAttempt(next, entry), withoutFix(error).slice(0, 500), error)
+      return fail(toAttempt(next, term), withoutFix(error).slice(0, 500), error)
     }
   }
 
@@ -259,9 +259,9 @@ export class MachineDraft implements Draft {
     entry: ApplyContext,
     handler: (context: CommandContext<unknown>) => unknown,
   ): Candidate {
-    const { name, machine } = instance
+    const { name } = instance
     const [store, initial] = instance.complete(this.#current(instance).store, entry.version)
-    const version = visibleVersion(machine, store, entry.version)
+    const version = storedVersion(store)
     const context = version === entry.version ? entry : { ...entry, version }
     const { outcome, writes, events } = runHandler(
       instance,

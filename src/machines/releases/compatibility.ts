@@ -32,6 +32,11 @@ export function dataRefusal(
       'incompatible-data',
       `The machine ${name} is paused, because its data has had the migration to version ${version}, which this release lacks`,
     )
+  if (instance.conflict !== null)
+    return new RefusedError(
+      'incompatible-data',
+      `The machine ${name} is paused, because ${instance.conflict}`,
+    )
   const changed = findChangedField(initial, store)
   // A migration that has yet to run may convert the field.
   const required = Math.max(minVersion, changed === undefined ? machine.minVersion : machine.version)
@@ -46,11 +51,11 @@ export function dataRefusal(
   const problem = `The machine ${name} is paused until its data has version ${required} instead of ${version}`
   if (rows.staged === null && failureOf(store) !== undefined)
     return new RefusedError('incompatible-data', `${problem}, and the migration has failed`)
-  const missing = instance.missingVersion(store)
-  if (missing !== null)
+  const first = instance.upgrade.firstPending()?.instance ?? instance
+  if (first !== instance && first.rows.staged === null && failureOf(first.store) !== undefined)
     return new RefusedError(
       'incompatible-data',
-      `${problem}, and the release has no migration for version ${missing}`,
+      `${problem}, and the preceding migration of ${first.name} has failed`,
     )
   const blockers = activeVersion < required ? instance.blockers() : []
   if (blockers.length > 0)

@@ -14,7 +14,6 @@ import { describeValue, OptionsError } from '../../core/errors.ts'
 import { isObject } from '../../core/validate.ts'
 import { parseValue, stringifyRow } from '../../common/codecs.ts'
 import { withoutFix } from '../../common/errors.ts'
-import type { ApplyContext } from '../../common/state-machine.ts'
 import { callRowFunction, type RowFunction } from './row-function.ts'
 import { deletionWrites, hasInitialized, initializedWrite } from './declarations.ts'
 import { Store, type Write } from '../data/store.ts'
@@ -39,21 +38,18 @@ type RowOf<State, Name> = State extends unknown
  * Converts the data of a machine to the next version. If it throws, the data stays as it was. Like a command, it is synchronous,
  * has no side effects, and may run more than once.
  *
- * The `name` must not be empty, and is stored with the data. A member whose code has another migration for the same version stops.
+ * The `name` must not be empty, and is stored with the data. A member whose code has another migration for the same version refuses to start.
  */
 export type Migration<State> =
   /**
-   * Converts tables of any size. Each function returns the new row, or nothing if it has changed the row in place. A result that
-   * is probably a mistake, such as `null`, a part of the row, or a number for an object, fails the migration.
+   * Converts tables of any size. Each function returns the row, even if it has changed it in place or not at all. A result that
+   * is probably a mistake, such as `undefined`, `null`, a part of the row, or a number for an object, fails the migration.
    */
   | {
       readonly name: string
       /** A function for each table to convert, by the name of the table. */
       readonly rows: {
-        readonly [Name in TableNames<State>]?: (
-          row: RowOf<State, Name>,
-          key: string,
-        ) => RowOf<State, Name> | void
+        readonly [Name in TableNames<State>]?: (row: RowOf<State, Name>, key: string) => RowOf<State, Name>
       }
     }
   /**
@@ -90,8 +86,6 @@ export interface Shape {
 export interface Attempt {
   readonly version: number
   readonly name: string
-  /** The version that was in effect, which is higher if a release has brought several migrations. */
-  readonly activeVersion: number
   /** The term of the leader that has run the latest step. */
   readonly term: number
 }
@@ -102,8 +96,6 @@ export interface StepLimits {
   /** Returns whether a step whose rows have this many characters should end. */
   readonly isFull: (characters: number) => boolean
 }
-
-type EntryContext = Pick<ApplyContext, 'version' | 'term'>
 
 const maxInitialSteps = 1000
 const unlimited: StepLimits = { onAccess() {}, isFull: () => false }
@@ -135,8 +127,8 @@ export function failureOf(store: Store): (Attempt & { readonly message: string }
   return readMeta(store, 'failure') as ReturnType<typeof failureOf>
 }
 
-export function failureWrites({ version, name, activeVersion, term }: Attempt, message: string): Write[] {
-  return [meta('failure', { version, name, activeVersion, term, message })]
+export function failureWrites({ version, name, term }: Attempt, message: string): Write[] {
+  return [meta('failure', { version, name, term, message })]
 }
 
 export function progressOf(staged: Store): (Attempt & { readonly cursor: unknown }) | undefined {
@@ -153,11 +145,6 @@ export function nextMigration(
   const stored = storedVersion(store)
   for (const entry of migrations) if (entry[0] > stored && entry[0] <= version) return entry
   return null
-}
-
-/** Returns the version that commands and queries see. It stays before a migration that is in progress or has failed. */
-export function visibleVersion(shape: Shape, store: Store, version: number): number {
-  return (nextMigration(shape, store, version)?.[0] ?? Math.max(version, shape.minVersion) + 1) - 1
 }
 
 /** Records that the data needs no migration up to `version`. */
@@ -179,6 +166,7 @@ export function initialStore(name: string, shape: Shape): Store {
  * A stored field always takes precedence, or else an edit of `state()` would change data. A machine that has never been
  * written to also has its migrations up to the version in effect, and at least to its `minVersion`. It has no earlier data
  * to protect, so it need not wait for an activation.
+ * @param recordableVersion - see `MachineUpgrade.recordableVersion`
  */
 export function withInitialFields(
   name: string,
@@ -186,6 +174,7 @@ export function withInitialFields(
   initial: Store,
   stored: Store,
   activeVersion: number,
+  recordableVersion: number,
 ): [Store, Write[]] {
   const version = Math.max(activeVersion, shape.minVersion)
   const store = stored.clone()
@@ -212,7 +201,7 @@ export function withInitialFields(
       for (let isDone = false; !isDone;) {
         // A migration that never ends would block the event loop. As an ordinary migration, it shows in the status instead.
         if (steps.length === maxInitialSteps) return [store, writes]
-        const step = runStep(name, staged, next, { version, term: 0 }, unlimited)
+        const step = runStep(name, staged, next, 0, unlimited)
         staged.apply(step.writes)
         steps.push(step.writes)
         isDone = step.isDone
@@ -224,12 +213,12 @@ export function withInitialFields(
     // All steps become part of one effect, whose size is limited and which needs no cursors.
     write(steps.flat().filter(([table, key]) => table !== 'meta' || key !== 'progress'))
   }
-  write(versionWrites(version))
+  write(versionWrites(Math.max(storedVersion(store), recordableVersion)))
   return [store, writes]
 }
 
-export function toAttempt([version, { name }]: [number, AnyMigration], entry: EntryContext): Attempt {
-  return { version, name, activeVersion: entry.version, term: entry.term }
+export function toAttempt([version, { name }]: [number, AnyMigration], term: number): Attempt {
+  return { version, name, term }
 }
 
 /**
@@ -240,7 +229,7 @@ export function runStep(
   name: string,
   store: Store,
   [version, migration]: [number, AnyMigration],
-  entry: EntryContext,
+  term: number,
   limits: StepLimits,
 ): { writes: Write[]; isDone: boolean } {
   const cursor = progressOf(store)?.cursor
@@ -267,19 +256,19 @@ export function runStep(
   }
   const isDone = next === undefined
   writes.push(
-    meta('progress', isDone ? undefined : { ...toAttempt([version, migration], entry), cursor: next }),
+    meta('progress', isDone ? undefined : { ...toAttempt([version, migration], term), cursor: next }),
   )
   if (isDone) writes.push(meta(`migration/${version}`, migration.name), ...versionWrites(version))
   return { writes, isDone }
 }
 
-type RowCursor = readonly [field: string, key: string, hasConverted?: boolean]
+type RowCursor = readonly [field: string, key: string]
 
 /** Adds converted rows to `writes`, and returns the position of the next row if there is one. */
 function convertRows(
   store: Store,
   converters: RowConverters,
-  [firstField, firstKey, hasConvertedFirst = false]: RowCursor | undefined = ['', ''],
+  [firstField, firstKey]: RowCursor | undefined = ['', ''],
   { isFull }: StepLimits,
   writes: Write[],
 ): RowCursor | undefined {
@@ -288,17 +277,11 @@ function convertRows(
     if (!isTable(store, field)) throw new TypeError(`the state has no table ${field}`)
     if (field < firstField) continue
     const table = `state.${field}`
-    const rows = store.rows(table)
-    let hasConverted = field === firstField && hasConvertedFirst
-    for (const [key, text] of rows.entries(field === firstField ? firstKey : '')) {
-      if (writes.length > 0 && isFull(characters + key.length + text.length))
-        return [field, key, hasConverted]
+    for (const [key, text] of store.rows(table).entries(field === firstField ? firstKey : '')) {
+      if (writes.length > 0 && isFull(characters + key.length + text.length)) return [field, key]
       let converted: string
       try {
-        const row = parseValue(text)
-        const result = callRowFunction(convert, row, key)
-        converted = stringifyRow(result ?? row)
-        hasConverted ||= result !== undefined || converted !== text
+        converted = stringifyRow(callRowFunction(convert, parseValue(text), key))
       } catch (cause) {
         const location = `in the row ${JSON.stringify(key.slice(0, 100))} of ${table}`
         throw new Error(`${withoutFix(cause).slice(0, 300)} (${location})`, { cause })
@@ -306,10 +289,6 @@ function convertRows(
       writes.push([table, key, converted])
       characters += table.length + key.length + converted.length
     }
-    if (rows.size > 0 && !hasConverted)
-      throw new TypeError(
-        `the function for ${field} has neither changed nor returned any row, so it probably lacks a \`return\`. Return the row even if it needs no change`,
-      )
   }
   return undefined
 }
@@ -317,20 +296,26 @@ function convertRows(
 /**
  * Two branches of an application may each add a migration with the same version. The one that is deployed second would never
  * run, and its commands would then misread the data.
- * @throws if the code has a migration that the data should have had, and has not
+ * @returns a description of a migration up to `maxVersion` that the data should have had, and has not
  */
-export function assertSameMigrations(name: string, { migrations }: Shape, store: Store): void {
+export function findConflict(
+  name: string,
+  { migrations }: Shape,
+  store: Store,
+  maxVersion = Infinity,
+): string | null {
   for (const [version, migration] of migrations) {
     const applied = readMeta(store, `migration/${version}`)
-    if (version > storedVersion(store) || applied === migration.name) continue
+    if (version > Math.min(storedVersion(store), maxVersion) || applied === migration.name) continue
     const had =
       applied === undefined ? 'without a migration' : `with the migration ${JSON.stringify(applied)}`
-    throw new Error(
+    return (
       `the data of ${name} has reached version ${version} ${had}, but this release has the migration ` +
-        `${JSON.stringify(migration.name)} for that version. The data is unchanged. ` +
-        'If the migration was only renamed, restore its name. Give a new one the next unused version',
+      `${JSON.stringify(migration.name)} for that version. The data is unchanged. ` +
+      'If the migration was only renamed, restore its name. Give a new one the next unused version'
     )
   }
+  return null
 }
 
 function meta(key: string, value: unknown): Write {

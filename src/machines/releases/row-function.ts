@@ -9,7 +9,7 @@ import { refusePromise } from '../api/synchronous.ts'
 export type RowFunction = (row: unknown, key: string) => unknown
 
 /**
- * Returns the new row, or `undefined` if the function has returned nothing.
+ * Returns the new row.
  * @throws TypeError if the result is probably a mistake, or whatever the function throws
  */
 export function callRowFunction(convert: RowFunction, row: unknown, key: string): unknown {
@@ -20,14 +20,14 @@ export function callRowFunction(convert: RowFunction, row: unknown, key: string)
   const mistake = findMistake(row, result, formerParts)
   if (mistake === null) return result
   throw new TypeError(
-    `the function returned ${mistake}. Return the whole new row. To delete rows or to store such a value, use a migration with \`step\``,
+    `the function returned ${mistake}. Return the whole row, even if it is unchanged or was changed in place. To delete rows or to store such a value, use a migration with \`step\``,
   )
 }
 
 function findMistake(row: unknown, result: unknown, formerParts: ReadonlySet<unknown>): string | null {
   if (result === null) return 'null'
-  if (!isObject(row)) return result === undefined ? 'nothing for a row that cannot be changed in place' : null
-  if (result === undefined) return null
+  if (result === undefined) return 'nothing'
+  if (!isObject(row)) return null
   if (!isObject(result)) return `a ${typeof result} for a row that is an object`
   if (Array.isArray(result) && !(Symbol.iterator in row)) return 'an array for a row that is an object'
   return formerParts.has(result) || objectsIn(row).has(result) ? 'a part of the row' : null

@@ -13,15 +13,16 @@ import { applyChange, type Change, type MachineRows } from './effect.ts'
 import { copyRejection, tooSlowError, withoutProperties } from '../api/errors.ts'
 import { History } from '../watch/history.ts'
 import {
-  assertSameMigrations,
+  type AnyMigration,
   dataVersion,
   failureOf,
+  findConflict,
   initialStore,
   nextMigration,
   storedVersion,
-  visibleVersion,
   withInitialFields,
 } from '../releases/migrations.ts'
+import type { MachineUpgrade } from '../releases/upgrade.ts'
 import { RetryLimiter } from '../leader/retry-limiter.ts'
 import { validateArguments } from '../api/schema.ts'
 import type { StoredMachine } from './snapshot.ts'
@@ -35,9 +36,6 @@ export interface InstanceOwner {
   dueChanged(): void
   /** Reports that the applied data has other fields or another version, or that a migration has failed. */
   shapeChanged(instance: Instance): void
-  activeVersion(): number
-  /** Returns whether any machine of this release has a migration for the version. */
-  hasMigration(version: number): boolean
   /** Returns the names of the members that prevent the activation of a version. */
   blockers(): readonly string[]
   /** Returns false if the message was not logged, as before the node has started. */
@@ -51,13 +49,14 @@ const maxProblemLength = 500
 export class Instance {
   readonly name: string
   readonly machine: ResolvedMachine
+  readonly upgrade: MachineUpgrade
   readonly signatures: Signatures
   /** The result of `state()`. */
   readonly initial: Store
   readonly history: History
   readonly waiting: WaitingCursors = new WaitingCursors()
-  /** The version in effect when a migration last failed in this process. Another process may have corrected code, and tries it again. */
-  failedAtVersion = 0
+  /** The version of the migration that last failed in this process. Another process may have corrected code, and tries it again. */
+  failedVersion = 0
   /** Identifies the latest timer or migration that was too slow in this process. */
   tooSlow: string | null = null
   readonly retries: RetryLimiter = new RetryLimiter()
@@ -70,12 +69,14 @@ export class Instance {
   #view: { readonly version: number; readonly store: Store } | null = null
   #isServable = false
   #dataVersion = 1
+  #conflict: string | null = null
   #hasWarned = false
   #queryDeadline = 0
 
-  constructor(name: string, machine: ResolvedMachine, owner: InstanceOwner) {
+  constructor(name: string, machine: ResolvedMachine, upgrade: MachineUpgrade, owner: InstanceOwner) {
     this.name = name
     this.machine = machine
+    this.upgrade = upgrade
     this.signatures = {
       ...machine,
       validate: (method, args) => validateArguments(this, 'memberSchemas', method, args),
@@ -105,9 +106,9 @@ export class Instance {
     return this.#isServable
   }
 
-  /** The version in effect, as of the applied state. */
-  get activeVersion(): number {
-    return this.#owner.activeVersion()
+  /** Describes a migration of this release whose version the applied data has reached in another way. */
+  get conflict(): string | null {
+    return this.#conflict
   }
 
   blockers(): readonly string[] {
@@ -126,44 +127,59 @@ export class Instance {
   }
 
   /** Returns whether the leader has yet to bring the rows to `version`, and can. */
-  isBehind({ store, staged }: Readonly<MachineRows>, version: number): boolean {
-    const stored = storedVersion(store)
-    if (stored === 0 || stored >= version) return false
-    if (staged !== null) return true
-    if (this.missingVersion(store) !== null) return false
-    return this.failedAtVersion !== version || failureOf(store) === undefined
-  }
-
-  /**
-   * Returns a version that precedes the next migration of the data, and for which the release has no migration. If that one
-   * was this machine's and has been deleted, the next one would misread the rows.
-   */
-  missingVersion(store: Store): number | null {
-    const next = nextMigration(this.machine, store, Infinity)
-    // The correction of a failed migration may have moved to a later version.
-    if (next === null || failureOf(store)?.name === next[1].name) return null
-    for (let version = Math.max(1, storedVersion(store)) + 1; version < next[0]; version++)
-      if (!this.#owner.hasMigration(version)) return version
-    return null
+  isBehind(rows: Readonly<MachineRows>, version: number): boolean {
+    return this.isMigrating(rows, version) || this.versionToRecord(rows.store) !== null
   }
 
   /** Returns whether commands and timers must wait for a migration. */
-  isMigrating(rows: Readonly<MachineRows>, version: number): boolean {
-    if (rows.staged !== null) return true
-    return nextMigration(this.machine, rows.store, version) !== null && this.isBehind(rows, version)
+  isMigrating({ store, staged }: Readonly<MachineRows>, version: number): boolean {
+    return staged !== null || this.dueMigration(store, version) !== null
+  }
+
+  /** Returns the migration up to `version` that this process would run now as the leader. */
+  dueMigration(store: Store, version: number): [number, AnyMigration] | null {
+    const next = nextMigration(this.machine, store, version)
+    if (next === null || this.#conflict !== null) return null
+    if (this.failedVersion === next[0] && failureOf(store) !== undefined) return null
+    const first = this.upgrade.firstPending()
+    return first?.instance === this && first.version === next[0] ? next : null
+  }
+
+  /**
+   * Returns the version that the data has without a further migration, if the leader should record it. That also deletes the
+   * record of a failure whose migration has been rolled back.
+   */
+  versionToRecord(store: Store): number | null {
+    const stored = storedVersion(store)
+    const recordable = this.upgrade.recordableVersion(this.name)
+    const reached = (nextMigration(this.machine, store, recordable)?.[0] ?? recordable + 1) - 1
+    const failure = failureOf(store)
+    if (failure === undefined) return stored > 0 && reached > stored ? reached : null
+    // The required version cannot be rolled back. If the data reached it without its migration, the members that have one would stop.
+    const isPending =
+      this.machine.migrations.has(failure.version) || failure.version === this.upgrade.requiredVersion
+    return isPending ? null : Math.max(stored, reached)
   }
 
   /** Returns the store with the initial fields that it lacks, and the writes that add them. */
   complete(store: Store, version: number): readonly [Store, readonly Write[]] {
     return this.isComplete(store)
       ? [store, noWrites]
-      : withInitialFields(this.name, this.machine, this.initial, store, version)
+      : withInitialFields(
+          this.name,
+          this.machine,
+          this.initial,
+          store,
+          version,
+          this.upgrade.recordableVersion(this.name),
+        )
   }
 
-  /** @throws if the change shows that the data has had other migrations than those of this release */
+  /** @throws if the change shows that the data had other migrations than those of this release when the member started */
   apply(change: Change, { revision, timestamp }: ApplyContext): void {
     const [, type, writes, events] = change
     applyChange(this.#rows, change)
+    if (type === 'publish') this.upgrade.require(storedVersion(this.store))
     this.#view = null
     // The first command of a machine may also store its initial values, whose version its events then have.
     if (type !== 'stage' && writes.some(([table]) => table === 'meta')) this.#shapeChanged()
@@ -196,11 +212,7 @@ export class Instance {
     const query = this.machine.queries.get(method) as (...args: unknown[]) => unknown
     const store = this.view(version)
     const transaction = this.begin(store, this.#assertQueryInTime)
-    const context = new LazyQueryContext(
-      transaction.state,
-      visibleVersion(this.machine, store, version),
-      this.history,
-    )
+    const context = new LazyQueryContext(transaction.state, storedVersion(store), this.history)
     try {
       const result = copyValue(refusePromise(query(context, ...args)))
       // The application may have caught the exception of a table.
@@ -243,7 +255,7 @@ export class Instance {
 
   /**
    * @param stored - `undefined` if the snapshot is from before the first write to the machine
-   * @throws if the data has had other migrations than those of this release
+   * @throws if the data had other migrations than those of this release when the member started
    */
   restore(stored: StoredMachine | undefined): void {
     const next = this.history.last + 1
@@ -268,12 +280,15 @@ export class Instance {
   #understands(store: Store): boolean {
     const version = dataVersion(store)
     const isInRange = version >= this.machine.minVersion && version <= this.machine.version
-    return isInRange && findChangedField(this.initial, store) === undefined
+    return isInRange && this.#conflict === null && findChangedField(this.initial, store) === undefined
   }
 
   #shapeChanged(): void {
     this.#dataVersion = dataVersion(this.store)
-    assertSameMigrations(this.name, this.machine, this.store)
+    // A later conflict only pauses the machine. It may affect a majority of the members at once, in the middle of a rollout.
+    const conflictAtStart = findConflict(this.name, this.machine, this.store, this.upgrade.versionAtStart)
+    if (conflictAtStart !== null) throw new Error(conflictAtStart)
+    this.#conflict = findConflict(this.name, this.machine, this.store)
     this.#isServable = this.isComplete(this.store) && this.#understands(this.store)
     this.#owner.shapeChanged(this)
   }

@@ -17,8 +17,15 @@ export interface StoredMachine extends MachineRows {
   readonly lastEvent: number
 }
 
+export interface StoredMachines {
+  readonly machines: ReadonlyMap<string, StoredMachine>
+  /** `null` if it is the version in effect. */
+  readonly requiredVersion: number | null
+}
+
 type SnapshotRecord =
   | readonly ['format', format: number]
+  | readonly ['required', version: number]
   | readonly ['machine', name: string, lastEvent: number]
   | readonly ['rows' | 'staged', table: string, rows: [key: string, text: string][]]
   | readonly ['events', events: StoredEvent[]]
@@ -28,11 +35,8 @@ type SnapshotRecord =
 const recordBytes = 64 * 1024
 const itemBytes = 32
 
-export async function* writeSnapshot(
-  machines: ReadonlyMap<string, StoredMachine>,
-  slice: TimeSlice,
-): AsyncGenerator<Uint8Array> {
-  for (const record of recordsOf(machines)) {
+export async function* writeSnapshot(stored: StoredMachines, slice: TimeSlice): AsyncGenerator<Uint8Array> {
+  for (const record of recordsOf(stored)) {
     const bytes = encodeText(JSON.stringify(record))
     yield encodeUint32(bytes.length)
     yield bytes
@@ -40,8 +44,9 @@ export async function* writeSnapshot(
   }
 }
 
-function* recordsOf(machines: ReadonlyMap<string, StoredMachine>): Generator<SnapshotRecord> {
+function* recordsOf({ machines, requiredVersion }: StoredMachines): Generator<SnapshotRecord> {
   yield ['format', format]
+  if (requiredVersion !== null) yield ['required', requiredVersion]
   for (const [name, { store, staged, events, lastEvent }] of machines) {
     yield ['machine', name, lastEvent]
     yield* rowsOf('rows', store)
@@ -72,9 +77,10 @@ function* batches<T>(items: Iterable<T>, sizeOf: (item: T) => number): Generator
 }
 
 /** Reads the output of {@link writeSnapshot}, which may be split at any byte. */
-export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<Map<string, StoredMachine>> {
+export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<StoredMachines> {
   const reader = new ChunkReader(chunks)
   const machines = new Map<string, StoredMachine>()
+  let requiredVersion: number | null = null
   let machine: StoredMachine | undefined
   for (let isFirst = true; ; isFirst = false) {
     const length = await reader.readUint32()
@@ -83,8 +89,9 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<Ma
     const record = JSON.parse(decodeText(bytes)) as SnapshotRecord
     if (isFirst && record[0] !== 'format') throw new RangeError('the snapshot was not written by `machines`')
     if (record[0] === 'format') assertFormat('snapshot', record[1])
-    if (record[0] === 'end') return machines
-    if (record[0] === 'machine') {
+    if (record[0] === 'end') return { machines, requiredVersion }
+    if (record[0] === 'required') requiredVersion = record[1]
+    else if (record[0] === 'machine') {
       machine = { store: new Store(), staged: null, events: [], lastEvent: record[2] }
       machines.set(record[1], machine)
     } else if (machine !== undefined && (record[0] === 'rows' || record[0] === 'staged')) {

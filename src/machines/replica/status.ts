@@ -4,7 +4,7 @@ import { type RefusedError, withoutFix } from '../../common/errors.ts'
 import { dataRefusal } from '../releases/compatibility.ts'
 import { missingProperties, redeclaredFields, undeclaredFields } from '../releases/declarations.ts'
 import type { Instance } from './instance.ts'
-import { dataVersion, failureOf, nextMigration, progressOf, storedVersion } from '../releases/migrations.ts'
+import { dataVersion, failureOf, progressOf, storedVersion } from '../releases/migrations.ts'
 import { type FailingTimers, failingTimers } from '../data/timers.ts'
 
 /** The state of one machine, as far as a member has applied it. */
@@ -86,14 +86,11 @@ function differencesOf({ name, machine, initial, store }: Instance, isDeclared: 
 }
 
 function migrationOf(instance: Instance, version: number): MigrationStatus | null {
-  const { name, machine, rows } = instance
+  const { rows } = instance
   const progress = rows.staged === null ? undefined : progressOf(rows.staged)
   if (progress !== undefined) return { version: progress.version, name: progress.name, failure: null }
   const failure = failureOf(rows.store)
   if (failure !== undefined) return { version: failure.version, name: failure.name, failure: failure.message }
-  const next = storedVersion(rows.store) > 0 ? nextMigration(machine, rows.store, version) : null
-  if (next === null) return null
-  const missing = instance.missingVersion(rows.store)
-  const problem = `The migration of ${name} to version ${next[0]} cannot start, because the release has none for version ${missing}`
-  return { version: next[0], name: next[1].name, failure: missing === null ? null : problem }
+  const due = instance.dueMigration(rows.store, version)
+  return due && { version: due[0], name: due[1].name, failure: null }
 }

@@ -3,7 +3,7 @@
 import { unsupportedFormatError } from '../../core/errors.ts'
 import { VersionError } from '../../common/errors.ts'
 
-/** Both numbers start at 1 and never decrease. Either may rise without the other. */
+/** Both numbers start at 1, and either may rise without the other. Only the version of machines can decrease. */
 export interface ClusterVersion {
   /** The version of the application. */
   readonly version: number

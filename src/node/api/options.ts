@@ -31,6 +31,7 @@ import {
   durableMethods,
   type StateMachine,
 } from '../../common/state-machine.ts'
+import { assertVersion } from '../../common/version-range.ts'
 
 /** Limits how long a request waits. */
 export interface CallOptions {
@@ -395,7 +396,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     assertPositive(option, options[option])
   if (input.zone !== undefined && !isMemberName(input.zone))
     throw new OptionsError('zone', validName, input.zone)
-  if (options.holdVersion !== Infinity) assertInteger('holdVersion', options.holdVersion, 1)
+  if (options.holdVersion !== Infinity) assertVersion('holdVersion', options.holdVersion)
   const { maxMessageBytes = 2 ** 30 } = transport
   // An entry that the transport cannot carry would block all later entries.
   if (maxCommandBytes + messageOverhead > maxMessageBytes)
@@ -446,7 +447,7 @@ function assertStateMachine(machine: AnyStateMachine): void {
   if (typeof machine === 'function')
     throw new OptionsError('stateMachine', 'an object', machine, 'Pass an instance, not a class or a factory')
   assertMethods('stateMachine', machine, ['apply', 'snapshot'])
-  if (machine.version !== undefined) assertInteger('stateMachine.version', machine.version, 1)
+  if (machine.version !== undefined) assertVersion('stateMachine.version', machine.version)
   for (const method of ['commandVersion', 'migrate', 'query', 'restoreFrom', 'checksum'] as const)
     if (machine[method] !== undefined) assertMethods('stateMachine', machine, [method])
   if (machine.restoreFrom === undefined) assertMethods('stateMachine', machine, ['restore'])

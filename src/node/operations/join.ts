@@ -5,8 +5,8 @@
 
 import { OptionsError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
-import { assertSupported } from '../api/cluster-version.ts'
 import { JoinError, RefusedError, withoutFix } from '../../common/errors.ts'
+import { highestOf } from '../api/cluster-version.ts'
 import type { InitialMember } from '../api/members.ts'
 import type { ResolvedNodeOptions } from '../api/options.ts'
 import { initialMemberOf, isSameCluster } from '../cluster/cluster-record.ts'
@@ -119,10 +119,10 @@ export async function joinCluster(
 /**
  * Returns the responses of the cluster to join.
  * @throws JoinError if they come from different clusters
- * @throws VersionError if the cluster has activated a later version than this node's
+ * @throws VersionError if this node's release cannot run on the cluster's version
  */
 async function findCluster(
-  { config, formation }: MemberParts,
+  { config, applier, formation }: MemberParts,
   seeds: readonly string[],
   rejoin: Rejoin | null,
 ): Promise<Discovery> {
@@ -135,7 +135,12 @@ async function findCluster(
   const other = rest.find(({ cluster }) => !isSameCluster(cluster, first.cluster))
   if (other !== undefined)
     throw new JoinError('rejected', `${first.address} and ${other.address} belong to different clusters`)
-  for (const { cluster } of discovery.responses) assertSupported(cluster, config.version)
+  // A member that lags reports an earlier version, whose migrations this release need not have.
+  const versions = discovery.responses.map(({ cluster: { version = 1, formatLevel = 1 } }) => ({
+    version,
+    formatLevel,
+  }))
+  applier.checkRelease(highestOf(...versions))
   return discovery
 }
 

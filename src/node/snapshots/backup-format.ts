@@ -22,7 +22,7 @@ export interface BackupInfo {
   /** The position of the last entry that the backup includes. */
   readonly index: LogIndex
   readonly term: Term
-  /** The version of the application that was in effect. Only code that supports it can start from the backup. */
+  /** The version of the application that the data has. Only code that supports it can start from the backup. */
   readonly version: number
   /** The format level that was in effect. Only a version of quorate that supports it can restore the backup. */
   readonly formatLevel: number

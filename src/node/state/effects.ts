@@ -37,6 +37,22 @@ export interface Effects {
   migration(): string | null
   /** @throws OptionsError if a machine cannot run while the cluster stays at this version */
   checkHoldVersion(holdVersion: number): void
+  upgrade(): Upgrade
+}
+
+/** With effects, migrations run after the activation of their version, which can be rolled back until one has completed. */
+export interface Upgrade {
+  /** The earliest release that may start: the first version of the cluster, or that of the latest completed migration. */
+  readonly requiredVersion: number
+  /** Raises `requiredVersion`, unless it is higher already. */
+  require(version: number): void
+  /** Returns the version in effect, or the one before a pending migration that the members have not confirmed in `term`. */
+  confirmedVersion(term: Term): number
+  /**
+   * Reports the required version of the cluster in which the member is starting.
+   * @throws VersionError if the release lacks a version between that one and its own
+   */
+  start(clusterVersion: number): void
 }
 
 /** The leader's applied state, together with the effects that it has yet to apply. Queries never see it. */

@@ -27,10 +27,10 @@ class Replica extends MachineSet {
   /** Returns the counterpart of {@link Reference.data}. */
   data(name: Name): object {
     const instance = this.instances.get(name)!
-    const transaction = instance.begin(instance.view(this.activeVersion))
+    const transaction = instance.begin(instance.view(this.upgrade.activeVersion))
     const rowsOf = (table: TableName) =>
       Array.from(transaction.state[table] as Table<{ amount: number }>, ([key, { amount }]) => [key, amount])
-    const { migration, failingTimers } = statusOf(instance, this.activeVersion, true)
+    const { migration, failingTimers } = statusOf(instance, this.upgrade.activeVersion, true)
     return {
       accounts: rowsOf('accounts'),
       cards: rowsOf('cards'),

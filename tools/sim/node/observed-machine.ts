@@ -176,6 +176,7 @@ export class ObservedMachine {
     const { evaluations } = this.#world
     return {
       migration: () => machine['quorate:effects'].migration(),
+      upgrade: () => machine['quorate:effects'].upgrade(),
       checkHoldVersion: (version) => machine['quorate:effects'].checkHoldVersion(version),
       draft: (limits) => {
         this.#assertReadable('draft')

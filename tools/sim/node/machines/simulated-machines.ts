@@ -100,7 +100,7 @@ export class SimulatedMachines extends MachineSet {
   replicatedData(): ReadonlyMap<string, MachineData> {
     const data = new Map<string, MachineData>()
     for (const [name, instance] of this.instances) {
-      const transaction = instance.begin(instance.view(this.activeVersion))
+      const transaction = instance.begin(instance.view(this.upgrade.activeVersion))
       const fields = Object.entries(transaction.state).map(
         ([field, value]) => [field, value instanceof BufferedTable ? new Map(value) : value] as const,
       )
@@ -144,7 +144,7 @@ export class SimulatedMachines extends MachineSet {
     const { reason } = error
     if (reason === 'migrating' && !instance.isComplete(instance.store))
       return 'releases: query refused without initial values'
-    const version = dataVersion(instance.view(this.activeVersion))
+    const version = dataVersion(instance.view(this.upgrade.activeVersion))
     const isPaused = version < instance.machine.minVersion || version > instance.machine.version
     return isPaused && ['migrating', 'version-not-active', 'incompatible-data'].includes(reason)
       ? 'releases: query refused by a paused machine'
@@ -172,7 +172,7 @@ export class SimulatedMachines extends MachineSet {
     // The checks after the faults need a cluster that comes to rest.
     signal.addEventListener('abort', () => {
       this.#isAtRest = true
-      this.migrate({ version: this.activeVersion })
+      this.migrate({ version: this.upgrade.activeVersion })
     })
     const poll = (): void => {
       if (!world.faults.isActive) controller.abort()

@@ -1,0 +1,96 @@
+/**
+ * Tracks how far the machines of one replica have been upgraded, and which migration may run next
+ * (docs/internals/adr/0024-application-versions.md).
+ *
+ * The version in effect only permits migrations, and may decrease again. The required version excludes earlier releases. It
+ * rises when a migration completes, but not when a new machine is initialized, because no earlier release uses that data.
+ */
+
+import { VersionError } from '../../common/errors.ts'
+import type { Term } from '../../core/types.ts'
+import type { Upgrade } from '../../node/state/effects.ts'
+import type { Instance } from '../replica/instance.ts'
+import { nextMigration, storedVersion } from './migrations.ts'
+
+export class MachineUpgrade implements Upgrade {
+  /** The machines of this release, in the order of their names. */
+  readonly #instances: ReadonlyMap<string, Instance>
+  readonly #releaseVersion: number
+  #activeVersion = 1
+  #requiredVersion = 1
+  /** The term of the latest activation that this process has applied. */
+  #confirmedTerm: Term | undefined
+  #versionAtStart = Infinity
+
+  constructor(instances: ReadonlyMap<string, Instance>, releaseVersion: number) {
+    this.#instances = instances
+    this.#releaseVersion = releaseVersion
+  }
+
+  /** The version in effect, as of the applied state. */
+  get activeVersion(): number {
+    return this.#activeVersion
+  }
+
+  get requiredVersion(): number {
+    return this.#requiredVersion
+  }
+
+  /** The required version that the member knew when it started, or `Infinity` until then. */
+  get versionAtStart(): number {
+    return this.#versionAtStart
+  }
+
+  /**
+   * Returns the version that this release may record for a machine that has no migration up to it.
+   *
+   * Above its own version, or for a machine that it does not declare, a release cannot know that there is none, and the
+   * migration would never run. A number above the required version may be given to this machine after a rollback.
+   */
+  recordableVersion(name: string): number {
+    return this.#instances.has(name) ? Math.min(this.#requiredVersion, this.#releaseVersion) : 1
+  }
+
+  /** @param term - that of the entry, or `undefined` for a snapshot */
+  setActiveVersion(version: number, term: Term | undefined): void {
+    if (version > this.#activeVersion) this.#confirmedTerm = term
+    this.#activeVersion = version
+  }
+
+  require(version: number): void {
+    this.#requiredVersion = Math.max(this.#requiredVersion, version)
+  }
+
+  /**
+   * Returns the first migration of this release that the applied data lacks. All others wait for it. If a later one completed
+   * although this one fails, it would prevent the rollback.
+   */
+  firstPending(): { readonly instance: Instance; readonly version: number } | undefined {
+    let first: ReturnType<MachineUpgrade['firstPending']>
+    for (const instance of this.#instances.values()) {
+      const version = nextMigration(instance.machine, instance.store, Infinity)?.[0] ?? Infinity
+      if (version < (first?.version ?? Infinity) && storedVersion(instance.store) > 0)
+        first = { instance, version }
+    }
+    return first
+  }
+
+  confirmedVersion(term: Term): number {
+    if (term === this.#confirmedTerm) return this.#activeVersion
+    const beforePending = (this.firstPending()?.version ?? Infinity) - 1
+    return Math.min(this.#activeVersion, Math.max(this.#requiredVersion, beforePending))
+  }
+
+  start(clusterVersion: number): void {
+    const instances = [...this.#instances.values()]
+    // The missing migration may have been deleted, and the next one would then misread the rows.
+    for (let version = clusterVersion + 1; version < this.#releaseVersion; version++)
+      if (!instances.some(({ machine }) => machine.migrations.has(version)))
+        throw new VersionError(
+          version,
+          `Cannot start: the cluster's data has version ${clusterVersion} and this release has version ${this.#releaseVersion}, but none of its machines has a migration for version ${version}`,
+          'Give the migrations consecutive numbers. If one was deleted, restore it',
+        )
+    this.#versionAtStart = clusterVersion
+  }
+}
