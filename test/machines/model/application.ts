@@ -1,4 +1,4 @@
-/** The releases of the application that the model runs. It has two machines, whose migrations interleave. */
+/** The releases of the application that the model runs. It has two machines, whose migrations interleave and share a version. */
 
 import assert from 'node:assert/strict'
 import {
@@ -14,7 +14,7 @@ import { z } from 'zod'
 
 export const names = ['bank', 'shop'] as const
 export const tables = ['accounts', 'cards'] as const
-export const latestVersion = 5
+export const latestVersion = 4
 
 export type Name = (typeof names)[number]
 export type TableName = (typeof tables)[number]
@@ -29,7 +29,12 @@ export interface Release {
 }
 
 /** The migration to version N appends the digit N to each amount, so a row shows which migrations it has had, and how often. */
-export const migrationVersions: Readonly<Record<Name, readonly number[]>> = { bank: [2, 4], shop: [3, 5] }
+export const migrationVersions: Readonly<Record<Name, readonly number[]>> = { bank: [2, 4], shop: [3, 4] }
+
+/** Returns the version of the machine's latest migration up to `version`, which is all that a handler can rely on. */
+export function shapeAt(name: Name, version: number): number {
+  return Math.max(1, ...migrationVersions[name].filter((one) => one <= version))
+}
 
 /** The first table takes more than one step of a migration, and the second has keys on both sides of the cursor. */
 export const initialKeys: Readonly<Record<TableName, string>> = { accounts: 'bcdefg', cards: 'ag' }
@@ -101,10 +106,10 @@ export function machinesOf(
           else setTimer(key, tableName === 'cards' ? { at: timestamp + afterMs } : { afterMs })
           if (amount === 0) state[tableName].delete(key)
           if (amount < 0) throw new CommandRejectedError('negative')
-          return [result, version]
+          return [result, shapeAt(name, version)]
         },
       },
-      queries: { sum: ({ state, version }) => [state.sum, version] },
+      queries: { sum: ({ state, version }) => [state.sum, shapeAt(name, version)] },
       schemas: { change: [undefined, undefined, amountSchemas[releaseVersion]!] },
       onTimer({ state, emit }, key) {
         onTimer(name, key)

@@ -1,4 +1,9 @@
-/** Runs random sequences of commands, timers, migrations, leader changes and releases against the reference. */
+/**
+ * Runs random sequences of commands, timers, migrations, leader changes, releases and rollbacks against the reference.
+ *
+ * A handler sees only arguments and rows that its release declares. Unless a migration has completed, the previous release
+ * serves all data.
+ */
 
 import fc from 'fast-check'
 import { test } from 'vitest'
@@ -6,8 +11,9 @@ import { faultyKey, latestVersion, names, type Release, tables } from './applica
 import { System } from './system.ts'
 
 const name = fc.constantFrom(...names)
+const version = fc.integer({ min: 1, max: latestVersion })
 const release = fc.record({
-  version: fc.integer({ min: 1, max: latestVersion }),
+  version,
   isCompatible: fc.boolean(),
   isFaulty: fc.boolean(),
 })
@@ -34,11 +40,15 @@ const step = fc.oneof(
   steps(2, 'wait', fc.constantFrom(1, 500, 1000, 5000)),
   steps(3, 'fireTimers'),
   steps(4, 'migrate', name),
+  // Each round commits a step of each machine.
+  steps(2, 'convert', fc.integer({ min: 1, max: 5 })),
   steps(2, 'commit', fc.constantFrom(1, 2, Infinity)),
   steps(1, 'changeLeader'),
   // The version of a release is activated at once, or at a later step.
-  steps(2, 'deploy', release, fc.boolean()),
+  steps(3, 'deploy', release, fc.boolean()),
   steps(1, 'activate'),
+  steps(1, 'revert', version),
+  steps(2, 'rollBack'),
   steps(1, 'compare'),
 )
 
@@ -49,7 +59,9 @@ async function run(first: Release, sequence: readonly Step[]): Promise<void> {
   for (const one of sequence)
     if (one[0] === 'change') for (const args of one[2]) system.change(one[1], args)
     else if (one[0] === 'query' || one[0] === 'migrate') system[one[0]](one[1])
-    else if (one[0] === 'wait' || one[0] === 'commit') system[one[0]](one[1])
+    else if (one[0] === 'wait' || one[0] === 'commit' || one[0] === 'revert' || one[0] === 'convert')
+      system[one[0]](one[1])
+    else if (one[0] === 'rollBack') await system.rollBack()
     else if (one[0] === 'deploy') {
       await system.deploy(one[1])
       if (one[2]) system.activate()
@@ -57,7 +69,7 @@ async function run(first: Release, sequence: readonly Step[]): Promise<void> {
   await system.settle()
 }
 
-test('machines behave like the reference, through leader changes, snapshots and releases', async () => {
+test('machines behave like the reference, through leader changes, snapshots, releases and rollbacks', async () => {
   const first = fc.oneof(
     { arbitrary: release.map((one) => ({ ...one, version: 1 })), weight: 3 },
     { arbitrary: release, weight: 1 },

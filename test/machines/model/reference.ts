@@ -1,6 +1,7 @@
 /** The specification of one machine of the application, as plain data that each committed entry changes at once. */
 
 import assert from 'node:assert/strict'
+import { RefusedError } from 'quorate/machines'
 import {
   faultyKey,
   initialKeys,
@@ -16,11 +17,18 @@ export interface Moment {
   readonly release: Release
   readonly version: number
   readonly now: number
+  /** Whether the members have confirmed the version in the leader's term. */
+  readonly isConfirmed: boolean
+  /** The version of the latest migration that had committed. */
+  readonly completed: number
+  /** The first migration of all machines that had not. */
+  readonly next: readonly [Name, number] | undefined
 }
 
 export type ChangeArguments = readonly [table: TableName, key: string, amount: number, afterMs: number | null]
 
 export class Reference {
+  readonly #name: Name
   readonly #versions: readonly number[]
   readonly #rows: Record<TableName, Map<string, number>>
   readonly #timers = new Map<string, { readonly dueAt: number; readonly failures: number }>()
@@ -34,16 +42,21 @@ export class Reference {
   /** @param version - that of the new cluster, whose initial state has had the migrations up to it */
   constructor(name: Name, version: number) {
     const rowsOf = (table: TableName) => new Map(Array.from(initialKeys[table], (key) => [key, 1]))
+    this.#name = name
     this.#versions = migrationVersions[name]
     this.#rows = { accounts: rowsOf('accounts'), cards: rowsOf('cards') }
     while (this.#pending(version) !== undefined) this.#convert(version)
+  }
+
+  get version(): number {
+    return this.#version
   }
 
   hasWork(version: number): boolean {
     return this.#pending(version) !== undefined || this.#timers.size > 0
   }
 
-  data(version: number): object {
+  data(moment: Moment): object {
     const rowsOf = (table: TableName) => [...this.#rows[table]].sort(([a], [b]) => (a < b ? -1 : 1))
     return {
       accounts: rowsOf('accounts'),
@@ -52,25 +65,27 @@ export class Reference {
       events: this.#events,
       timers: [...this.#timers.keys()].sort(),
       failingTimers: [...this.#timers.values()].filter(({ failures }) => failures > 0).length,
-      migration: this.#pending(version),
+      migration:
+        this.#isConverting || this.#hasFailed || this.#isDue(moment) ? this.#pending(Infinity) : undefined,
       hasFailed: this.#hasFailed && !this.#isConverting,
     }
   }
 
   /** Returns whether the release lacks the code for the version of the rows. */
   isPaused({ release }: Moment): boolean {
+    if (this.#version > release.version) return true
     return !release.isCompatible && this.#pending(release.version) !== undefined
   }
 
   /** Returns whether commands and timers run. After a failure, that depends on whether the leader is about to try again. */
   runs(moment: Moment): 'yes' | 'no' | 'maybe' {
-    if (this.isPaused(moment)) return 'no'
-    if (this.#pending(moment.version) === undefined) return 'yes'
-    return this.#hasFailed && !this.#isConverting ? 'maybe' : 'no'
+    if (this.isPaused(moment) || this.#isConverting) return 'no'
+    if (!this.#isDue(moment)) return 'yes'
+    return this.#hasFailed ? 'maybe' : 'no'
   }
 
-  query(moment: Moment): unknown {
-    return [this.#sum, this.#visibleVersion(moment)]
+  query(): unknown {
+    return [this.#sum, this.#version]
   }
 
   /** Returns the result, or the reason of the rejection. */
@@ -81,7 +96,7 @@ export class Reference {
     if (amount === 0) this.#rows[table].delete(key)
     if (afterMs === null) this.#timers.delete(key)
     else this.#timers.set(key, { dueAt: moment.now + afterMs, failures: 0 })
-    return [result, this.#visibleVersion(moment)]
+    return [result, this.#version]
   }
 
   /** Returns the time of the first timer that has not failed. */
@@ -105,11 +120,17 @@ export class Reference {
   }
 
   /** A migration takes effect at its last step. The leader chooses the number of steps, so `outcome` is an input. */
-  migrate(outcome: unknown, { release, version }: Moment): void {
+  migrate(outcome: unknown, moment: Moment): void {
+    const { release, version, completed } = moment
+    const pending = this.#pending(Infinity) ?? 0
+    const isRolledBack = pending > release.version && pending > completed
+    if (isRolledBack && !this.#isConverting) this.#hasFailed = false
     this.#isConverting = outcome === 'staged'
     if (outcome === 'idle' || outcome === 'initialized') return
-    assert(this.#pending(version) !== undefined, 'A migration has run, but was not due')
-    if (outcome === 'staged') return
+    assert(this.#isDue(moment), 'A migration has run, but was not due')
+    const mustWait = !moment.isConfirmed && pending > completed
+    assert.equal(outcome instanceof RefusedError, mustWait, 'An attempt must wait for its confirmation')
+    if (mustWait || outcome === 'staged') return
     const fails = release.isFaulty && Object.values(this.#rows).some((rows) => rows.has(faultyKey))
     assert.equal(outcome, fails ? 'failed' : 'published')
     this.#hasFailed = fails
@@ -120,8 +141,8 @@ export class Reference {
     return this.#versions.find((one) => one > this.#version && one <= version)
   }
 
-  #visibleVersion({ version }: Moment): number {
-    return (this.#pending(version) ?? version + 1) - 1
+  #isDue({ release, version, next }: Moment): boolean {
+    return next?.[0] === this.#name && next[1] === this.#pending(Math.min(version, release.version))
   }
 
   #convert(version: number): void {

@@ -13,7 +13,16 @@ import type { Table } from '../../../src/machines/data/table.ts'
 import type { ApplyContext } from '../../../src/common/state-machine.ts'
 import type { Draft, EffectResult } from '../../../src/node/state/effects.ts'
 import { systemClock } from '../../../src/common/clock.ts'
-import { machinesOf, maxEffectBytes, type Name, names, type Release, type TableName } from './application.ts'
+import {
+  machinesOf,
+  maxEffectBytes,
+  migrationVersions,
+  type Name,
+  names,
+  type Release,
+  shapeAt,
+  type TableName,
+} from './application.ts'
 import { type ChangeArguments, type Moment, Reference } from './reference.ts'
 
 const limits = { clock: { ...systemClock, now: () => 0 }, maxEffectBytes, maxCommandMs: Infinity }
@@ -67,11 +76,12 @@ export class System {
   constructor(release: Release) {
     const { version } = release
     this.#references = { bank: new Reference('bank', version), shop: new Reference('shop', version) }
-    this.#moment = { release, version, now: 0 }
+    this.#moment = { release, version, now: 0, isConfirmed: false, completed: version, next: undefined }
     this.#leader = this.#createReplica()
     this.#caller = this.#leader
     this.#draft = this.#leader['quorate:effects'].draft(limits)
-    this.activate()
+    this.#setVersion(version)
+    this.#leader['quorate:effects'].upgrade().require(version)
     // This stores the initial values.
     for (const name of names) this.migrate(name)
     this.commit()
@@ -94,7 +104,7 @@ export class System {
     const reference = this.#references[name]
     const read = () => this.#leader.query([name, 'sum'], this.#moment)
     if (reference.isPaused(this.#moment)) assert.throws(read, RefusedError)
-    else assert.deepEqual(read(), reference.query(this.#moment))
+    else assert.deepEqual(read(), reference.query())
   }
 
   fireTimers(): void {
@@ -114,6 +124,13 @@ export class System {
     this.#evaluate([name], (outcome) => this.#references[name].migrate(outcome, moment))
   }
 
+  convert(rounds: number): void {
+    for (let round = 0; round < rounds; round++) {
+      for (const name of names) this.migrate(name)
+      this.commit()
+    }
+  }
+
   commit(count = Infinity): void {
     for (const { context, effect, check } of this.#inFlight.splice(0, count)) {
       if (effect instanceof RefusedError || effect === 'invalid') check(effect)
@@ -122,38 +139,76 @@ export class System {
         check(apply(this.#leader, effect, context))
       }
     }
+    const [next] = names
+      .flatMap((name) => migrationVersions[name].map((version) => [name, version] as const))
+      .filter(([name, version]) => version > this.#references[name].version)
+      .sort((a, b) => a[1] - b[1])
+    const completed = Math.max(...names.map((name) => this.#references[name].version))
+    this.#moment = { ...this.#moment, completed, next }
   }
 
   /** Starts a new term, in which the entries in flight are lost. */
   changeLeader(): void {
     this.#inFlight = []
     this.#term++
+    this.#moment = { ...this.#moment, isConfirmed: false }
     this.#draft = this.#leader['quorate:effects'].draft(limits)
   }
 
-  /** Replaces the leader with a process that starts from its snapshot. A release is never older than the version in effect. */
+  /**
+   * Replaces the leader with a process that has its snapshot. A release that lacks a completed migration stands for a member
+   * that was rolled back just before the completion.
+   */
   async deploy(release: Release): Promise<void> {
     const former = this.#leader
     this.#caller = former
-    const version = Math.max(release.version, this.#moment.version)
-    this.#moment = { ...this.#moment, release: { ...release, version } }
+    this.#moment = { ...this.#moment, release }
     this.#leader = this.#createReplica()
     await this.#leader.restoreFrom(former.snapshot().serialize() as AsyncIterable<Uint8Array>, this.#moment)
     assert.equal(this.#leader.checksum(), former.checksum())
     this.changeLeader()
   }
 
-  activate(): void {
+  /** Reverts the version like a leader whose oldest member runs `reported`. The entries in flight precede that. */
+  revert(reported: number): void {
+    const confirmed = this.#leader['quorate:effects'].upgrade().confirmedVersion(this.#term)
     this.commit()
-    this.#moment = { ...this.#moment, version: this.#leader.version }
-    this.#leader.migrate(this.#moment)
+    this.#setVersion(Math.max(this.#moment.completed, Math.min(confirmed, reported)))
+  }
+
+  /** All members confirm the leader's version. */
+  activate(): void {
+    const { version } = this.#leader
+    this.commit()
+    this.revert(version)
+    if (version <= this.#moment.version) return
+    this.#moment = { ...this.#moment, isConfirmed: true }
+    this.#setVersion(version)
+  }
+
+  /** The earliest release that has all completed migrations must serve all data. */
+  async rollBack(): Promise<void> {
+    const version = this.#moment.completed
+    await this.deploy({ version, isCompatible: false, isFaulty: false })
+    // If the machines share the version, one of them may still need its migration.
+    for (const name of names.filter((one) => this.#references[one].version === shapeAt(one, version))) {
+      this.query(name)
+      this.migrate(name)
+      this.commit()
+      assert.equal(this.#references[name].runs(this.#moment), 'yes', `${name} does not run after a rollback`)
+      this.change(name, ['accounts', 'b', 1, null])
+    }
+    this.compare()
   }
 
   /** With a correct release, every migration must end and every timer must fire. */
   async settle(): Promise<void> {
+    this.commit()
+    const { release } = this.#moment
+    const version = Math.max(release.version, this.#moment.version)
+    if (release.isFaulty || release.version < version)
+      await this.deploy({ ...release, version, isFaulty: false })
     this.activate()
-    const { release, version } = this.#moment
-    if (release.isFaulty) await this.deploy({ ...release, isFaulty: false })
     this.wait(60_000)
     for (let round = 0; ; round++) {
       const pending = names.filter((name) => this.#references[name].hasWork(version))
@@ -166,11 +221,17 @@ export class System {
   }
 
   compare(): void {
+    assert.equal(this.#leader['quorate:effects'].upgrade().requiredVersion, this.#moment.completed)
     for (const name of names)
       assert.equal(
         JSON.stringify(this.#leader.data(name)),
-        JSON.stringify(this.#references[name].data(this.#moment.version)),
+        JSON.stringify(this.#references[name].data(this.#moment)),
       )
+  }
+
+  #setVersion(version: number): void {
+    this.#moment = { ...this.#moment, version }
+    this.#leader.migrate({ version, term: this.#term })
   }
 
   #createReplica(): Replica {

@@ -61,7 +61,7 @@ export const nodeExemptions = [
   // The checker cannot tell under which schedule the slot was claimed, or whether it was triggered.
   'jobs: slot of an unknown schedule not checked',
 
-  // A release refuses to run once a later version is active (reference/errors.md).
+  // A release refuses to run once a later version is active, or with machines, once its migration has completed (reference/errors.md).
   'releases: previous release stopped',
   // The model has only the queries of the next release.
   'releases: query of the previous release not compared',

@@ -3,7 +3,7 @@
 import { describeCause } from '../../../src/core/errors.ts'
 import { RaftNode } from '../../../src/node/raft-node.ts'
 import { restoreBackup } from '../../../src/node/operations/restore.ts'
-import { effectsOf } from '../../../src/node/state/effects.ts'
+import { effectsOf, type Upgrade } from '../../../src/node/state/effects.ts'
 import type { MinimalClusterTransport } from '../../../src/transport/cluster-transport.ts'
 import type { LogImage } from '../common/checkers/context.ts'
 import type { Rng } from '../common/env/rng.ts'
@@ -78,6 +78,7 @@ export async function checkBackup(deployment: Deployment, process: RunningProces
     'quorate:attach': undefined,
     'quorate:effects': effects && {
       ...effects,
+      upgrade: () => withoutReverting(effects.upgrade()),
       checkHoldVersion(version: number) {
         try {
           effects.checkHoldVersion(version)
@@ -118,4 +119,9 @@ export async function checkBackup(deployment: Deployment, process: RunningProces
       `the backup of node ${process.number} lacks a command that completed before it began`,
     )
   world.cover('backup verified')
+}
+
+/** Like an activation, reverting the version of a pending migration would add to the commands of the cluster. */
+function withoutReverting(upgrade: Upgrade): Upgrade {
+  return Object.assign(upgrade, { confirmedVersion: () => Infinity })
 }

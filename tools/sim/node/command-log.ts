@@ -115,8 +115,8 @@ export class CommandLog {
 
   /** Checks the version that a method receives with the state at `position`. */
   checkVersion(node: number, method: string, position: number, version: number): void {
-    if (position > this.#commands.length || version === this.#versionAt(position)) return
-    const problem = `node ${node} called ${method}() with version ${version} instead of ${this.#versionAt(position)}`
+    if (position > this.#commands.length || version === this.versionAt(position)) return
+    const problem = `node ${node} called ${method}() with version ${version} instead of ${this.versionAt(position)}`
     this.#world.violated('Versions', `${problem} ${this.#describePosition(position)}`)
   }
 
@@ -181,6 +181,8 @@ export class CommandLog {
     const { id, index, hasFailed } = command
     const position = this.#commands.push(command)
     if (hasFailed) return void this.#failed.add(id)
+    // A version of machines may take effect several times. `checkVersion` checks the sequence.
+    if (id < 0) return
     const refusal = this.#refused.get(id)
     if (refusal !== undefined) this.#refusedButApplied(id, index, refusal)
     if (this.#failed.has(id)) this.#world.cover('retry applied after an exception')
@@ -320,7 +322,11 @@ export class CommandLog {
       if (evaluated !== undefined) {
         const call = codec.decode(bytes) as MachineCall
         const [outcome, ...changes] = decodeEffect(evaluated.effect)
-        const choices = { outcome, machines: changes.map(([name]) => name) }
+        const choices = {
+          outcome,
+          machines: changes.map(([name]) => name),
+          requiredVersion: evaluated.requiredVersion,
+        }
         expected = withInputs(evaluated, () => model.apply(evaluated.machines, call, entry, choices))
       }
       compare('another result for', expected.result, result)
@@ -350,7 +356,7 @@ export class CommandLog {
       const command = this.#commands[position - 1]
       if (command !== undefined)
         compare(() => this.#describeCommand(position), command.result, await this.#apply(model, command))
-      const context = { version: this.#versionAt(position) }
+      const context = { version: this.versionAt(position) }
       for (const { query, result } of this.#queries.get(position) ?? []) {
         // A release of machines may change what a query returns.
         if (result.machines !== undefined && result.release !== this.#app) {
@@ -398,7 +404,7 @@ export class CommandLog {
     return release === this.#app ? this.#states : this.#previousStates
   }
 
-  #versionAt(position: number): number {
+  versionAt(position: number): number {
     return this.#commands[position - 1]?.version ?? 1
   }
 

@@ -189,8 +189,16 @@ export class ObservedMachine {
             const call = codec.decode(bytes)
             const effect = withInputs(inputs, () => draft.evaluate(call, context, caller)).slice()
             const { index: appliedIndex } = this.systemState
+            const { requiredVersion } = machine['quorate:effects'].upgrade()
             const number =
-              evaluations.push({ ...inputs, bytes, effect, appliedIndex, machines: machine.definitions }) - 1
+              evaluations.push({
+                ...inputs,
+                bytes,
+                effect,
+                appliedIndex,
+                requiredVersion,
+                machines: machine.definitions,
+              }) - 1
             this.#work(this.#world.config.applyMs + (this.#isSlow ? this.#world.faults.rate('slowApply') : 0))
             // A command that uses up the time slice splits its batch, and anything may happen between the parts.
             if (this.#world.faults.isActive && this.#rng.below(3) === 0)
@@ -234,7 +242,8 @@ export class ObservedMachine {
     const isMigration = command.id < 0
     const { applyMs, machine } = this.#world.config
     const waits = applyMs > 0 && machine === 'async'
-    this.#checkVersion('apply', { version: context.version - Number(isMigration) })
+    const isReverted = isMigration && this.hasEffects && context.version < commands.versionAt(this.#position)
+    if (!isReverted) this.#checkVersion('apply', { version: context.version - Number(isMigration) })
     const decode = (): unknown => codec.decode(command.bytes)
     const applied = (result: unknown): unknown => {
       const events =

@@ -138,6 +138,7 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
           limits: world.config.limits,
           observe: () =>
             this.#environment.rollout.observe(
+              this.release,
               observeState(`node ${number}`, this.machine, () => computer.history?.system),
             ),
         }),
@@ -340,7 +341,9 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
     const { app, histories, hasOperatorMistake, wire } = this.#environment
     const { disk, wasWiped } = this.computer
     if (error instanceof VersionError)
-      return this.release === app ? null : 'releases: previous release stopped'
+      return this.release === app || this.#environment.rollout.migrations.allowsRollback
+        ? null
+        : 'releases: previous release stopped'
     if (error instanceof JoinError) {
       if (!['rejected', 'other-cluster'].includes(error.reason)) return 'fault: join not completed'
       if (wire.revoked.has(this.name ?? '')) return 'membership: revoked node not checked'

@@ -4,14 +4,16 @@ import { memberIds } from '../../../src/core/conf-state.ts'
 import type { Entry, NodeId } from '../../../src/core/types.ts'
 import { RefusedError } from '../../../src/common/errors.ts'
 import type { StateObserver } from '../../../src/node/api/internals.ts'
-import { decodeEnvelopes } from '../../../src/node/state/envelope.ts'
+import { decodeEnvelopes, type Envelope } from '../../../src/node/state/envelope.ts'
 import type { SystemState } from '../../../src/node/state/system-state.ts'
 import { type Application, codec, type Machine } from './application.ts'
 import { Database } from './database.ts'
+import { MigrationChecks, migrationCoverage } from './machines/migration-checks.ts'
 import type { World } from './world.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const rolloutCoverage: readonly string[] = [
+  ...migrationCoverage,
   'command refused before its version',
   'fatal: VersionError ERR_APP_VERSION',
   'rolled back before activation',
@@ -26,6 +28,7 @@ interface Period {
 }
 
 export class Rollout {
+  readonly migrations: MigrationChecks
   readonly #world: World
   readonly #next: Application
   /** `null` if the run has no upgrade, or once it is finished. */
@@ -35,11 +38,14 @@ export class Rollout {
   readonly #computers = new Map<NodeId, Set<number>>()
   /** The activating entries that have been checked, by position. */
   readonly #activations = new Set<string>()
+  /** The time at which each entry that reverts the version was first applied, by position. */
+  readonly #reverts = new Map<string, number>()
   readonly #samples = new Map<Application, Machine>()
 
   constructor(world: World, next: Application) {
     this.#world = world
     this.#next = next
+    this.migrations = new MigrationChecks(world)
     if (world.config.faults.upgrade === 0) return
     const previous: Application = {
       ...next,
@@ -73,6 +79,7 @@ export class Rollout {
     const period = this.#periods.get(computer) as Period
     this.#world.note(`node ${computer} is rolled back`)
     if (this.#activations.size === 0) this.#world.cover('rolled back before activation')
+    this.migrations.rolledBack()
     period.to = this.#world.time.now
   }
 
@@ -87,24 +94,37 @@ export class Rollout {
   }
 
   /** Adds the checks of activations to the observer of a node that is starting. */
-  observe(observer: StateObserver<SystemState>): StateObserver<SystemState> {
+  observe(
+    release: Application,
+    observer: StateObserver<SystemState, Envelope>,
+  ): StateObserver<SystemState, Envelope> {
     let version = 1
+    let revertedAt = 0
     return {
-      executed: (envelope, state) => observer.executed(envelope, state),
+      executed: (envelope, state) => {
+        this.migrations.executed(envelope, state, this.versionOf(release))
+        observer.executed(envelope, state)
+      },
       loaded(state) {
         version = state.version
         observer.loaded(state)
       },
       applied: (entry, state) => {
-        if (state.version > version && this.#previous !== null) this.#checkActivation(entry, state)
+        if (state.version > version && this.#previous !== null)
+          this.#checkActivation(entry, state, revertedAt)
+        if (state.version < version) {
+          const position = `${entry.index}/${entry.term}`
+          revertedAt = this.#reverts.get(position) ?? this.#world.time.now
+          this.#reverts.set(position, revertedAt)
+        }
         version = state.version
         observer.applied(entry, state)
       },
     }
   }
 
-  /** A rollback may lose the race with an activation, but only once all members have been upgraded. */
-  #checkActivation(entry: Entry, { membership, version }: SystemState): void {
+  /** A rollback may lose the race with an activation, but only once all members have been upgraded, and any earlier one is reverted. */
+  #checkActivation(entry: Entry, { membership, version }: SystemState, revertedAt: number): void {
     const position = `${entry.index}/${entry.term}`
     if (entry.type !== 'EntryNormal' || this.#activations.has(position)) return
     this.#activations.add(position)
@@ -117,12 +137,12 @@ export class Rollout {
       const to = Math.max(...periods.map((period) => period.to))
       return { id, from: Math.min(...periods.map(({ from }) => from)), to }
     })
-    const completedAt = Math.max(...members.map(({ from }) => from))
+    const completedAt = Math.max(revertedAt, ...members.map(({ from }) => from))
     const old = members.find(({ to }) => to < completedAt)
     if (old !== undefined)
       this.#world.violated(
         'Versions',
-        `version ${version} was activated at index ${entry.index}, although the member with id ${old.id} had the previous release since before the last member was upgraded`,
+        `version ${version} was activated at index ${entry.index}, although the member with id ${old.id} had the previous release since before the confirmation could begin`,
       )
   }
 

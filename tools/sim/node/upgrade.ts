@@ -1,6 +1,7 @@
 /** Upgrades the computers from the previous release of the application one by one, and rolls them back at random. */
 
 import type { Clients } from './clients.ts'
+import type { Computer } from './computer.ts'
 import type { Deployment } from './deployment.ts'
 import { injectRepeatedly } from './nemesis.ts'
 
@@ -10,10 +11,11 @@ export function startUpgrade({ world, app, all, rollout }: Deployment, clients: 
   if (faults.upgrade === 0) return
   const rng = world.rng.fork('rollout')
   const meanMs = faultPhaseMs / faults.upgrade / voters
+  let isRollingBack = false
   const step = (): void => {
     if (!world.faults.isActive) return
     const old = all.filter(({ number }) => rollout.releaseOf(number) !== app)
-    if (old.length > 0) {
+    if (old.length > 0 && !isRollingBack) {
       const computer = rng.pick(old)
       rollout.upgrade(computer.number)
       if (computer.process?.node && rng.below(2) === 0) world.spawn(computer.process.stop(true))
@@ -23,14 +25,30 @@ export function startUpgrade({ world, app, all, rollout }: Deployment, clients: 
     world.after(1 + rng.exponential(meanMs), step)
   }
   world.after(rng.exponential(meanMs), step)
-  injectRepeatedly(world, {
-    rollback(random) {
-      const computer = random.pick(all)
-      if (rollout.releaseOf(computer.number) !== app) return
-      rollout.rollBack(computer.number)
-      computer.kill('crash')
-    },
-  })
+  const rollBack = (computer: Computer): void => {
+    if (rollout.releaseOf(computer.number) !== app) return
+    rollout.rollBack(computer.number)
+    computer.kill('crash')
+  }
+  injectRepeatedly(world, { rollback: (random) => rollBack(random.pick(all)) })
+
+  const rollBackNext = (remaining: readonly Computer[]): void => {
+    if (!world.faults.isActive) return
+    if (remaining.length === 0) {
+      clients.burst(8, rng.fork('burst', rng.next()))
+      world.after(1000, () => (isRollingBack = false))
+      return
+    }
+    const computer = rng.pick(remaining)
+    rollBack(computer)
+    world.after(rng.exponential(700), () => rollBackNext(remaining.filter((other) => other !== computer)))
+  }
+  // An attempt is so short that a rollback at a random time would rarely meet one.
+  rollout.migrations.onProgress = (progress) => {
+    if (isRollingBack || rng.below({ activated: 5, staged: 30, failed: 1 }[progress]) > 0) return
+    isRollingBack = true
+    world.after(rng.exponential(progress === 'failed' ? 500 : 5), () => rollBackNext([...all]))
+  }
 }
 
 /** Restarts the computers that still run the previous release. */

@@ -20,6 +20,8 @@ export interface Evaluated extends Inputs {
   readonly effect: Uint8Array
   /** The last entry that the leader had started to apply. */
   readonly appliedIndex: LogIndex
+  /** The required version as of that entry. */
+  readonly requiredVersion: number
   /** The release of the leader. */
   readonly machines: Machines
 }

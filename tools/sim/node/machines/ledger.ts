@@ -70,7 +70,7 @@ function credit({ state, emit }: Context, account: string, amount: number): numb
   return row.balance
 }
 
-/** One migration of each form, and one that fails after it has converted some rows. */
+/** One migration of each form, and two that fail after they have converted some rows. */
 const ledgerMigrations: readonly Migration<State>[] = [
   {
     name: 'halve',
@@ -87,6 +87,14 @@ const ledgerMigrations: readonly Migration<State>[] = [
       return addBonus(state, cursor)
     },
   },
+  {
+    // Another attempt may succeed.
+    name: 'unreliable bonus',
+    step({ state }, cursor) {
+      if (cursor === '3' && state.transfers % 3 > 0) throw expectedFailure
+      return addBonus(state, cursor)
+    },
+  },
 ]
 
 interface Versions {
@@ -95,7 +103,7 @@ interface Versions {
 }
 
 /**
- * Returns the migrations of the next release. A fifth of the runs have none. With two, the rollout skips a release. The ledger
+ * Returns the migrations of the next release. A sixth of the runs have none. With two, the rollout skips a release. The ledger
  * runs on the old data if it has the `minVersion` 1, and is otherwise paused until one or both migrations have run.
  */
 export function ledgerVersions(seed: number): Versions {

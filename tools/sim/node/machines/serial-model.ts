@@ -44,6 +44,8 @@ interface Choices {
   readonly outcome: unknown
   /** The machine of each change in the effect. */
   readonly machines: readonly string[]
+  /** It depends on how far the leader had applied its log. */
+  readonly requiredVersion: number
 }
 
 const codec = jsonCodec()
@@ -53,6 +55,8 @@ export class SerialModel {
   /** For each machine whose migration is in progress, the term in which it began. */
   readonly #migrationTerms = new Map<string, number>()
   #events = new Map<string, (readonly [string, unknown])[]>()
+  /** The highest version that the leader of the current command may record without a migration. */
+  #recordable = 1
 
   /**
    * Returns the result or the rejection of a command, and its events.
@@ -65,12 +69,15 @@ export class SerialModel {
     choices: Choices,
   ): { result: unknown; events: EmittedEvents } {
     this.#events = new Map()
+    const releaseVersion = Math.max(...Object.values(machines).map(({ resolved }) => resolved.version))
+    this.#recordable = Math.min(choices.requiredVersion, releaseVersion)
     const [name, method, ...args] = call
     const machineOf = (one: string): ResolvedMachine => machines[one]?.resolved as ResolvedMachine
     let result: unknown
     if (name === undefined)
       result = choices.machines.filter((one) => this.#fireTimer(one, machineOf(one), entry)).length
-    else if (method === undefined) result = this.#migrate(name, machineOf(name), entry, choices)
+    else if (method === undefined)
+      result = name in machines ? this.#migrate(name, machineOf(name), entry, choices) : 'idle'
     else result = this.#call(name, machineOf(name), method, args, entry)
     return { result, events: this.#events }
   }
@@ -142,14 +149,15 @@ export class SerialModel {
       return 'initialized'
     }
     if (machines.length === 0) return claimed
-    const firstTerm = this.#migrationTerms.get(name) ?? term
+    const firstTerm = this.#migrationTerms.get(name)
     this.#migrationTerms.delete(name)
-    if (pendingVersion(machine, before, version) === undefined) {
-      this.#stored.set(name, { ...(this.#stored.get(name) as Stored), version })
+    const isDue = pendingVersion(machine, before, version) !== undefined
+    // A new leader must discard the copy of its predecessor, which may have run other code.
+    if (firstTerm !== undefined && (firstTerm !== term || !isDue)) return 'idle'
+    if (!isDue) {
+      this.#stored.set(name, { ...before, version: Math.max(before.version, this.#recordable) })
       return 'idle'
     }
-    // A new leader must discard the copy of its predecessor, which may have run other code.
-    if (firstTerm !== term) return 'idle'
     if (claimed === 'staged') {
       this.#migrationTerms.set(name, term)
       return claimed
@@ -173,9 +181,7 @@ export class SerialModel {
     const events: [string, unknown][] = []
     const result = handler({
       ...entry,
-      version:
-        (pendingVersion(machine, before, entry.version) ?? Math.max(entry.version, machine.minVersion) + 1) -
-        1,
+      version: before.version,
       state,
       emit: (event) => void events.push([machine.eventKey?.(event) ?? '', codec.decode(codec.encode(event))]),
       setTimer: (key, { afterMs, at }) =>
@@ -217,7 +223,7 @@ export class SerialModel {
       if (next === null) return created
       created = next
     }
-    return { ...created, version }
+    return { ...created, version: Math.max(created.version, this.#recordable) }
   }
 }
 
@@ -241,7 +247,7 @@ function migrated(machine: ResolvedMachine, stored: Stored, activeVersion: numbe
     else
       for (const [field, convert] of Object.entries(migration.rows)) {
         const rows = state[field] as ModelTable
-        for (const [key, row] of rows) rows.set(key, convert(row, key) ?? row)
+        for (const [key, row] of rows) rows.set(key, convert(row, key))
       }
   } catch {
     return null
