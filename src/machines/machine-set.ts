@@ -140,6 +140,8 @@ export class MachineSet
 
   /** Evaluates a command and applies its effect, without limits. A node does not call it, but a unit test may. */
   apply(call: MachineCall, context: ApplyContext): unknown {
+    // Without a node, there are no members that could confirm the version.
+    this.upgrade.require(context.version)
     const draft = new MachineDraft(this.instances, noLimits)
     return resultOf(this.#applyEffect(draft.evaluate(call, context), context))
   }
