@@ -260,7 +260,8 @@ for (const version of [1, 2])
       await startUsers(cluster)
       const completed = version === 1 ? {} : { 2: plan }
       await deploy(cluster, release({ ...completed, [version + 1]: faulty }))
-      const clock = (cluster.host(4).clock = cluster.time.createClock())
+      const clock = cluster.time.createClock()
+      cluster.host(4).clock = clock
       const storage = await cluster.openStorage(4)
       const backup = cluster.node(1).backup()
       expect(await restoreBackup(storage, { name: 'n4', backup, clock })).toMatchObject({ version })

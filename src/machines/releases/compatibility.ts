@@ -52,7 +52,7 @@ export function dataRefusal(
   if (rows.staged === null && failureOf(store) !== undefined)
     return new RefusedError('incompatible-data', `${problem}, and the migration has failed`)
   const first = instance.upgrade.firstPending()?.instance ?? instance
-  if (first !== instance && first.rows.staged === null && failureOf(first.store) !== undefined)
+  if (first !== instance && first.rows.staged === null && failureOf(first.rows.store) !== undefined)
     return new RefusedError(
       'incompatible-data',
       `${problem}, and the preceding migration of ${first.name} has failed`,

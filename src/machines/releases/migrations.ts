@@ -169,9 +169,7 @@ export function initialStore(name: string, shape: Shape): Store {
  * @param recordableVersion - see `MachineUpgrade.recordableVersion`
  */
 export function withInitialFields(
-  name: string,
-  shape: Shape,
-  initial: Store,
+  { name, machine: shape, initial }: { name: string; machine: Shape; initial: Store },
   stored: Store,
   activeVersion: number,
   recordableVersion: number,

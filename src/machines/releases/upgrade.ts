@@ -9,12 +9,19 @@
 import { VersionError } from '../../common/errors.ts'
 import type { Term } from '../../core/types.ts'
 import type { Upgrade } from '../../node/state/effects.ts'
-import type { Instance } from '../replica/instance.ts'
-import { nextMigration, storedVersion } from './migrations.ts'
+import type { MachineRows } from '../replica/effect.ts'
+import { nextMigration, type Shape, storedVersion } from './migrations.ts'
+
+/** A machine of this release, with its applied rows. */
+interface AppliedMachine {
+  readonly name: string
+  readonly machine: Shape
+  readonly rows: Readonly<MachineRows>
+}
 
 export class MachineUpgrade implements Upgrade {
   /** The machines of this release, in the order of their names. */
-  readonly #instances: ReadonlyMap<string, Instance>
+  readonly #instances: ReadonlyMap<string, AppliedMachine>
   readonly #releaseVersion: number
   #activeVersion = 1
   #requiredVersion = 1
@@ -22,7 +29,7 @@ export class MachineUpgrade implements Upgrade {
   #confirmedTerm: Term | undefined
   #versionAtStart = Infinity
 
-  constructor(instances: ReadonlyMap<string, Instance>, releaseVersion: number) {
+  constructor(instances: ReadonlyMap<string, AppliedMachine>, releaseVersion: number) {
     this.#instances = instances
     this.#releaseVersion = releaseVersion
   }
@@ -65,11 +72,11 @@ export class MachineUpgrade implements Upgrade {
    * Returns the first migration of this release that the applied data lacks. All others wait for it. If a later one completed
    * although this one fails, it would prevent the rollback.
    */
-  firstPending(): { readonly instance: Instance; readonly version: number } | undefined {
+  firstPending(): { readonly instance: AppliedMachine; readonly version: number } | undefined {
     let first: ReturnType<MachineUpgrade['firstPending']>
     for (const instance of this.#instances.values()) {
-      const version = nextMigration(instance.machine, instance.store, Infinity)?.[0] ?? Infinity
-      if (version < (first?.version ?? Infinity) && storedVersion(instance.store) > 0)
+      const version = nextMigration(instance.machine, instance.rows.store, Infinity)?.[0] ?? Infinity
+      if (version < (first?.version ?? Infinity) && storedVersion(instance.rows.store) > 0)
         first = { instance, version }
     }
     return first
@@ -78,7 +85,7 @@ export class MachineUpgrade implements Upgrade {
   confirmedVersion(term: Term): number {
     if (term === this.#confirmedTerm) return this.#activeVersion
     const beforePending = (this.firstPending()?.version ?? Infinity) - 1
-    return Math.min(this.#activeVersion, Math.max(this.#requiredVersion, beforePending))
+    return Math.max(this.#requiredVersion, Math.min(this.#activeVersion, beforePending))
   }
 
   start(clusterVersion: number): void {

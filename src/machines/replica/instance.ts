@@ -165,14 +165,7 @@ export class Instance {
   complete(store: Store, version: number): readonly [Store, readonly Write[]] {
     return this.isComplete(store)
       ? [store, noWrites]
-      : withInitialFields(
-          this.name,
-          this.machine,
-          this.initial,
-          store,
-          version,
-          this.upgrade.recordableVersion(this.name),
-        )
+      : withInitialFields(this, store, version, this.upgrade.recordableVersion(this.name))
   }
 
   /** @throws if the change shows that the data had other migrations than those of this release when the member started */
