@@ -78,3 +78,15 @@ test('machines behave like the reference, through leader changes, snapshots, rel
     numRuns: Number(process.env['QUORATE_MODEL_RUNS'] ?? 500),
   })
 })
+
+test('a leader that was rolled back too late does not make another machine skip its migration', async () => {
+  const previous = { version: 3, isCompatible: false, isFaulty: false }
+  await run(previous, [
+    ['deploy', { ...previous, version: 4 }, true],
+    ['migrate', 'bank'],
+    ['migrate', 'bank'],
+    ['commit', Infinity],
+    ['deploy', previous, false],
+    ['migrate', 'shop'],
+  ])
+})

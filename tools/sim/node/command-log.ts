@@ -105,7 +105,7 @@ export class CommandLog {
   inherit(parent: CommandLog, contains: (entry: EntryId) => boolean): void {
     this.#commands = parent.#commands.filter(contains)
     for (const [i, { id, hasFailed }] of this.#commands.entries())
-      if (!hasFailed && !this.#positions.has(id)) this.#positions.set(id, i + 1)
+      if (id >= 0 && !hasFailed && !this.#positions.has(id)) this.#positions.set(id, i + 1)
     for (const id of parent.keyed) this.keyed.add(id)
     for (const [position, state] of parent.#states)
       if (position <= this.#commands.length) this.#states.set(position, state)
