@@ -346,10 +346,15 @@ function ofVersions(view: Reached): Finding[] {
         nextStep: 'If `holdVersion` is set, run `quorate activate` once you no longer need to roll back.',
       },
     ]
+  // The operator may be rolling back, and must not be told to deploy the faulty release again.
+  const hasFailed = view.machines.some(({ migration }) => migration !== null && migration.failure !== null)
+  const restart = hasFailed
+    ? 'Continue the rollback or the correction until all members run the same release.'
+    : 'Upgrade them one at a time.'
   return [
     {
       problem: `The upgrade to ${upgrade} cannot be activated until these members run it: ${blockedBy.join(', ')}.`,
-      nextStep: 'Upgrade them one at a time. If one is gone for good, run `quorate member remove NAME`.',
+      nextStep: `${restart} If one is gone for good, run \`quorate member remove NAME\`.`,
     },
   ]
 }

@@ -55,6 +55,32 @@ test('the status names a failed migration until a corrected one has run', async 
   expect(await corrected.machines.prices.get('tea')).toBe(300)
 })
 
+test('the status and the log guide the rollout and the rollback of a faulty migration', async () => {
+  const a = await Member.create('a')
+  const b = await Member.create('b', { join: [a.address], role: 'learner' })
+  const faulty = release(() => {
+    throw new Error('invalid price')
+  })
+  let nodeA = await open(a, release())
+  let nodeB = await open(b, release())
+  await nodeB.machines.prices.set('tea', 3)
+  await nodeA.stop()
+  nodeA = await open(a, faulty)
+  await expectStatus(a, 'release: b.', 'Start or upgrade those members, or roll back the others.')
+  await nodeB.stop()
+  nodeB = await open(b, faulty)
+  await expectStatus(a, 'has failed: invalid price')
+  expect(a.logs.error.join()).toContain('You can also roll back')
+
+  await nodeB.stop()
+  nodeB = await open(b, release())
+  await expectStatus(a, 'Continue the rollback or the correction until all members run the same release.')
+  await nodeA.stop()
+  await open(a, release())
+  await expectStatus(a, 'HEALTHY')
+  expect(await nodeB.machines.prices.get('tea')).toBe(3)
+})
+
 test('the status names a running migration, and is healthy only after it', async () => {
   const member = await Member.create('a')
   await using first = await open(member, release())

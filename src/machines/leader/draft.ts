@@ -204,7 +204,7 @@ export class MachineDraft implements Draft {
       this.#commit(instance, toCandidate(toOutcome(outcome), [name, type, writes, []]))
     const fail = (attempt: Attempt, problem: string, error?: unknown): Uint8Array => {
       const message = `The migration of ${name} to version ${attempt.version} has failed: ${problem}`
-      const advice = `Deploy a corrected migration with the same version and the name ${JSON.stringify(attempt.name)}`
+      const advice = `Deploy a corrected migration with the same version and the name ${JSON.stringify(attempt.name)}. You can also roll back, unless another migration of the release has completed`
       instance.failedVersion = attempt.version
       instance.logError(`${message}. The data is unchanged. ${advice}`, error)
       return finish('failed', 'discard', failureWrites(attempt, message))

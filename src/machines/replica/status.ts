@@ -35,7 +35,7 @@ export function statusOf(instance: Instance, version: number, isDeclared: boolea
   const pause =
     refusal === null || refusal.reason === 'migrating'
       ? null
-      : { problem: `${withoutFix(refusal)}.`, fix: `${refusal.fix}.` }
+      : { problem: `${withoutFix(refusal)}.`, fix: operatorAdvice(refusal) }
   const warnings = differencesOf(instance, isDeclared)
   return {
     name: instance.name,
@@ -44,6 +44,13 @@ export function statusOf(instance: Instance, version: number, isDeclared: boolea
     migration: migrationOf(instance, version),
     failingTimers: failingTimers(instance.store),
   }
+}
+
+/** The advice of `version-not-active` is to retry, which applies only to a caller. */
+function operatorAdvice({ reason, fix }: RefusedError): string {
+  return reason === 'version-not-active'
+    ? 'Start or upgrade those members, or roll back the others.'
+    : `${fix}.`
 }
 
 /** Returns the messages for the log. A pause during a rollout is expected, and the leader logs a failed migration. */
