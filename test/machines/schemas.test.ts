@@ -16,6 +16,7 @@ import * as v from 'valibot'
 import { expect, expectTypeOf, test } from 'vitest'
 import { z } from 'zod'
 import { z as z3 } from 'zod/v3'
+import { hasAsyncFunction } from '../../src/machines/api/async-schema.ts'
 import { toIssues } from '../../src/machines/api/issues.ts'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
@@ -155,9 +156,38 @@ for (const [name, schema] of Object.entries({
   clusterTest(`an asynchronous ${name} fails only its call`, async (cluster) => {
     for (const error of await errorsOf(cluster, schema, ['a', 'b'])) {
       expect(error).toBeInstanceOf(HandlerError)
-      expect(error.message).toMatch(/^A schema of .* returned a promise/)
+      expect(error.message).toMatch(/^A schema of .* (returned a promise|has an async function)/)
     }
   })
+
+const rejectAsync = async (): Promise<boolean> => !(await reject())
+
+for (const [library, schema] of Object.entries({
+  Zod: z.object({ names: z.array(z.string().refine(rejectAsync).refine(rejectAsync)) }),
+  Valibot: v.object({ names: v.array(v.pipe(v.string(), v.check(rejectAsync as never))) }),
+  ArkType: type({
+    names: type('string')
+      .narrow(rejectAsync as never)
+      .array(),
+  }),
+}))
+  clusterTest(`an async predicate whose promise ${library} discards fails only its call`, async (cluster) => {
+    for (const error of await errorsOf(cluster, schema, { names: ['a'] })) {
+      expect(error).toBeInstanceOf(HandlerError)
+      expect(error.message).toMatch(/^A schema of .* has an async function/)
+    }
+  })
+
+test('the search for async functions ends in a recursive schema, and computes no default', () => {
+  const tree = (): z.ZodType =>
+    z.object({
+      id: z.number().default(() => expect.unreachable()),
+      get children() {
+        return z.array(tree())
+      },
+    })
+  expect(hasAsyncFunction(tree())).toBe(false)
+})
 
 clusterTest('an error of the library within a schema does not stop the leader', async (cluster) => {
   const [error] = await errorsOf(

@@ -5,6 +5,7 @@ import { withoutFix } from '../../common/errors.ts'
 import { isObject } from '../../core/validate.ts'
 import { copyValue, isPlainObject } from '../../common/plain-data.ts'
 import { isThenable } from '../../common/async.ts'
+import { hasAsyncFunction } from './async-schema.ts'
 import { type Issue, toIssues } from './issues.ts'
 import { refusePromise } from './synchronous.ts'
 
@@ -94,6 +95,8 @@ export function assertSchema(option: string, value: unknown): void {
 
 /** @throws whatever the schema throws, or TypeError if it is asynchronous */
 export function runSchema<T>(schema: StandardSchema<T>, input: unknown): Verdict<T> {
+  if (hasAsyncFunction(schema))
+    throw new TypeError('it has an async function. Do asynchronous checks before the call')
   // The standard `validate` of Zod drops the promise of an asynchronous refinement. If that refinement threw, the unhandled
   // rejection would end the leader's process, and then that of its successor. Zod 3 offers no synchronous alternative.
   const zod = refusePromise((schema as ZodSchema)['_zod']?.run({ value: input, issues: [] }, { async: true }))

@@ -1,0 +1,40 @@
+/**
+ * Finds the async functions of a schema without running it, because its result does not always reveal them. ArkType and Valibot
+ * take the promise of a predicate for `true`, and Zod discards that of a second refinement. An invalid value would pass, or an
+ * unhandled rejection would end the leader's process.
+ */
+
+interface SchemaPart {
+  readonly [Symbol.toStringTag]?: string
+  readonly '~standard'?: { readonly vendor?: string }
+  readonly _zod?: { readonly def: { readonly shape?: object } }
+  /** All nodes of a schema of ArkType. Its other properties also lead to unrelated schemas. */
+  readonly references?: readonly { readonly predicate?: unknown }[]
+}
+
+/** The getters of a recursive schema may create new parts forever. */
+const maxParts = 10_000
+const results = /* @__PURE__ */ new WeakMap<object, boolean>()
+
+export function hasAsyncFunction(schema: object): boolean {
+  if (!results.has(schema)) results.set(schema, search(schema))
+  return results.get(schema) === true
+}
+
+function search(schema: SchemaPart): boolean {
+  // A synchronous schema of another library may have async methods.
+  if (!['zod', 'valibot', 'arktype'].includes(schema['~standard']?.vendor ?? '')) return false
+  const parts = new Set([schema])
+  // The loop also visits the parts that it adds.
+  for (const part of parts)
+    for (const child of childrenOf(part))
+      if (Object(child) === child && parts.size < maxParts) parts.add(child as SchemaPart)
+  return [...parts].some((part) => part[Symbol.toStringTag] === 'AsyncFunction')
+}
+
+function childrenOf(part: SchemaPart): unknown[] {
+  if (part['_zod'] !== undefined) return [part['_zod'].def, part['_zod'].def.shape]
+  if (typeof part === 'function') return (part as SchemaPart).references?.map((node) => node.predicate) ?? []
+  // A getter may run the application's code, as that of a default value does.
+  return Object.values(Object.getOwnPropertyDescriptors(part)).map(({ value }): unknown => value)
+}
