@@ -287,7 +287,8 @@ export class ResultCodecError extends RaftError {
 
 /**
  * An earlier call with the same idempotency key was applied, but its stored result is from before the caller's `minVersion` of
- * the machine, so it may have another shape (`ERR_RESULT_OUTDATED`). The command was not applied again.
+ * the machine, or from after a migration that the called member lacks, so it may have another shape (`ERR_RESULT_OUTDATED`).
+ * The command was not applied again.
  */
 export class ResultOutdatedError extends RaftError {
   static override readonly name = 'ResultOutdatedError'
@@ -295,10 +296,10 @@ export class ResultOutdatedError extends RaftError {
   readonly applied = 'yes'
 
   /** @internal */
-  constructor(version: number, minVersion: number) {
+  constructor(version: number, bound: number) {
     super(
       'ERR_RESULT_OUTDATED',
-      `The command was applied, but its stored result has version ${version}, and the caller needs at least version ${minVersion}`,
+      `The command was applied, but its stored result has version ${version}, and the caller needs at ${version < bound ? 'least' : 'most'} version ${bound}`,
       'Do not retry; read the current state with a query',
     )
   }

@@ -200,13 +200,17 @@ for (const source of ['log', 'snapshot'])
       await cluster.sleep(1000)
       cluster.crash(3)
       progress.mayEnd = true
-      await on(1).users.add('bob')
+      const keyed = { idempotencyKey: 'key' }
+      await on(1).users.with(keyed).add('bob')
       await cluster.sleep(3000)
       if (source === 'snapshot') await cluster.node(1).snapshot()
       await (await cluster.start(3, running(release()))).barrier()
       await cluster.elect(3)
       for (const call of [on(3).users.get, on(3).users.add])
         await expect(call('ann')).rejects.toMatchObject(paused)
+      const oldClient = await connectTo(cluster, release(), [3])
+      for (const { users } of [on(3), oldClient.machines])
+        await expect(users.with(keyed).add('bob')).rejects.toMatchObject({ code: 'ERR_RESULT_OUTDATED' })
       await on(3).admins.add('bob')
       await on(3).other.set('a', 1)
       // The second of two migrations has failed, so only a correction helps.

@@ -10,6 +10,7 @@ import { isBytes } from '../../core/validate.ts'
 import { jsonCodec, textToBytes } from '../../common/codecs.ts'
 import { CommandRejectedError, ResultCodecError, ResultOutdatedError } from '../../common/errors.ts'
 import type { Codec, Revision } from '../../common/state-machine.ts'
+import type { VersionRange } from '../../common/version-range.ts'
 import type { EffectResult } from './effects.ts'
 
 export interface EncodedResult {
@@ -55,15 +56,17 @@ export function encodeRejection({ reason, message, details }: CommandRejectedErr
 
 /**
  * Returns the value, or the error for the proposer.
- * @param minVersion - that of the caller. No migration converts a cached value, so the caller would misread an earlier one
+ * @param readable - the versions that the caller understands. No migration converts a cached value
  */
 export function decodeResult(
   { kind, bytes, version = 1 }: EncodedResult,
   codec: Codec<unknown>,
-  minVersion = 1,
+  readable?: VersionRange,
 ): { readonly value: unknown } | Error {
+  const { minVersion = 1, version: maxVersion = Infinity } = readable ?? {}
   if (kind === 'codecFailure') return new ResultCodecError(decodeText(bytes))
   if (kind === 'value' && version < minVersion) return new ResultOutdatedError(version, minVersion)
+  if (version > maxVersion) return new ResultOutdatedError(version, maxVersion)
   try {
     if (kind === 'value') return { value: codec.decode(bytes) }
     const [reason, message, details] = rejectionCodec.decode(bytes)
