@@ -13,6 +13,7 @@ import {
   type RestartResult,
 } from './node/scale.ts'
 import {
+  measureClientOverload,
   measureOverload,
   measureSweep,
   type OverloadResult,
@@ -83,7 +84,8 @@ async function run(options: NodeOptions, report: (result: NodeResult) => void): 
     else if (part === 'snapshot') for (const result of await measureSnapshot(plan.databaseMb)) report(result)
     else if (part === 'burst')
       report(await measureBurst([...(await buildLibraries(['quorate'])), ...baseline], plan))
-    else if (part === 'overload') report(await measureOverload(plan))
+    else if (part === 'overload')
+      for (const measure of [measureOverload, measureClientOverload]) report(await measure(plan))
     else if (part === 'sweep') {
       const results: SweepResult[] = []
       for (const sweep of sweeps) results.push(await measureSweep(sweep, plan))

@@ -2,12 +2,14 @@
 
 import { randomBytes } from 'node:crypto'
 import { createHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import type { Offered, Turn } from './protocol.ts'
 import type { Command } from './state-machine.ts'
 
 /** The pause after a failed operation, so that immediate refusals do not occupy the event loop. */
 const retryDelayMs = 50
+/** As many sockets as Node.js polls at once. Without a limit, a generator that is behind would block the event loop for seconds. */
+const maxStartsPerTurn = 1024
 
 const pool = randomBytes(4 * 1024 * 1024)
 const textPool = pool.toString('base64', 0, 65_536)
@@ -28,28 +30,40 @@ export function nextObject(length: number): Command {
 /**
  * Starts `rate` operations per second for `ms`, whether or not earlier ones have ended. Latencies count from the time at
  * which an operation was due. Like a full listen queue, the generator skips those that are more than a second overdue.
+ * @param leadInMs - an additional time at the start, in which nothing is measured
  */
-export async function offer(ms: number, rate: number, operation: () => Promise<unknown>): Promise<Offered> {
+export async function offer(
+  ms: number,
+  rate: number,
+  operation: () => Promise<unknown>,
+  leadInMs = 0,
+): Promise<Offered> {
   const micros = createHistogram()
-  const end = performance.now() + ms
-  const counts = { started: 0, ended: 0, succeeded: 0 }
+  const start = performance.now() + leadInMs
+  const end = start + ms
+  const counts = { started: 0, pending: 0, succeeded: 0 }
   const run = async (dueAt: number): Promise<void> => {
-    counts.started++
+    counts.pending++
     try {
       await operation()
       const now = performance.now()
-      micros.record(Math.ceil(1000 * (now - dueAt)))
-      if (now <= end) counts.succeeded++
+      if (now >= start) micros.record(Math.ceil(1000 * (now - dueAt)))
+      if (now >= start && now <= end) counts.succeeded++
     } catch {
       // Failures are the difference between the offered and the successful operations.
     }
-    counts.ended++
+    counts.pending--
   }
-  for (let dueAt = end - ms, now = dueAt; now < end; now = performance.now()) {
-    for (dueAt = Math.max(dueAt, now - 1000); dueAt <= now; dueAt += 1000 / rate) void run(dueAt)
-    await sleep(1)
+  for (let dueAt = start - leadInMs, now = dueAt; now < end; now = performance.now()) {
+    dueAt = Math.max(dueAt, now - 1000)
+    for (let i = 0; i < maxStartsPerTurn && dueAt <= now; i++) {
+      if (now >= start) counts.started++
+      void run(dueAt)
+      dueAt += 1000 / rate
+    }
+    await (dueAt <= now ? nextTurn() : sleep(1))
   }
-  while (counts.ended < counts.started) await sleep(10)
+  while (counts.pending > 0) await sleep(10)
   return {
     offered: Math.round((1000 * counts.started) / ms),
     succeeded: Math.round((1000 * counts.succeeded) / ms),

@@ -28,6 +28,8 @@ export interface NodeSettings {
   readonly liveObjects?: number
   /** Only for quorate: the duration of `apply`. */
   readonly applyMs?: number
+  /** Only for a client of quorate: the timeout of its calls. */
+  readonly clientTimeoutMs?: number | undefined
 }
 
 /** The state of the benchmark's state machine. */

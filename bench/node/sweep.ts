@@ -2,10 +2,11 @@
 
 import { bundledScript } from '../build.ts'
 import { atLeast, type Row, type Target } from '../report.ts'
+import { deployQuorate, roles } from '../services/deployment.ts'
 import { median, medianRatio, roundTo } from '../statistics.ts'
 import { parseObject } from '../worker.ts'
 import { type Cluster, startCluster } from './cluster.ts'
-import type { Offered } from './protocol.ts'
+import { type Offered, parseTurn } from './protocol.ts'
 import { rates, type Schedule, warmUp } from './throughput.ts'
 import { withWorkspace } from './workspace.ts'
 
@@ -25,9 +26,10 @@ export interface SweepResult {
 export interface OverloadResult {
   readonly bench: 'node'
   readonly part: 'overload'
-  readonly capacity: readonly number[]
-  /** At ten times the capacity. */
-  readonly succeeded: readonly number[]
+  readonly caller: 'leader' | 'client'
+  readonly capacity: number[]
+  readonly offered: number[]
+  readonly succeeded: number[]
 }
 
 type Sweep = (typeof sweeps)[number]
@@ -53,18 +55,60 @@ export function measureSweep(sweep: Sweep, schedule: SweepSchedule): Promise<Swe
   })
 }
 
-/** Alternates between a closed loop and ten times its rate. */
+/** Offers a leader with a slow state machine ten times its capacity. */
 export function measureOverload(schedule: SweepSchedule): Promise<OverloadResult> {
   const [, slow] = sweeps
-  return withCluster(slow, schedule, async (cluster) => {
-    const result = { capacity: [] as number[], succeeded: [] as number[] }
-    for (let turn = 0; turn < schedule.turns; turn++) {
-      const capacity = await measureCapacity(cluster, slow, schedule.levelMs / 2)
-      result.capacity.push(capacity)
-      result.succeeded.push((await offer(cluster, 10 * capacity, schedule.levelMs)).succeeded)
+  return withCluster(slow, schedule, (cluster) =>
+    alternate(
+      'leader',
+      schedule,
+      (ms) => measureCapacity(cluster, slow, ms),
+      (capacity) => offer(cluster, 10 * capacity, schedule.levelMs),
+    ),
+  )
+}
+
+/** Offers the client of a follower three times its capacity. Its queue is as long as the timeout allows after the lead-in. */
+export function measureClientOverload(schedule: SweepSchedule): Promise<OverloadResult> {
+  const { levelMs, warmUpMs, compileMs = warmUpMs } = schedule
+  return withWorkspace(async (start) => {
+    const deployment = await deployQuorate(start)
+    const client = await deployment.startClient((await roles(deployment)).follower, timeoutMs)
+    const closedLoop = async (ms: number): Promise<number> => {
+      const [rate = 0] = rates([await client.request(`set ${ms} 256`, parseTurn)])
+      return Math.round(rate)
     }
-    return { bench: 'node', part: 'overload', ...result }
+    await closedLoop(compileMs)
+    return alternate('client', schedule, closedLoop, async (capacity) => {
+      const offered = await client.request(`offer ${levelMs} ${3 * capacity} ${1.5 * timeoutMs}`, parseObject)
+      return offered as unknown as Offered
+    })
   })
+}
+
+/** Alternates between a closed loop, whose rate is the capacity, and an open loop that exceeds it. */
+async function alternate(
+  caller: OverloadResult['caller'],
+  { turns, levelMs }: SweepSchedule,
+  closedLoop: (ms: number) => Promise<number>,
+  openLoop: (capacity: number) => Promise<Offered>,
+): Promise<OverloadResult> {
+  const result: OverloadResult = {
+    bench: 'node',
+    part: 'overload',
+    caller,
+    capacity: [],
+    offered: [],
+    succeeded: [],
+  }
+  for (let turn = 0; turn < turns; turn++) {
+    const capacity = await closedLoop(levelMs / 2)
+    const { offered, succeeded } = await openLoop(capacity)
+    result.capacity.push(capacity)
+    result.offered.push(offered)
+    result.succeeded.push(succeeded)
+  }
+  return result
 }
 
 function withCluster<T>(
@@ -109,11 +153,20 @@ export function sweepRows({ name, levels }: SweepResult): Row[] {
   }))
 }
 
-export function overloadRows({ capacity, succeeded }: OverloadResult): Row[] {
-  return [{ 'Capacity/s': median(capacity), 'Successful/s at ten times that': median(succeeded) }]
+export function overloadRows({ caller, capacity, offered, succeeded }: OverloadResult): Row[] {
+  return [
+    {
+      Caller: caller,
+      'Capacity/s': median(capacity),
+      'Offered/s': median(offered),
+      'Successful/s': median(succeeded),
+      'Share of the capacity': roundTo(medianRatio(succeeded, capacity), 2),
+    },
+  ]
 }
 
-export function overloadTargets({ capacity, succeeded }: OverloadResult): Target[] {
+export function overloadTargets({ caller, capacity, succeeded }: OverloadResult): Target[] {
+  if (caller === 'client') return []
   return [
     atLeast('successful writes at ten times the capacity', roundTo(medianRatio(succeeded, capacity), 2), 0.8),
   ]

@@ -21,7 +21,7 @@ export interface Deployment {
   /** Starts an instance that was killed, with its data. */
   readonly start: (name: string) => Promise<Instance>
   /** Starts a client of this instance's member. The applications of etcd are clients already. */
-  readonly startClient?: (instance: Instance) => Promise<Worker>
+  readonly startClient?: (instance: Instance, timeoutMs?: number) => Promise<Worker>
 }
 
 const timeoutMs = 60_000
@@ -38,15 +38,16 @@ export function prepareEtcd(): void {
     throw new UnavailableError(`Cannot install etcd3 in ${cwd}`)
 }
 
-export async function deployQuorate(start: StartNode): Promise<Deployment> {
+export async function deployQuorate(start: StartNode): Promise<Required<Deployment>> {
   const members = named('quorate', await freeAddresses(3))
   const deployment = await deploy(members, async (name) => {
     const application = start(bundledScript('embedded-process'), { name, members })
     return { name, application, processes: [application], ...(await application.receive(parseHello)) }
   })
-  const startClient = async ({ name }: Instance): Promise<Worker> => {
+  const startClient = async ({ name }: Instance, clientTimeoutMs?: number): Promise<Worker> => {
     const client = start(bundledScript('embedded-process'), {
       name: 'client',
+      clientTimeoutMs,
       members: { [name]: members[name] as string },
     })
     await client.receive(parseHello)

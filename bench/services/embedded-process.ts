@@ -11,7 +11,7 @@ const common = { machines: { values: map<string>(), locks: locks() }, secret: 't
 const node =
   name in members
     ? await openNode({ ...settings, ...common })
-    : await connect({ endpoints: Object.values(members), ...common })
+    : await connect({ endpoints: Object.values(members), timeoutMs: settings.clientTimeoutMs, ...common })
 const { values } = node.machines
 
 await serveApplication(versions, {

@@ -5,6 +5,7 @@
  *     (once the process has started)      Hello (../worker.ts)
  *     status                              isLeader: whether the member of this process is the leader
  *     set|get|lock MILLISECONDS IN_FLIGHT Turn (../node/protocol.ts)
+ *     offer MILLISECONDS RATE LEAD_IN     Offered (../node/protocol.ts), for sets
  *     watch                               {}, once the process watches its member
  *     publish COUNT                       {}, after that many writes to the watched key through its member
  *     delay COUNT                         ms: the median delay of that many events. Ends the watch.
@@ -12,7 +13,7 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { runFor } from '../node/load.ts'
+import { offer, runFor } from '../node/load.ts'
 import { serve } from '../node/serve.ts'
 import { median } from '../statistics.ts'
 import type { Hello } from '../worker.ts'
@@ -45,6 +46,7 @@ export function serveApplication(hello: Hello, service: Service): Promise<void> 
   return serve(hello, {
     status: async () => ({ isLeader: await service.isLeader() }),
     set: (ms, inFlight) => runFor(ms, inFlight, set),
+    offer: (ms, rate, leadInMs) => offer(ms, rate, set, leadInMs),
     get: (ms, inFlight) => service.set('read', value).then(() => runFor(ms, inFlight, get)),
     lock: (ms, inFlight) => runFor(ms, inFlight, () => service.lock('lock')),
     async watch() {
