@@ -1,0 +1,90 @@
+import type { RefusedError } from 'quorate/cluster'
+import { defineMachine } from 'quorate/machines'
+import { describe, expect } from 'vitest'
+import { start } from '../machines/cluster.ts'
+import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { connectTo } from './cluster.ts'
+
+const machines = {
+  counter: defineMachine({
+    state: () => ({ count: 0 }),
+    commands: { add: ({ state }) => ++state.count },
+    queries: { get: ({ state }) => state.count },
+  }),
+}
+
+/** With a round trip of a second, the client completes about 256 calls per second, and the members are almost idle. */
+async function distantClient(cluster: TestCluster) {
+  await start(cluster, machines)
+  const { client, network } = await connectTo(cluster, machines)
+  await client.machines.counter.add()
+  network.route = () => 500
+  return { counter: client.machines.counter, network }
+}
+
+const outcomeOf = (call: Promise<unknown>): Promise<string> =>
+  call.then(
+    () => 'ok',
+    (error: unknown) => (error as RefusedError).reason ?? 'unknown',
+  )
+
+const burst = (length: number, call: () => Promise<unknown>): Promise<string[]> =>
+  Promise.all(Array.from({ length }, () => outcomeOf(call())))
+
+/** Starts 800 calls per second, and returns their outcomes in the order of the calls. */
+async function offer(cluster: TestCluster, seconds: number, call: () => Promise<unknown>): Promise<string[]> {
+  const bursts: Promise<string[]>[] = []
+  for (let i = 0; i < 10 * seconds; i++) {
+    bursts.push(burst(80, call))
+    await cluster.sleep(100)
+  }
+  return (await Promise.all(bursts)).flat()
+}
+
+const successes = (outcomes: string[]): number => outcomes.filter((outcome) => outcome === 'ok').length
+
+describe('an overloaded client', () => {
+  for (const [kind, method, priority, capacity] of [
+    ['commands', 'add', 'normal', 256],
+    ['commands with high priority', 'add', 'high', 128],
+    ['queries', 'get', 'normal', 256],
+  ] as const)
+    clusterTest(`keeps completing ${kind}, and refuses the excess without an effect`, async (cluster) => {
+      const { counter } = await distantClient(cluster)
+      const outcomes = await offer(cluster, 8, counter.with({ timeoutMs: 4000, priority })[method])
+      expect(new Set(outcomes)).toEqual(new Set(['ok', 'overloaded']))
+      expect(successes(outcomes.slice(-4 * 800))).toBeGreaterThan(0.8 * 4 * capacity)
+      expect(await counter.get()).toBe(1 + (method === 'add' ? successes(outcomes) : 0))
+    })
+
+  clusterTest('adapts to a round trip that takes most of the timeout', async (cluster) => {
+    const { counter } = await distantClient(cluster)
+    const outcomes = await offer(cluster, 8, counter.with({ timeoutMs: 1500 }).add)
+    const latest = outcomes.slice(-3 * 800)
+    expect(new Set(latest)).toEqual(new Set(['ok', 'overloaded']))
+    expect(successes(latest)).toBeGreaterThan(0.8 * 3 * 256)
+  })
+
+  clusterTest('completes a burst that fits in its timeout despite a pause', async (cluster) => {
+    const { counter, network } = await distantClient(cluster)
+    network.route = () => 1200
+    const outcomes = burst(600, counter.with({ timeoutMs: 3000 }).add)
+    await cluster.sleep(1)
+    network.route = () => 1
+    expect(successes(await outcomes)).toBe(600)
+  })
+
+  clusterTest('reports a timeout behind other calls as an overload', async (cluster) => {
+    const { counter } = await distantClient(cluster)
+    const earlier = burst(300, counter.add)
+    expect(await outcomeOf(counter.with({ timeoutMs: 100 }).add())).toBe('overloaded')
+    expect(successes(await earlier)).toBe(300)
+  })
+
+  clusterTest('does not report a lost quorum as an overload', async (cluster) => {
+    const { counter, network } = await distantClient(cluster)
+    network.route = () => 1
+    for (const id of [1, 3]) cluster.crash(id)
+    expect(new Set(await burst(600, counter.get))).toEqual(new Set(['timeout']))
+  })
+})
