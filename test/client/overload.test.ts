@@ -1,4 +1,4 @@
-import type { RefusedError } from 'quorate/cluster'
+import { RefusedError } from 'quorate/cluster'
 import { defineMachine } from 'quorate/machines'
 import { describe, expect } from 'vitest'
 import { start } from '../machines/cluster.ts'
@@ -25,7 +25,7 @@ async function distantClient(cluster: TestCluster) {
 const outcomeOf = (call: Promise<unknown>): Promise<string> =>
   call.then(
     () => 'ok',
-    (error: unknown) => (error as RefusedError).reason ?? 'unknown',
+    (error: unknown) => (error instanceof RefusedError ? error.reason : String(error)),
   )
 
 const burst = (length: number, call: () => Promise<unknown>): Promise<string[]> =>
