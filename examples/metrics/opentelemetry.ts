@@ -29,6 +29,7 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
     pendingWrites: gauge('pending.writes', '{write}', 'Log writes in flight'),
     applyBacklog: gauge('apply.backlog', '{entry}', 'Entries that are committed but not applied'),
     snapshotFailures: gauge('snapshot.failures', '{snapshot}', 'Failed snapshots since the last success'),
+    maxDataBytes: gauge('data.limit', 'By', 'Quota for the data of all machines'),
     leaderChanges: counter('leader.changes', '{change}', 'Leaders that this node has learned of'),
     snapshotsInstalled: counter('snapshots.installed', '{snapshot}', 'Snapshots received from a leader'),
     overloadedProposals: counter('overloaded.proposals', '{proposal}', 'Proposals refused for overload'),
@@ -36,6 +37,7 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
   }
   const lag = gauge('follower.lag', '{entry}', 'Entries that the follower has not acknowledged')
   const active = gauge('follower.active', '', '1 if the leader is in contact with the follower')
+  const size = gauge('data.size', 'By', 'Estimated memory of the rows and timers')
   const completed = gauge('job.completed', '{slot}', 'Slots that have completed')
   const failed = gauge('job.failed', '{slot}', 'Slots that have failed after their last attempt')
   const failing = gauge('job.failing', '', '1 if the last slot has failed or the job is overdue')
@@ -55,6 +57,7 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
       result.observe(lag, lagEntries, { follower: name })
       result.observe(active, Number(isActive), { follower: name })
     }
+    for (const { name, dataBytes } of metrics.machines) result.observe(size, dataBytes, { machine: name })
     for (const job of metrics.jobs) {
       const attributes = { machine: job.machine, name: job.name }
       result.observe(completed, job.completed, attributes)
@@ -73,6 +76,7 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
     ...Object.values(scalars),
     lag,
     active,
+    size,
     completed,
     failed,
     failing,

@@ -1,5 +1,5 @@
 import { Counter, Gauge, register, type Registry, Summary } from 'prom-client'
-import type { FollowerMetrics, JobMetrics, Latency, Metrics } from 'quorate/cluster'
+import type { FollowerMetrics, JobMetrics, Latency, MachineMetrics, Metrics } from 'quorate/cluster'
 
 /**
  * Adds the metrics of a node to a prom-client registry. Each scrape reads the current values.
@@ -38,6 +38,7 @@ export function registerRaftMetrics(node: { metrics(): Metrics }, registry: Regi
   gauge('pending_writes', 'Log writes in flight', (m) => m.pendingWrites)
   gauge('apply_backlog_entries', 'Entries that are committed but not applied', (m) => m.applyBacklog)
   gauge('snapshot_failures', 'Failed snapshots since the last success', (m) => m.snapshotFailures)
+  gauge('max_data_bytes', 'Quota for the data of all machines', (m) => m.maxDataBytes)
 
   const counter = (name: string, help: string, value: (metrics: Metrics) => number): Counter =>
     new Counter({
@@ -64,6 +65,16 @@ export function registerRaftMetrics(node: { metrics(): Metrics }, registry: Regi
     })
   perFollower('follower_lag_entries', 'Entries that the follower has not acknowledged', (f) => f.lagEntries)
   perFollower('follower_active', '1 if the leader is in contact with the follower', (f) => f.isActive)
+
+  const perMachine = (name: string, help: string, value: (machine: MachineMetrics) => number): Gauge =>
+    new Gauge<string>({
+      ...config(name, help),
+      labelNames: ['machine'],
+      collect() {
+        for (const machine of read().machines) this.set({ machine: machine.name }, value(machine))
+      },
+    })
+  perMachine('data_bytes', 'Estimated memory of the rows and timers', (machine) => machine.dataBytes)
 
   // Prometheus reserves the label `job` for the scraped service.
   const perJob = (name: string, help: string, value: (job: JobMetrics) => number | boolean): Gauge =>

@@ -1,5 +1,6 @@
 /** Decides from the members' views whether a cluster is healthy, and what its operator should do next. */
 
+import { quotaWarning } from '../machines/data/quota.ts'
 import type { MachineStatus } from '../machines/replica/status.ts'
 import { splitAdvice } from '../common/errors.ts'
 import type { Health } from '../common/health.ts'
@@ -86,7 +87,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
   })
   // During a rollout, only the members of one release may have a pause or a warning.
   const machines = own.flatMap((view) => view.machines)
-  const warnings = [...new Set([...own, ...machines].flatMap((one) => one.warnings))]
+  const warnings = [...new Set([...own, ...machines].flatMap((one) => one.warnings)), ...ofQuota(own)]
   // Other advice would rest on the view of one side, and could remove a member that has the only copy of the data.
   const conflicts = [...otherClusters(views), ...ofRolledBackLeader(best, own)]
   if (conflicts.length > 0) return { verdict: 'split', members, findings: conflicts, warnings }
@@ -295,6 +296,16 @@ function ofMember(
   return findings
 }
 
+/** The members have the same data, so one warning is enough. */
+function ofQuota(views: readonly Reached[]): string[] {
+  for (const { name, machines, maxDataBytes } of views) {
+    const total = machines.reduce((sum, { dataBytes }) => sum + dataBytes, 0)
+    const warning = quotaWarning(name, total, maxDataBytes ?? Infinity)
+    if (warning !== null) return [warning]
+  }
+  return []
+}
+
 function ofMachine({ name, failingTimers, migration }: MachineStatus): Finding[] {
   const findings: Finding[] = []
   if (migration?.failure === null)
@@ -306,7 +317,7 @@ function ofMachine({ name, failingTimers, migration }: MachineStatus): Finding[]
     findings.push({
       problem: migration.failure,
       nextStep:
-        'The old data is unchanged. Correct the migration, and restart the members one at a time. You can also roll back, unless another migration of the release has completed.',
+        'The old data is unchanged. Correct the cause, and restart the members one at a time. You can also roll back, unless another migration of the release has completed.',
     })
   if (failingTimers !== null)
     findings.push({

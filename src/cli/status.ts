@@ -3,7 +3,7 @@
 import type { MemberStatus } from '../node/operations/cluster-status.ts'
 import { isDown, type Reached, type Survey } from './client.ts'
 import type { Diagnosis } from './diagnosis.ts'
-import { formatDuration, formatTime, plural, style, table, wrap } from './terminal.ts'
+import { formatBytes, formatDuration, formatTime, plural, style, table, wrap } from './terminal.ts'
 
 const colors = { healthy: 'green', degraded: 'yellow', unavailable: 'red', split: 'red' } as const
 
@@ -14,7 +14,7 @@ export function formatStatus(
   { views, failures }: Survey,
   { verdict, members, findings, warnings }: Diagnosis,
 ): string[] {
-  const [{ clusterId, createdAt, leader, version, formatLevel }] = views
+  const [{ clusterId, createdAt, leader, version, formatLevel, machines, maxDataBytes }] = views
   const tolerance = describeTolerance(views[0], members)
   const summary = {
     healthy: tolerance,
@@ -43,6 +43,11 @@ export function formatStatus(
         ...rows,
       ]),
     )
+  }
+  if (machines.length > 0) {
+    const sizes = machines.map(({ name, dataBytes }) => `${name} ${formatBytes(dataBytes)}`)
+    const quota = maxDataBytes === null ? 'no quota' : `quota ${formatBytes(maxDataBytes)}`
+    lines.push('', ...wrap(`${sizes.join(', ')} (${quota})`, 'Data: '))
   }
   if (views.some(({ clients }) => clients > 0)) {
     const counts = views.map(({ name, clients }) => `${name} ${clients}`)

@@ -48,6 +48,8 @@ export type RefusalReason =
   | 'incompatible-data'
   /** The client's definition of the machine is older than the `minVersion` of the cluster's release. */
   | 'outdated-client'
+  /** The command would grow the data of the machines beyond the leader's `maxDataBytes`. */
+  | 'quota-exceeded'
   /** The command or the machine needs a later version of the application than the one in effect. */
   | 'version-not-active'
   /** A version cannot be activated, because a member is down or runs an earlier one. */
@@ -107,6 +109,7 @@ const fixes: Readonly<Partial<Record<RefusalReason | PeerRefusalReason, string>>
   'unknown-command': 'Retry once all members run a release that has the command',
   'incompatible-data': 'The data is unchanged. Deploy a release with a working migration for it',
   'outdated-client': 'Deploy the client with the current definition of the machine',
+  'quota-exceeded': 'Delete data, or raise the heap limit or `maxDataBytes` on all members',
   'version-not-active': 'Retry once all members are upgraded and the version is activated',
   'version-blocked': 'Upgrade, start or remove those members',
   timeout: 'The request is safe to retry. If timeouts persist, check that a quorum of voters is running',

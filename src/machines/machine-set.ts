@@ -13,6 +13,7 @@ import type { MachineCall, MachineHandle } from './api/call.ts'
 import { createClient } from './api/client.ts'
 import { dataRefusal } from './releases/compatibility.ts'
 import { defineMachine, type Machines, versionOf } from './api/definition.ts'
+import { quotaWarning } from './data/quota.ts'
 import { MachineDraft } from './leader/draft.ts'
 import { assertSucceeded, decodeEffect, resultOf } from './replica/effect.ts'
 import { InitialValues } from './replica/initial-values.ts'
@@ -32,6 +33,7 @@ const unknownMachine = /* @__PURE__ */ (() => defineMachine({ state: () => ({}),
 const noLimits = /* @__PURE__ */ (() => ({
   clock: { ...systemClock, now: () => 0 },
   maxEffectBytes: Infinity,
+  maxDataBytes: Infinity,
   maxCommandMs: Infinity,
 }))()
 
@@ -45,6 +47,9 @@ export class MachineSet
     apply: (effect, context) => this.#applyEffect(effect, context),
     migration: () => findMigration(this.instances),
     checkHoldVersion: (holdVersion) => this.#checkHoldVersion(holdVersion),
+    sizes: () => Array.from(this.allInstances, ([name, { store }]) => ({ name, dataBytes: store.bytes })),
+    maxHistoryBytes: () =>
+      [...this.instances.values()].reduce((sum, { machine }) => sum + machine.history.maxBytes, 0),
   }
   /** `null` until the node has started. */
   access: MachineAccess | null = null
@@ -112,6 +117,7 @@ export class MachineSet
     this.#slice.clock = clock
     this.#attached = { environment, leaderWork, initialValues: new InitialValues(node, environment), clients }
     for (const instance of this.allInstances.values()) this.#warn(instance)
+    this.#warnOfQuota()
     this.access = new MachineAccess(node, this.instances, this.#slice, () =>
       Array.from(this.allInstances, ([name, one]) =>
         statusOf(one, this.upgrade.activeVersion, this.instances.has(name)),
@@ -178,6 +184,7 @@ export class MachineSet
     for (const name of stored.keys()) this.#instanceOf(name)
     for (const [name, instance] of this.allInstances) instance.restore(stored.get(name))
     this.migrate(context)
+    this.#warnOfQuota()
   }
 
   checksum(): string {
@@ -225,9 +232,19 @@ export class MachineSet
     }
   }
 
+  #warnOfQuota(): void {
+    if (this.#attached === null) return
+    const { log, maxDataBytes } = this.#attached.environment.config
+    let dataBytes = 0
+    for (const { store } of this.allInstances.values()) dataBytes += store.bytes
+    const warning = quotaWarning('this member', dataBytes, maxDataBytes)
+    if (warning !== null) log('warn', warning, { dataBytes })
+  }
+
   #applyEffect(effect: Uint8Array, context: ApplyContext): EffectResult {
     const [outcome, ...changes] = decodeEffect(effect)
     for (const change of changes) this.#instanceOf(change[0]).apply(change, context)
+    this.#warnOfQuota()
     assertSucceeded(outcome)
     // A command that has succeeded has exactly one change, even if it writes nothing.
     const [change] = changes

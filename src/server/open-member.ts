@@ -12,6 +12,7 @@ import { createLog, type Log } from '../common/logger.ts'
 import { nodeOptionNames, type RaftNodeOptions, resolveNodeOptions } from '../node/api/options.ts'
 import type { Embedding } from '../node/operations/start.ts'
 import { RaftNode } from '../node/raft-node.ts'
+import { effectsOf } from '../node/state/effects.ts'
 import { nodeFileSystem } from '../storage/fs/node-fs.ts'
 import { runAsync } from '../storage/fs/steps.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
@@ -27,6 +28,7 @@ import {
   volatileFileSystem,
   withAdvanced,
 } from './directory.ts'
+import { defaultMaxDataBytes } from './heap.ts'
 import { readRecord, recordFile } from './member-record.ts'
 import { type NetworkOptions, tcpOptionNames, resolveAddresses } from './network.ts'
 import { MemberDirectory } from './repair.ts'
@@ -60,6 +62,8 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
   const shared = Object.entries(options).filter(([option]) => nodeOptionNames().includes(option))
   const startOptions = { ...Object.fromEntries(shared), transport } as Omit<NodeOptions, 'storage'>
   resolveNodeOptions({ ...startOptions, storage: new MemStorage() })
+  const effects = effectsOf(options.stateMachine)
+  const maxDataBytes = options.maxDataBytes ?? (effects && defaultMaxDataBytes(effects.maxHistoryBytes()))
 
   const isNew = !existsSync(walOptions.directory)
   const closing = new AbortController()
@@ -113,7 +117,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
         onStarted(node)
       },
     }
-    return RaftNode.embed({ ...startOptions, storage, onStopped: closeAndNotify }, embedding)
+    return RaftNode.embed({ ...startOptions, maxDataBytes, storage, onStopped: closeAndNotify }, embedding)
   }
   network.watchTls?.(closing.signal)
   try {

@@ -15,8 +15,16 @@ function release(convert?: (row: number) => number) {
   return { prices }
 }
 
-async function open<M extends Machines>(member: Member, machines: M): Promise<MachineNode<M>> {
-  return (await member.open({ stateMachine: undefined, machines } as never)) as unknown as MachineNode<M>
+async function open<M extends Machines>(
+  member: Member,
+  machines: M,
+  maxDataBytes?: number,
+): Promise<MachineNode<M>> {
+  return (await member.open({
+    stateMachine: undefined,
+    machines,
+    maxDataBytes,
+  } as never)) as unknown as MachineNode<M>
 }
 
 function expectStatus(member: Member, ...texts: string[]): Promise<void> {
@@ -43,7 +51,7 @@ test('the status names a failed migration until a corrected one has run', async 
     'The migration of prices to version 2 has failed: invalid price',
     'The old data is unchanged.',
     'The machine prices is paused until its data has version 2 instead of 1, and the migration has failed.',
-    'Correct the migration, and restart the members one at a time.',
+    'Correct the cause, and restart the members one at a time.',
   )
   await expect(faulty.machines.prices.get('tea')).rejects.toMatchObject({ reason: 'incompatible-data' })
   await faulty.stop()
@@ -167,4 +175,15 @@ test('the status names a changed and an undeclared field until a migration has c
     'Warning: The machine shop has stored fields that state() does not declare: legacy.',
   )
   await third.stop()
+})
+
+test('the status shows the size of each machine, and warns before the quota', async () => {
+  const member = await Member.create('a')
+  await using node = await open(member, release(), 1000)
+  await node.machines.prices.set('x'.repeat(600), 3)
+  await expectStatus(
+    member,
+    'Data: prices 804 B (quota 1000 B)',
+    'Warning: The data of the machines has reached 80% of the quota of a, which is 1000 bytes.',
+  )
 })

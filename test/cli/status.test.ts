@@ -46,6 +46,7 @@ const leader: Reached = {
   voterCount: 3,
   confIndex: 1,
   mostVoters: 0,
+  maxDataBytes: null,
   lastIndex: 1,
   lastTerm: 1,
   lastWriteAt: 0,

@@ -1,6 +1,7 @@
 /** The stored rows of one machine. Each table is a copy-on-write B+ tree of encoded values, so a clone copies no rows. */
 
 import library from 'sorted-btree'
+import { rowBytes } from './size.ts'
 
 export interface ReadonlyTree {
   readonly size: number
@@ -36,6 +37,7 @@ interface StoredTable {
   readonly tree: Tree
   /** The sum of the hashes of its rows. Each write updates it, because a scan would pause the commands. */
   checksum: number
+  bytes: number
 }
 
 export class Store {
@@ -44,6 +46,13 @@ export class Store {
 
   get checksum(): number {
     return [...this.#tables.values()].reduce((sum, { checksum }) => (sum + checksum) | 0, 0)
+  }
+
+  /** The estimated memory of the rows. It omits `meta`, or else every migration would grow the data by its own record. */
+  get bytes(): number {
+    let bytes = 0
+    for (const table of this.#tables.values()) bytes += table.bytes
+    return bytes
   }
 
   /** The names of the tables that have rows, in order. */
@@ -66,8 +75,8 @@ export class Store {
   /** Later writes to either store do not affect the other. */
   clone(): Store {
     const copy = new Store()
-    for (const [name, { tree, checksum }] of this.#tables)
-      copy.#tables.set(name, { tree: tree.clone(), checksum })
+    for (const [name, { tree, checksum, bytes }] of this.#tables)
+      copy.#tables.set(name, { tree: tree.clone(), checksum, bytes })
     return copy
   }
 
@@ -75,7 +84,8 @@ export class Store {
     let table = this.#tables.get(name)
     const previous = table?.tree.get(key) ?? null
     if (previous === text) return
-    if (table === undefined) this.#tables.set(name, (table = { tree: createTree(), checksum: 0 }))
+    if (table === undefined) this.#tables.set(name, (table = { tree: createTree(), checksum: 0, bytes: 0 }))
+    if (name !== 'meta') table.bytes += rowBytes(key, text) - rowBytes(key, previous)
     const seed = hash(key, hash(name, 0))
     if (previous !== null) table.checksum = (table.checksum - hash(previous, seed)) | 0
     if (text !== null) table.checksum = (table.checksum + hash(text, seed)) | 0

@@ -9,6 +9,7 @@ import { unexpectedArgumentError } from '../../core/errors.ts'
 import { isObject } from '../../core/validate.ts'
 import { parseValue, stringifyRow } from '../../common/codecs.ts'
 import { isPlainObject } from '../../common/plain-data.ts'
+import { copyText } from './size.ts'
 import { noRows, type Store, type Write } from './store.ts'
 import { BufferedTable, type Table } from './table.ts'
 
@@ -88,7 +89,8 @@ export class Transaction {
     }
     for (const [name, table] of tables) {
       if (table.isCleared) writes.push([name])
-      for (const [key, text] of table.changes()) writes.push([name, key, text])
+      // The leader's draft keeps the key, which may be a part of a large argument.
+      for (const [key, text] of table.changes()) writes.push([name, copyText(key), text])
     }
     return writes
   }

@@ -33,6 +33,8 @@ import {
 } from '../releases/migrations.ts'
 import { validateArguments } from '../api/schema.ts'
 import { refusePromise } from '../api/synchronous.ts'
+import { isExempt, wouldExceed } from '../data/quota.ts'
+import type { Write } from '../data/store.ts'
 import { type DueTimer, dueTimer, retryTimer } from '../data/timers.ts'
 
 /** The outcome of the command that runs the next step of a migration. */
@@ -104,7 +106,40 @@ export class MachineDraft implements Draft {
       if (this.#isLate()) throw this.#tooSlow(label)
       return this.#effectOfError(instance, label, error)
     }
+    if (!isExempt(machine) && this.#exceedsQuota(instance, candidate.change[2], entry))
+      throw new RefusedError(
+        'quota-exceeded',
+        `${label} would grow the data of the machines beyond the quota of ${this.#limits.maxDataBytes} bytes`,
+      )
     return this.#commit(instance, candidate)
+  }
+
+  /** Returns whether the writes of a command end above the quota, and add more than the initial values that they include. */
+  #exceedsQuota(instance: Instance, writes: readonly Write[], { version }: ApplyContext): boolean {
+    const { store } = this.#current(instance)
+    return (
+      wouldExceed(store, writes, store.bytes + this.#freeBytes()) &&
+      wouldExceed(store, writes, instance.complete(store, version)[0].bytes)
+    )
+  }
+
+  /**
+   * The quota applies to the result of a migration. Before that, there is room to copy all rows and then delete the originals.
+   * Without any limit, a migration that multiplies the data would exhaust the heap of every member before its last step.
+   */
+  #stepExceedsQuota(instance: Instance, [, type, writes]: Change): boolean {
+    const { store, staged } = this.#current(instance)
+    const { maxDataBytes, maxEffectBytes } = this.#limits
+    const maxGrowth =
+      type === 'publish' ? this.#freeBytes() : Math.max(maxDataBytes, store.bytes) + maxEffectBytes
+    return wouldExceed(staged ?? store, writes, store.bytes + maxGrowth)
+  }
+
+  /** Returns the room below the quota after the effects in flight, or 0. */
+  #freeBytes(): number {
+    let free = this.#limits.maxDataBytes
+    for (const instance of this.#instances.values()) free -= this.#current(instance).store.bytes
+    return Math.max(0, free)
   }
 
   /**
@@ -198,15 +233,18 @@ export class MachineDraft implements Draft {
   #migrate(instance: Instance, entry: ApplyContext): Uint8Array {
     const { name, upgrade } = instance
     const { version, term } = entry
-    const { clock, maxEffectBytes } = this.#limits
+    const { clock, maxEffectBytes, maxDataBytes } = this.#limits
     const rows = this.#current(instance)
     const finish = (outcome: MigrationOutcome, type: Change[1], writes: Change[2]): Uint8Array =>
       this.#commit(instance, toCandidate(toOutcome(outcome), [name, type, writes, []]))
-    const fail = (attempt: Attempt, problem: string, error?: unknown): Uint8Array => {
+    const fail = (attempt: Attempt, problem: string, error?: unknown, fix?: string): Uint8Array => {
       const message = `The migration of ${name} to version ${attempt.version} has failed: ${problem}`
-      const advice = `Deploy a corrected migration with the same version and the name ${JSON.stringify(attempt.name)}. You can also roll back, unless another migration of the release has completed`
+      const advice =
+        fix ??
+        `Deploy a corrected migration with the same version and the name ${JSON.stringify(attempt.name)}`
+      const rollback = 'You can also roll back, unless another migration of the release has completed'
       instance.failedVersion = attempt.version
-      instance.logError(`${message}. The data is unchanged. ${advice}`, error)
+      instance.logError(`${message}. The data is unchanged. ${advice}. ${rollback}`, error)
       return finish('failed', 'discard', failureWrites(attempt, message))
     }
     const next = instance.dueMigration(rows.store, version)
@@ -243,7 +281,15 @@ export class MachineDraft implements Draft {
       ])
     }
     try {
-      return this.#commit(instance, this.#attempt(instance, 'migration', step))
+      const candidate = this.#attempt(instance, 'migration', step)
+      if (!this.#stepExceedsQuota(instance, candidate.change)) return this.#commit(instance, candidate)
+      const problem = `it would grow the data of the machines beyond the quota of ${maxDataBytes} bytes. Raise the heap limit or \`maxDataBytes\` on all members`
+      return fail(
+        toAttempt(next, term),
+        problem,
+        undefined,
+        'It is converted once the members have restarted with a sufficient quota',
+      )
     } catch (error) {
       return fail(toAttempt(next, term), withoutFix(error).slice(0, 500), error)
     }

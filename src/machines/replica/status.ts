@@ -10,6 +10,8 @@ import { type FailingTimers, failingTimers } from '../data/timers.ts'
 /** The state of one machine, as far as a member has applied it. */
 export interface MachineStatus {
   readonly name: string
+  /** The estimated memory of its rows and timers. */
+  readonly dataBytes: number
   /** The migration that is due, is running or has failed. */
   readonly migration: MigrationStatus | null
   /** Why the member's release does not run the machine, unless that is only a migration in progress. */
@@ -39,6 +41,7 @@ export function statusOf(instance: Instance, version: number, isDeclared: boolea
   const warnings = differencesOf(instance, isDeclared)
   return {
     name: instance.name,
+    dataBytes: instance.store.bytes,
     pause,
     warnings,
     migration: migrationOf(instance, version),

@@ -7,11 +7,13 @@ import { encodeText } from '../../codec/bytes.ts'
 import { crc32 } from '../../codec/crc32.ts'
 import { parseValue, stringifyValue } from '../../common/codecs.ts'
 import { valueLimits } from '../../common/plain-data.ts'
+import { textBytes } from '../data/size.ts'
 
 /** The limit of a machine's history. The latest event is always retained. Members may have different limits. */
 export interface HistoryOptions {
   /**
-   * The approximate maximum size of the events: one byte per character of each event and its key, and 200 bytes for each event.
+   * The approximate maximum memory of the events: 200 bytes for each, and one byte per character of the event and of its key, or
+   * two if that text has a character outside Latin-1.
    * @defaultValue 16 MiB
    */
   readonly maxBytes?: number | undefined
@@ -128,7 +130,7 @@ export class History {
 }
 
 function sizeOf({ key, data }: EncodedEvent): number {
-  return eventOverhead + key.length + data.length
+  return eventOverhead + textBytes(key) + textBytes(data)
 }
 
 /** @throws UsageError if the default codec cannot encode the event */

@@ -46,6 +46,16 @@ export interface JobMetrics {
   readonly error: string | null
 }
 
+/**
+ * A machine, by this node's replicated state.
+ * @experimental
+ */
+export interface MachineMetrics {
+  readonly name: string
+  /** The estimated memory of its rows and timers, which counts toward `maxDataBytes`. */
+  readonly dataBytes: number
+}
+
 /** The result of {@link RaftNode.metrics}. Counters start at 0 when the node starts. */
 export interface Metrics {
   /** Whether {@link RaftNode.health} is `ready`. */
@@ -95,6 +105,16 @@ export interface Metrics {
    * @experimental
    */
   readonly jobs: readonly JobMetrics[]
+  /**
+   * The machines, including those whose data only another release declares. Empty with a `stateMachine`.
+   * @experimental
+   */
+  readonly machines: readonly MachineMetrics[]
+  /**
+   * This node's quota for the sum of the machines' `dataBytes`: the option of this name, or its default.
+   * @experimental
+   */
+  readonly maxDataBytes: number
 }
 
 export class LatencyRecorder {

@@ -221,6 +221,13 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly maxCommandBytes?: number | undefined
   /**
+   * With `machines`: the quota for the estimated memory of all rows and timers, in bytes. While this node leads, it refuses a
+   * command that would grow them beyond it with `quota-exceeded`. The node warns from 80% of it. May be `Infinity`.
+   * @defaultValue with `openNode`, a quarter of the heap limit less half of the histories' limits; otherwise 256 MiB
+   * @experimental
+   */
+  readonly maxDataBytes?: number | undefined
+  /**
    * Maximum memory in bytes for the commands that this node has proposed but not yet applied. Each counts with its size
    * plus 256 bytes. Further proposals are refused with `overloaded`. A leader also makes all proposals wait while it has this
    * many bytes of entries to apply.
@@ -359,6 +366,7 @@ const defaults = () => ({
   snapshots: {},
   timeoutMs: 10_000,
   maxCommandBytes: MIB,
+  maxDataBytes: 256 * MIB,
   maxPendingBytes: 64 * MIB,
   checksumIntervalMs: 300_000,
   holdVersion: Infinity,
@@ -394,6 +402,9 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     )
   for (const option of ['timeoutMs', 'joinTimeoutMs', 'checksumIntervalMs'] as const)
     assertPositive(option, options[option])
+  if (options.maxDataBytes !== Infinity) assertInteger('maxDataBytes', options.maxDataBytes, 1)
+  if (input.maxDataBytes !== undefined && !('quorate:effects' in options.stateMachine))
+    throw new OptionsError('maxDataBytes', 'omitted without `machines`', input.maxDataBytes)
   if (input.zone !== undefined && !isMemberName(input.zone))
     throw new OptionsError('zone', validName, input.zone)
   if (options.holdVersion !== Infinity) assertVersion('holdVersion', options.holdVersion)

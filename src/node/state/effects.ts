@@ -7,6 +7,7 @@ import type { Term } from '../../core/types.ts'
 import type { ApplyContext } from '../../common/state-machine.ts'
 import type { VersionRange } from '../../common/version-range.ts'
 import type { Clock } from '../../common/clock.ts'
+import type { MachineMetrics } from '../api/metrics.ts'
 
 /** A state machine of this library that has effects. The prefix keeps the name apart from those of the application. */
 export interface HasEffects {
@@ -38,6 +39,10 @@ export interface Effects {
   /** @throws OptionsError if a machine cannot run while the cluster stays at this version */
   checkHoldVersion(holdVersion: number): void
   upgrade(): Upgrade
+  /** Returns the size of each machine, as of the applied state. */
+  sizes(): MachineMetrics[]
+  /** Returns the sum of the limits of the machines' histories. */
+  maxHistoryBytes(): number
 }
 
 /** With effects, migrations run after the activation of their version, which can be rolled back until one has completed. */
@@ -69,6 +74,7 @@ export interface Draft {
 export interface EvaluationLimits {
   readonly clock: Clock
   readonly maxEffectBytes: number
+  readonly maxDataBytes: number
   readonly maxCommandMs: number
 }
 

@@ -25,7 +25,12 @@ import {
 } from './application.ts'
 import { type ChangeArguments, type Moment, Reference } from './reference.ts'
 
-const limits = { clock: { ...systemClock, now: () => 0 }, maxEffectBytes, maxCommandMs: Infinity }
+const limits = {
+  clock: { ...systemClock, now: () => 0 },
+  maxEffectBytes,
+  maxDataBytes: Infinity,
+  maxCommandMs: Infinity,
+}
 
 class Replica extends MachineSet {
   /** Returns the call that this member would forward to the leader. */

@@ -15,6 +15,7 @@ import { type Application, codec, execute, type Machine } from './application.ts
 import { Database } from './database.ts'
 import { describe, excerpt, showDifference } from './describe.ts'
 import { type Evaluated, withInputs } from './machines/evaluations.ts'
+import { isQuotaFailure } from './machines/quota.ts'
 import { type EmittedEvents, SerialModel } from './machines/serial-model.ts'
 import type { World } from './world.ts'
 
@@ -326,6 +327,7 @@ export class CommandLog {
           outcome,
           machines: changes.map(([name]) => name),
           requiredVersion: evaluated.requiredVersion,
+          exceedsQuota: outcome === '"failed"' && isQuotaFailure(JSON.stringify(changes)),
         }
         expected = withInputs(evaluated, () => model.apply(evaluated.machines, call, entry, choices))
       }

@@ -209,6 +209,8 @@ export interface Config extends NetworkConfig {
   readonly cacheSize: number
   /** The limit of the transport. */
   readonly maxMessageBytes: number
+  /** The quota of the nodes if they run machines, or `null` for the default. Each process has up to a fifth more. */
+  readonly maxDataBytes: number | null
   readonly limits: Limits
   readonly orchestrator: OrchestratorSettings
   readonly node: NodeSettings
@@ -289,6 +291,7 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
     fifo,
     linkCapacity: 1_000,
     maxMessageBytes: hasSmallMessages ? 8192 : 2 ** 30,
+    maxDataBytes: rng.fork('quota').pick([null, null, null, null, 4_000, 5_000]),
     limits: {
       ...randomLimits(rng.fork('limits')),
       ...(isBusy && { maxWindow: 64, maxBacklogCommands: 64 }),
@@ -364,6 +367,7 @@ function withDefaults(config: Config): Config {
     cacheSize: 32 * 2 ** 20,
     fifo: true,
     maxMessageBytes: 16 * 2 ** 20,
+    maxDataBytes: null,
     limits: defaultLimits,
     // The checks read these two options.
     node: { electionTimeoutMs: 1_000, timeoutMs: 10_000 },
@@ -385,6 +389,7 @@ function withLoad(config: Config, rng: Rng): Config {
     segmentSize: 2 ** 18,
     fifo: true,
     maxMessageBytes: 2 ** 30,
+    maxDataBytes: null,
     limits: { ...defaultLimits, maxUnwrittenBytes: 50_000 },
     node: { heartbeatIntervalMs: 100, electionTimeoutMs: 1_000, timeoutMs: 3_000, leases, autopilot: false },
   }

@@ -30,6 +30,7 @@ import type { Database } from './database.ts'
 import { describe, excerpt } from './describe.ts'
 import { afterGracePeriod } from './grace-period.ts'
 import { type Evaluated, withInputs } from './machines/evaluations.ts'
+import { observeQuota } from './machines/quota.ts'
 import { SimulatedMachines, type TaggedNode } from './machines/simulated-machines.ts'
 import { consume, consumeChunks } from './owned-bytes.ts'
 import type { World } from './world.ts'
@@ -177,11 +178,16 @@ export class ObservedMachine {
     return {
       migration: () => machine['quorate:effects'].migration(),
       upgrade: () => machine['quorate:effects'].upgrade(),
+      sizes: () => machine['quorate:effects'].sizes(),
+      maxHistoryBytes: () => machine['quorate:effects'].maxHistoryBytes(),
       checkHoldVersion: (version) => machine['quorate:effects'].checkHoldVersion(version),
       draft: (limits) => {
         this.#assertReadable('draft')
         const maxEffectBytes = limits.maxEffectBytes - 2 * prefixLength
-        const draft = machine['quorate:effects'].draft({ ...limits, maxEffectBytes })
+        const draft = observeQuota(
+          this.#world,
+          machine['quorate:effects'].draft({ ...limits, maxEffectBytes }),
+        )
         return {
           evaluate: (command, context, caller) => {
             const { id, bytes } = command as TaggedCommand

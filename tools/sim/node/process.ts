@@ -128,12 +128,14 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
   async start(): Promise<void> {
     const { number, computer, clock } = this
     const world = this.#world
+    const quota = this.machine.hasEffects ? world.config.maxDataBytes : null
     let node: SimulatedNode
     try {
       const options: Omit<RaftNodeOptions<TaggedCommand, unknown, TaggedQuery, unknown>, 'storage'> = {
         ...world.config.node,
         ...computer.placement,
         zone: computer.zone,
+        maxDataBytes: quota === null ? undefined : quota + this.rng.fork('quota').below(quota / 5),
         ...withInternals({
           limits: world.config.limits,
           observe: () =>

@@ -13,6 +13,7 @@ import { followMap } from './followers.ts'
 import { checkJobResumes, jobMachines, runJob } from './jobs.ts'
 import { callLedger, ledger, ledgerVersions } from './ledger.ts'
 import { lockCoverage, takeLocks } from './locks.ts'
+import { quotaCoverage } from './quota.ts'
 import { marks, serveClients } from './remote-clients.ts'
 import {
   type MemberProcess,
@@ -28,6 +29,7 @@ export const machineCoverage: readonly string[] = [
   'retry applied after an exception',
   'job followed wrong clocks and their correction',
   ...lockCoverage,
+  ...quotaCoverage,
   'schedule changed',
   'slot failed',
   'slot repeated',

@@ -46,6 +46,8 @@ interface Choices {
   readonly machines: readonly string[]
   /** It depends on how far the leader had applied its log. */
   readonly requiredVersion: number
+  /** Whether a migration has failed because of the leader's `maxDataBytes`. */
+  readonly exceedsQuota: boolean
 }
 
 const codec = jsonCodec()
@@ -140,7 +142,7 @@ export class SerialModel {
     name: string,
     machine: ResolvedMachine,
     { version, term }: ApplyContext,
-    { outcome, machines }: Choices,
+    { outcome, machines, exceedsQuota }: Choices,
   ): unknown {
     const claimed: unknown = JSON.parse(outcome as string)
     const before = this.#load(name, machine, version)
@@ -163,6 +165,7 @@ export class SerialModel {
       return claimed
     }
     const after = migrated(machine, before, version)
+    if (exceedsQuota && after !== null && after.state.length > before.state.length) return 'failed'
     if (after !== null) this.#stored.set(name, after)
     return after === null ? 'failed' : 'published'
   }

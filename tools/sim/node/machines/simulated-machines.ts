@@ -27,6 +27,7 @@ import type { Exemption } from '../../common/exemptions.ts'
 import { codec, type SimulatedClient } from '../application.ts'
 import type { CommandLog } from '../command-log.ts'
 import type { World } from '../world.ts'
+import { isQuotaFailure } from './quota.ts'
 import type { EmittedEvents, MachineData, Timer } from './serial-model.ts'
 
 /** A node that has started. After a crash, none of its promises settle. */
@@ -183,6 +184,7 @@ export class SimulatedMachines extends MachineSet {
       if (
         level === 'error' &&
         fields?.['machine'] !== undefined &&
+        !isQuotaFailure(message) &&
         describeCause(fields['err']) !== expectedFailure.message
       )
         world.violated('UnexpectedError', message, fields['err'])

@@ -1,0 +1,18 @@
+/** Estimates the memory of rows and events on a 64-bit V8. An estimate depends only on the text, so all replicas agree. */
+
+/** Two string headers with their padding, and a share of the B+ tree. The measured value is 75 to 90 bytes. */
+const rowOverhead = 96
+
+/** One character outside Latin-1 makes V8 store every character of the string in two bytes. */
+export function textBytes(text: string): number {
+  return /[\u0100-\uffff]/.test(text) ? 2 * text.length : text.length
+}
+
+export function rowBytes(key: string, text: string | null): number {
+  return text === null ? 0 : rowOverhead + textBytes(key) + textBytes(text)
+}
+
+/** Returns an equal string that keeps no other one in memory. A result of `slice` or `match` refers to its whole source. */
+export function copyText(text: string): string {
+  return ` ${text}`.slice(1)
+}

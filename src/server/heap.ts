@@ -1,0 +1,26 @@
+/** Derives the default of `maxDataBytes` from the heap limit. */
+
+import { getHeapStatistics } from 'node:v8'
+import { resourceLimits } from 'node:worker_threads'
+
+/**
+ * A member that receives a snapshot holds its data and its histories twice. If the snapshot was taken during a migration, it
+ * holds the data three times. The last quarter is for the application and the garbage collector.
+ */
+export function defaultMaxDataBytes(maxHistoryBytes: number): number {
+  const heapBytes = oldGenerationBytes()
+  // Many machines never fill their histories, so the limits of those must not take all room from the data.
+  return Math.floor(Math.max((heapBytes - 2 * maxHistoryBytes) / 4, heapBytes / 16))
+}
+
+/**
+ * Only the old generation holds lasting data, and V8 reports only the sum of both generations. By default, the young one has
+ * less than a tenth. It does not shrink with `--max-old-space-size`, however: with 64 MiB, Node.js 24 reports up to 256 MiB.
+ */
+function oldGenerationBytes(): number {
+  const total = getHeapStatistics().heap_size_limit
+  const flags = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ')
+  const flag = [...flags.matchAll(/--max[-_]old[-_]space[-_]size="?([1-9]\d*)/g)].at(-1)
+  const mebibytes = flag === undefined ? resourceLimits.maxOldGenerationSizeMb : Number(flag[1])
+  return mebibytes === undefined ? 0.9 * total : Math.min(total, mebibytes * 2 ** 20)
+}
