@@ -84,10 +84,19 @@ spec:
               valueFrom: { secretKeyRef: { name: shop, key: secret } }
             # For the `quorate` command.
             - { name: QUORATE_SECRET, value: $(CLUSTER_SECRET) }
-          # A rolling update waits for each pod to catch up. There is no liveness probe, because a restart does not restore a quorum.
+          # A rolling update waits for each pod to catch up.
           readinessProbe:
             httpGet: { port: 8000 }
             periodSeconds: 2
+          # Restarts a member that is stuck in an endless loop. It ignores the quorum, which a restart does not restore.
+          livenessProbe:
+            httpGet: { path: /live, port: 8000 }
+            timeoutSeconds: 5
+          # Allows ten minutes to load the data.
+          startupProbe:
+            httpGet: { path: /live, port: 8000 }
+            periodSeconds: 2
+            failureThreshold: 300
           volumeMounts:
             - { name: data, mountPath: /data }
   volumeClaimTemplates:

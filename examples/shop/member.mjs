@@ -6,7 +6,8 @@ const { NAME, DATA, PORT } = process.env
 const node = await openNode({ ...settings, members, name: NAME, directory: DATA, logger: console })
 
 const server = createServer((request, response) => {
-  response.writeHead(node.health() === 'ready' ? 200 : 503).end(`${node.health()}\n`)
+  const isOk = request.url === '/live' || node.health() === 'ready'
+  response.writeHead(isOk ? 200 : 503).end(`${node.health()}\n`)
 }).listen(PORT)
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => node.stop())

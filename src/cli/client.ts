@@ -1,5 +1,6 @@
 /** Connects to the members of a running cluster. */
 
+import { setMaxListeners } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type {
@@ -88,6 +89,8 @@ export class Client {
       }),
     )
     this.#signal = signal
+    // A survey adds a listener for each member, and Node.js warns above ten.
+    setMaxListeners(0, signal)
   }
 
   /**
@@ -130,18 +133,19 @@ export class Client {
     const expire = (): void =>
       limit.abort(connectionError(`${endpoint} has not responded within ${limitMs} ms`, ''))
     const timer = limitMs === undefined ? undefined : setTimeout(expire, limitMs)
+    // In Node.js 20, each `AbortSignal.any` leaves an entry in its sources, and `status --watch` may run for days.
+    const interrupt = (): void => limit.abort()
+    this.#signal.addEventListener('abort', interrupt)
     try {
-      const { value } = await this.stream(
-        endpoint,
-        { type: 'status' },
-        AbortSignal.any([this.#signal, limit.signal]),
-      ).next()
+      this.#signal.throwIfAborted()
+      const { value } = await this.stream(endpoint, { type: 'status' }, limit.signal).next()
       return { endpoint, ...(value as MemberView) }
     } catch (error) {
       this.#signal.throwIfAborted()
       return toCommandError(error)
     } finally {
       clearTimeout(timer)
+      this.#signal.removeEventListener('abort', interrupt)
     }
   }
 

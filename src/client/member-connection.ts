@@ -42,7 +42,7 @@ export class MemberConnection {
   error: ChannelError | null = null
   onEnd: (error: Error) => void = () => {}
   /** Called for each status of a member that is not ready, before the connection has opened. */
-  onWaiting: (problem: Error) => void = () => {}
+  onWaiting: ((problem: Error) => void) | null = null
   onSplit: () => void = () => {}
   onEvents: (text: string) => void = () => {}
   onProgress: (text: string) => void = () => {}
@@ -123,7 +123,7 @@ export class MemberConnection {
     this.statusAt = this.#clock.now()
     const { name, health } = this.status
     const problem = (): Error => new RefusedError('unreachable', `The health of ${name} is ${health}`)
-    if (this.#readyAt === null) return health === 'ready' ? undefined : this.onWaiting(problem())
+    if (this.#readyAt === null) return health === 'ready' ? undefined : this.onWaiting?.(problem())
     if (health === 'split' && !wasSplit) this.onSplit()
     // The other members are split too, so the client stays, and its callers get the refusals of this one.
     if (health === 'ready' || health === 'split') this.#readyAt = this.statusAt

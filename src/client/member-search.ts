@@ -166,6 +166,8 @@ export class MemberSearch {
     this.#attempts.add(attempt)
     await attempt.opened.promise.catch(() => {})
     this.#attempts.delete(attempt)
+    // The callback refers to this search, and so to the previous connection. Each connection would keep all earlier ones in memory.
+    attempt.onWaiting = null
     if (this.#isOver) return
     const { address, error, status } = attempt
     const isOwn = this.#isOwn(attempt)

@@ -5,7 +5,6 @@ import { WatchStream } from '../machines/watch/watch-stream.ts'
 import { checkWatchOptions, type Watched, type WatchOptions } from '../machines/watch/watchers.ts'
 import { parseValue } from '../common/codecs.ts'
 import type { VersionRange } from '../common/version-range.ts'
-import { settlesWithin } from '../common/async.ts'
 import type { Clock } from '../common/clock.ts'
 import type { Calls } from './calls.ts'
 import { eventWindow, type PushedEvent } from './protocol.ts'
@@ -99,10 +98,11 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
     this.notify()
   }
 
-  async #wait(): Promise<unknown> {
+  async #wait(): Promise<void> {
     const error = this.#failure ?? (this.#failsIfStale ? this.#source.staleness() : null)
     if (error !== null) return this.end(error)
     if (!this.#failsIfStale) return this.changed()
-    return settlesWithin(this.#source.clock, stalenessCheckMs, this.changed())
+    const cancel = this.#source.clock.setTimer(stalenessCheckMs, () => this.notify())
+    return this.changed().finally(cancel)
   }
 }

@@ -24,7 +24,10 @@ export function promiseTry<T>(operation: () => T | PromiseLike<T>): Promise<T> {
   })
 }
 
-/** Returns whether `promise` settles within `ms` milliseconds. */
+/**
+ * Returns whether `promise` settles within `ms` milliseconds. Do not poll one promise with it: as with `Promise.race`, each call
+ * stays in memory until the promise settles.
+ */
 export function settlesWithin(clock: Clock, ms: number, promise: Promise<unknown>): Promise<boolean> {
   return new Promise((resolve) => {
     const cancel = clock.setTimer(ms, () => resolve(false))

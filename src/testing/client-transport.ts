@@ -7,18 +7,20 @@ import type { MemNetwork } from '../transport/mem-transport.ts'
 
 export interface Members {
   names(): readonly string[]
-  /** Returns the latest node of that name, which may have stopped. */
-  find(name: string): (ServingMember & { readonly stopped: Promise<void> }) | undefined
+  /** Returns the latest node of that name, which may have stopped. Its `stopListeners` are called when it stops. */
+  find(name: string): (ServingMember & { readonly stopListeners: Set<() => void> }) | undefined
 }
 
 /** Like TCP, a connection delivers messages in order, and loses one only by closing. */
 export function clientTransport(name: string, network: MemNetwork, members: Members): ClientTransport {
   function dial(address: string, client: ChannelListener): Channel {
+    const member = members.find(address)
     const openEnds = new Map([[name, client]])
 
     function disconnect(): void {
       const listeners = [...openEnds.values()]
       openEnds.clear()
+      member?.stopListeners.delete(disconnect)
       for (const listener of listeners) listener.onClose(new Error(`${name} has no connection to ${address}`))
     }
 
@@ -39,11 +41,10 @@ export function clientTransport(name: string, network: MemNetwork, members: Memb
       }
     }
 
-    const member = members.find(address)
     if (member === undefined || member.node.health() === 'stopped') network.schedule(disconnect)
     else {
       openEnds.set(address, new ClientConnection(member, channel(address, name), { name, authorize() {} }))
-      member.stopped.then(disconnect, disconnect)
+      member.stopListeners.add(disconnect)
     }
     return channel(name, address)
   }

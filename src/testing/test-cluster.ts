@@ -245,12 +245,15 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
     const node = await RaftNode.embed(nodeOptions, { rejoin: null, onStarted: (parts) => (started = parts) })
     const { config, monitor, lifecycle } = started
     slot.lifecycle = lifecycle
+    const stopListeners = new Set<() => void>()
+    const onStopped = (): void => stopListeners.forEach((listener) => listener())
+    node.stopped.then(onStopped, onStopped)
     slot.serving = {
       node,
       machines: accessMachines(node, machine),
       config,
       clients: monitor.clients,
-      stopped: node.stopped,
+      stopListeners,
     }
     slot.node = node
     return node

@@ -103,7 +103,11 @@ test('the client of the recommended deployment outlasts the members, and all exi
   await members.kill(0)
   expect(await post(3, '/')).toBe('200 true')
   await members.kill(1, 2)
-  members.start(0, 1)
+  members.start(0)
+  const statusOf = async (path: string) => (await fetch(`http://127.0.0.1:${ports.http(0)}${path}`)).status
+  await expect.poll(() => statusOf('/live'), { timeout: 60_000 }).toBe(200)
+  expect(await statusOf('/')).toBe(503)
+  members.start(1)
   await waitFor([3], '/', 'true')
   await waitFor([0, 1], '/', 'ready')
 

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import type { RpcRequest } from '../../src/node/cluster/rpc.ts'
 import { clusterTest, TestCluster } from '../support/driver-cluster.ts'
+import { countObjects } from '../support/gc.ts'
 import {
   commandEntry,
   fill,
@@ -297,4 +298,16 @@ clusterTest('slow responses cause no polls and no repeated reads once they are u
   cluster.filter = ({ type }) => type !== 'MsgReadIndex' || ++reads > 0
   for (const _ of range(5)) await use()
   expect([polls.filter(({ term }) => term !== undefined).length, reads]).toEqual([0, 5])
+})
+
+clusterTest('a request without a deadline does not grow while it is polled', async (cluster) => {
+  await cluster.bootstrap(3, timing)
+  cluster.intercept = ({ type }, send) => (type === 'report' ? send() : lose(false))
+  const proposal = cluster.node(2).propose('a', { timeoutMs: Infinity })
+  await cluster.sleep(10_000)
+  const before = countObjects()
+  await cluster.sleep(100_000)
+  expect(countObjects() - before).toBeLessThan(100)
+  cluster.intercept = (_, send) => send()
+  await proposal
 })

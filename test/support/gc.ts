@@ -1,6 +1,6 @@
 /** Helpers for tests of memory retention. */
 
-import { setFlagsFromString } from 'node:v8'
+import { queryObjects, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
 const collectGarbage = (() => {
@@ -14,6 +14,11 @@ export async function countRetained(refs: readonly WeakRef<object>[]): Promise<n
   await new Promise((resolve) => setTimeout(resolve, 0))
   collectGarbage()
   return refs.filter((ref) => ref.deref() !== undefined).length
+}
+
+/** Returns the number of reachable objects, including promises and functions. Unlike bytes, it does not vary with compiled code. */
+export function countObjects(): number {
+  return queryObjects(Object, { format: 'count' })
 }
 
 /** Returns the bytes retained by the heap and by ArrayBuffers. */

@@ -48,8 +48,10 @@ interface Call {
 interface Exchange {
   readonly controller: AbortController
   readonly size: number
-  /** Resolves with the response or the failure. */
-  readonly settled: Promise<Uint8Array | Error>
+  /** The response or the failure, or `null` while there is neither. */
+  result: Uint8Array | Error | null
+  /** Each wait replaces it. A promise would keep the callbacks of all waits, and a request without a deadline has any number of them. */
+  onResult: ((result: Uint8Array | Error) => void) | null
 }
 
 /** Ends one wait for a response. */
@@ -194,7 +196,12 @@ export class RpcClient {
         ? new RefusedError('unreachable', problem, { cause: error })
         : new OutcomeUnknownError(problem, error)
     })
-    return { controller, size: bytes.length, settled }
+    const exchange: Exchange = { controller, size: bytes.length, result: null, onResult: null }
+    void settled.then((result) => {
+      exchange.result = result
+      exchange.onResult?.(result)
+    })
+    return exchange
   }
 
   /** Returns the first exchange that settles within `ms` and before the deadline, with its result. Throws if this node stops. */
@@ -205,7 +212,10 @@ export class RpcClient {
   ): Promise<readonly [Exchange, Uint8Array | Error] | readonly [null, null]> {
     const { tasks, peers } = this.#parts
     const first = new Promise<readonly [Exchange, Uint8Array | Error]>((resolve) => {
-      for (const exchange of exchanges) void exchange?.settled.then((result) => resolve([exchange, result]))
+      for (const exchange of exchanges.filter((one) => one !== null)) {
+        if (exchange.result === null) exchange.onResult = (result) => resolve([exchange, result])
+        else resolve([exchange, exchange.result])
+      }
     })
     return tasks
       .timeout(first, Math.min(ms, deadline - this.#options.clock.now()), (cancellation) =>

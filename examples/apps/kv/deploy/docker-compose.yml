@@ -19,6 +19,7 @@ x-node: &node
     QUORATE_KV_MEMBERS: kv-0=raft-0:9000,kv-1=raft-1:9000,kv-2=raft-2:9000,kv-3=raft-3:9000,kv-4=raft-4:9000
     # For the `quorate` command.
     QUORATE_ENDPOINTS: raft-0:9000,raft-1:9000,raft-2:9000,raft-3:9000,raft-4:9000
+  # This is no liveness probe: Compose reports a blocked process as unhealthy, but does not restart it.
   healthcheck:
     # The image has no curl, and starting Node.js for each check would use more CPU than an idle node.
     test:
