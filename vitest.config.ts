@@ -27,6 +27,7 @@ const extended = [
   'test/testing/runner.test.ts',
 
   // Each of these takes more than about 3 s.
+  'test/client/memory.test.ts',
   'test/compatibility/upgrade.test.ts',
   'test/machines/{built-in,leases,scheduler}.test.ts',
   'test/node/{admission,autopilot,clones,health,identity,join,lost-messages}.test.ts',

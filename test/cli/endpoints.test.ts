@@ -1,7 +1,10 @@
 /** Endpoints whose names have several addresses, and endpoints that reject the command. */
 
 import dns from 'node:dns'
+import { getEventListeners } from 'node:events'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { Client } from '../../src/cli/client.ts'
+import { Terminal } from '../../src/cli/terminal.ts'
 import { freeAddress, Member } from '../server/nodes.ts'
 import { Deployment } from './deployment.ts'
 
@@ -45,4 +48,15 @@ test('status shows that a member that is down has other credentials', async () =
     expect(out).toContain(`Cannot connect to ${c.member.address}`)
     expect(out).toContain('secret')
   }, 30_000)
+})
+
+test('a status request listens for Ctrl-C only while it is pending', async () => {
+  const interrupted = new AbortController()
+  const client = new Client({}, new Terminal(process, interrupted.signal))
+  const endpoint = await freeAddress()
+  await client.ask(endpoint)
+  const pending = client.ask(endpoint)
+  expect(getEventListeners(interrupted.signal, 'abort')).toHaveLength(1)
+  interrupted.abort(new Error('interrupted'))
+  await expect(pending).rejects.toThrow('interrupted')
 })

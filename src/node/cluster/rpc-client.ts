@@ -199,7 +199,7 @@ export class RpcClient {
     const exchange: Exchange = { controller, size: bytes.length, result: null, onResult: null }
     void settled.then((result) => {
       exchange.result = result
-      exchange.onResult?.(result)
+      return exchange.onResult?.(result)
     })
     return exchange
   }
