@@ -223,7 +223,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   /**
    * With `machines`: the quota for the estimated memory of all rows and timers, in bytes. While this node leads, it refuses a
    * command that would grow them beyond it with `quota-exceeded`. The node warns from 80% of it. May be `Infinity`.
-   * @defaultValue with `openNode`, a quarter of the heap limit less half of the histories' limits; otherwise 256 MiB
+   * @defaultValue with `openNode`, about a sixth of the heap limit; otherwise 256 MiB
    * @experimental
    */
   readonly maxDataBytes?: number | undefined
