@@ -170,11 +170,13 @@ async function mark(
   for (; !signal.aborted; await sleep(random.between(1, 400))) {
     const id = world.nextCommandId++
     const timeoutMs = random.pick([random.between(1, 100), 2500, 5000])
+    // The low limits of a run evict the key, the result or both before the client repeats the call.
+    const idempotencyKey = random.pick([undefined, `mark-${id}`])
     try {
       const local = await machines.marks.with({ signal, consistency: 'local' }).total()
       if (local < seen) world.violated('ReadYourWrites', `a client read the total ${local} after ${seen}`)
       seen = local
-      const { total, recent } = await machines.marks.with({ signal, timeoutMs }).mark(id)
+      const { total, recent } = await machines.marks.with({ signal, timeoutMs, idempotencyKey }).mark(id)
       if (recent.at(-1) !== id || total <= seen)
         world.violated('Linearizability', `a client received the result of another command than #${id}`)
       if (new Set(recent).size < recent.length)
