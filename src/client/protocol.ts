@@ -32,6 +32,11 @@ export interface Channel {
   /** The size of the messages that have been sent, but that the other end has not taken yet. */
   readonly queuedBytes: number
   send(message: string): void
+  /**
+   * Sends the result of a command, which other messages may overtake. Returns false if there is no room for it. Only a member's
+   * end that queues messages has this method.
+   */
+  offer?(message: string): boolean
   close(): void
 }
 

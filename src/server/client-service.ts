@@ -48,7 +48,7 @@ const maxHeaderLength = 2 ** 20
 const maxArguments = 256
 /** Applies to requests and results. At three bytes per character, such a value still fits into a frame. */
 const maxValueLength = 16 * 2 ** 20
-/** Above this, the member neither runs requests nor sends results. The client repeats them once it has caught up. */
+/** Above this, the member neither runs requests nor sends the results of queries. The client repeats them once it has caught up. */
 const maxQueuedBytes = 2 ** 20
 const statusIntervalMs = 500
 
@@ -69,6 +69,10 @@ export class ClientConnection implements ChannelListener {
     this.#channel = channel
     this.#caller = caller
     this.#events = new EventPublisher(channel, member.machines.slice)
+  }
+
+  get watcherBytes(): number {
+    return this.#events.bytes
   }
 
   onMessage(message: string): void {
@@ -120,9 +124,10 @@ export class ClientConnection implements ChannelListener {
     return this.#channel.queuedBytes > maxQueuedBytes
   }
 
-  /** On a slow link, a client's large results must not cost it its leases. */
+  /** On a slow link, a client's large results must not cost it its leases, whose renewal may need a new session. */
   #discards(request: Request): boolean {
-    return this.#isBusy && kindOf(request) !== 'urgent'
+    const kind = kindOf(request)
+    return this.#isBusy && kind !== 'urgent' && kind !== 'session'
   }
 
   /** A query has the limit of a command, with room for the options of a watcher. */
@@ -165,9 +170,14 @@ export class ClientConnection implements ChannelListener {
   }
 
   #complete(id: number, request: Request, outcome: Outcome, value: unknown): void {
-    if (this.#discards(request)) return this.#respond(id, 'busy', '')
+    if (this.#state === 'closed') return
+    const mayWait = kindOf(request) === 'command'
+    if (!mayWait && this.#discards(request)) return this.#respond(id, 'busy', '')
     try {
-      this.#respond(id, outcome, limited(outcome === 'result' ? stringifyValue(value) : encodeError(value)))
+      const text = limited(outcome === 'result' ? stringifyValue(value) : encodeError(value))
+      if (!mayWait || this.#channel.offer === undefined) return this.#respond(id, outcome, text)
+      const isAccepted = this.#channel.offer(encodeMessage({ id, outcome }, text))
+      if (!isAccepted) this.#respond(id, 'busy', '')
     } catch (error) {
       this.#respond(id, 'error', encodeError(resultError(request.type, error)))
     }
@@ -267,9 +277,8 @@ export class ClientConnection implements ChannelListener {
     try {
       // A client that only watches sends no request at which its revocation would be noticed.
       this.#caller.authorize()
-      if (this.#isBusy) return
       this.#channel.send(encodeMessage({ type: 'status' }, stringifyValue(this.#status())))
-      this.#events.reportProgress()
+      if (!this.#isBusy) this.#events.reportProgress()
     } catch (error) {
       this.#disconnect(error)
     }

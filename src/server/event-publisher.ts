@@ -17,8 +17,8 @@ import type { TimeSlice } from '../common/time-slice.ts'
 import { checkWatchOptions, type WatchOptions } from '../machines/watch/watchers.ts'
 import { overloadedError } from '../common/errors.ts'
 
-const maxWatcherBytes = 16 * 2 ** 20
-const watcherOverhead = 256
+const maxWatcherBytes = 32 * 2 ** 20
+const watcherOverhead = 512
 /** The approximate length of a delivery or a position in a batch. */
 const itemLength = 24
 
@@ -41,6 +41,11 @@ export class EventPublisher {
     this.#slice = slice
   }
 
+  /** The memory of the watchers, approximately. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
   /** @throws OptionsError, PositionError, or RefusedError if the client has too many watchers */
   add(id: number, feed: Feed, options: WatchOptions): void {
     checkWatchOptions(options)
@@ -57,7 +62,7 @@ export class EventPublisher {
     else cursor.resumeAfter(options.after)
     this.#cursors.set(id, cursor)
     this.#feeds.add(feed)
-    this.#bytes += watcherOverhead + cursor.selector.length
+    this.#bytes += sizeOf(cursor)
     this.#lastId = id
   }
 
@@ -67,7 +72,7 @@ export class EventPublisher {
     cursor.close()
     this.#cursors.delete(id)
     this.#behind.delete(id)
-    this.#bytes -= watcherOverhead + cursor.selector.length
+    this.#bytes -= sizeOf(cursor)
   }
 
   close(): void {
@@ -142,4 +147,9 @@ export class EventPublisher {
       return null
     }
   }
+}
+
+/** A character takes up to two bytes. */
+function sizeOf({ selector }: Cursor): number {
+  return watcherOverhead + 2 * selector.length
 }

@@ -3,10 +3,9 @@ import { CommandRejectedError, OutcomeUnknownError, RefusedError } from 'quorate
 import { defineMachine, locks, map, scheduler } from 'quorate/machines'
 import { describe, expect, vi } from 'vitest'
 import { z } from 'zod'
-import type { ClientNetwork } from '../../tools/sim/node/machines/client-network.ts'
 import { accessOf, start, take } from '../machines/cluster.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
-import { connectTo } from './cluster.ts'
+import { connectTo, loseNextResult } from './cluster.ts'
 
 const counter = defineMachine({
   state: () => ({ total: 0 }),
@@ -34,18 +33,6 @@ const machines = {
 }
 
 const failure = (call: Promise<unknown>): Promise<unknown> => call.catch((error: unknown) => error)
-
-/** Breaks the connection in place of the response to the next command, and calls `then`. */
-function loseNextResult(network: ClientNetwork, then = (): void => {}): void {
-  let id: string | undefined
-  network.route = (message, direction) => {
-    if (message.includes('"type":"command"')) id ??= /"id":\d+/.exec(message)?.[0]
-    if (direction === 'request' || !message.includes(`${id},`)) return 1
-    network.route = () => 1
-    then()
-    return 'cut'
-  }
-}
 
 describe('the calls of a client', () => {
   clusterTest('return the results and the errors of a member', async (cluster) => {

@@ -38,3 +38,15 @@ export async function connectTo<M extends Machines>(cluster: TestCluster, machin
   reach.ids = ids
   return { client, machines: client.machines, network, clock, reach, warnings }
 }
+
+/** Breaks the connection in place of the response to the next command, and calls `then`. */
+export function loseNextResult(network: ClientNetwork, then = (): void => {}): void {
+  let id: string | undefined
+  network.route = (message, direction) => {
+    if (message.includes('"type":"command"')) id ??= /"id":\d+/.exec(message)?.[0]
+    if (direction === 'request' || !message.includes(`${id},`)) return 1
+    network.route = () => 1
+    then()
+    return 'cut'
+  }
+}

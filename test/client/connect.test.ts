@@ -5,7 +5,7 @@ import { connect as connectTcp, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { Duplex } from 'node:stream'
 import { connect as connectTls, type TLSSocket } from 'node:tls'
-import { locks, type MachineNode, map } from 'quorate/machines'
+import { defineMachine, locks, type MachineNode, map } from 'quorate/machines'
 import type { TlsFiles } from 'quorate/node'
 import { connect, type ConnectOptions } from 'quorate/client'
 import { TcpTransport } from 'quorate/tcp'
@@ -25,7 +25,12 @@ import { quorate } from '../support/command.ts'
 import { Recorder, until } from '../support/recorder.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 
-const machines = { values: map<string>(), locks: locks() }
+const reports = defineMachine({
+  state: () => ({ sold: 0 }),
+  commands: { buy: ({ state }) => String(++state.sold).padEnd(900_000) },
+  queries: { sold: ({ state }) => state.sold },
+})
+const machines = { values: map<string>(), locks: locks(), reports }
 const program = bundleProgram(new URL('program.ts', import.meta.url))
 
 async function startMember(options: Partial<Options> = {}) {
@@ -246,7 +251,6 @@ describe('a member', () => {
       ...[{ session: 0 }, { sequence: 1.5 }, { acknowledged: 1 }, { acknowledged: -1 }, { client: 1 }].map(
         (fields): [string, string, object] => ['command', set, { requestId: { ...requestId, ...fields } }],
       ),
-      ['command', set, { requestId, idempotencyKey: 'key' }],
       ['command', set, { timeoutMs: null }],
       ['command', set, { idempotencyKey: 7 }],
       ['query', set],
@@ -336,6 +340,40 @@ describe('a member', () => {
     // The buffers of the operating system hold a few more.
     expect(responses.filter((response) => response.includes('"result"')).length).toBeLessThan(60)
     expect(node.health()).toBe('ready')
+  })
+
+  test('holds 64 MiB of the results of commands for a slow client, and lets urgent responses overtake them', async () => {
+    const { member, node } = await startMember()
+    const { socket, responses } = await rawClient(member)
+    socket.pause()
+    const buy = (id: number) => request(id, 'command', '["reports","buy"]', { timeoutMs: 600_000 })
+    socket.write(Buffer.concat(Array.from({ length: 100 }, (_, id) => buy(id))))
+    await vi.waitFor(async () => expect(await node.machines.reports.sold()).toBe(100), 60_000)
+    socket.write(request(100, 'openSession', ''))
+    socket.write(request(101, 'command', '["values","set","urgent","1"]', { priority: 'high' }))
+    await vi.waitFor(async () => expect(await node.machines.values.get('urgent')).toBe('1'), 30_000)
+    socket.resume()
+    await until(() => responses.length === 102, 'all responses')
+    const results = responses.filter((response) => response.includes('"result"'))
+    const urgent = results.flatMap((response, i) => (/^{"id":10[01],/.test(response) ? i : []))
+    expect(urgent).toHaveLength(2)
+    const overtaken = results.slice(urgent[1]! + 1).length
+    expect(overtaken).toBeGreaterThan(60)
+    expect(overtaken * 900_000).toBeLessThan(64 * 2 ** 20)
+    expect(responses.filter((response) => response.includes('"busy"'))).toHaveLength(102 - results.length)
+  })
+
+  test('counts watchers toward the limit of all clients', async () => {
+    const { member } = await startMember()
+    const { values } = (await connectTo(member)).machines
+    const call = JSON.stringify(['values', { key: 'x'.repeat(1_000_000) }])
+    const watches = Buffer.concat(Array.from({ length: 16 }, (_, id) => request(id, 'watch', call)))
+    const clients = await Promise.all(Array.from({ length: 9 }, () => rawClient(member)))
+    for (const { socket } of clients) socket.write(watches)
+    await until(() => member.logs.warn.join().includes('messages and watchers'), 'a closed connection')
+    const changes = values.watch()
+    await values.set('a', '1')
+    expect((await changes.next()).value).toMatchObject({ event: { key: 'a' } })
   })
 
   test('limits the incomplete requests of all clients together', async () => {

@@ -27,11 +27,7 @@ export async function buildNextRelease(usedFrom = nextLevel): Promise<Release> {
   const edits = new Set<readonly [file: string, find: string, replace: string]>([
     ['node/api/cluster-version.ts', 'supportedFormatLevel = ', '$& 1 + '],
     ['node/raft-node.ts', "type: 'command',", `$& isNext: this.#node.applier.formatLevel >= ${usedFrom},`],
-    [
-      'node/state/envelope.ts',
-      'header.byte(kinds.command)',
-      'header.byte(operation.isNext ? 99 : kinds.command)',
-    ],
+    ['node/state/envelope.ts', '? kinds.command :', '? (operation.isNext ? 99 : kinds.command) :'],
     ['node/state/envelope.ts', 'case kinds.command:', '$& case 99:'],
     ['node/state/records.ts', "'applied',", "$& 'next',"],
     [

@@ -17,7 +17,7 @@ const operation = fc.oneof(
   }),
   fc.record({
     type: fc.constant('command'),
-    requestId: fc.constant(null),
+    requestId: fc.option(requestId),
     idempotencyKey: fc.string(),
     command: fc.uint8Array(),
     version: positive,

@@ -5,10 +5,13 @@ import type { TransportError } from './errors.ts'
 export interface Channel {
   readonly queuedBytes: number
   send(message: string): void
+  offer?(message: string): boolean
   close(): void
 }
 
 export interface Listener {
+  /** The memory that a member uses for the watchers of the client. */
+  readonly watcherBytes?: number
   onMessage(message: string): void
   onClose(error: TransportError): void
 }

@@ -11,13 +11,17 @@ import type { TransportContext } from './context.ts'
 import { dial, type DialResult } from './dial.ts'
 import { connectionError, TransportError } from './errors.ts'
 import { FrameBatch, FrameType } from './framing.ts'
+import { HeldResults } from './held-results.ts'
 import type { MemberProcess } from './sources.ts'
 
 export const maxClientConnections = 1024
 
-/** The limits for incomplete requests and unread responses: of one client, and of all together. */
+/** The limit for the incomplete request and the socket's queue of one client. */
 const maxClientBytes = 64 * 2 ** 20
+/** The limit for those of all clients, together with their held results and their watchers. */
 const maxTotalBytes = 256 * 2 ** 20
+/** If held results could reach the limit, the next message would close a connection, and lose all of its results. */
+const maxTotalBytesToHold = 192 * 2 ** 20
 
 /** A client notices a silent member after two seconds, which leaves it time to renew its leases on another. */
 const pingIntervalMs = 500
@@ -28,11 +32,16 @@ const pingIntervalMs = 500
  */
 const maxBytesPerTurn = 64 * 1024
 
+interface Usage {
+  /** The latest result of `measure`. */
+  bytes: number
+  readonly measure: () => number
+}
+
 /** The connections of the clients of one member. */
 export class ClientConnections {
   readonly #context: TransportContext
-  /** The bytes that each connection held when it was last counted. */
-  readonly #bytes = new Map<Connection, number>()
+  readonly #usage = new Map<Connection, Usage>()
   #totalBytes = 0
 
   constructor(context: TransportContext) {
@@ -40,7 +49,7 @@ export class ClientConnections {
   }
 
   get size(): number {
-    return this.#bytes.size
+    return this.#usage.size
   }
 
   add(socket: Socket, head: Buffer, caller: string, names: readonly string[], serve: Serve): void {
@@ -48,8 +57,8 @@ export class ClientConnections {
     const { frameTimeoutMs } = context.options
     const limits = { [FrameType.data]: maxClientBytes, [FrameType.ping]: 4, [FrameType.pong]: 4 }
     const forget = (): void => {
-      this.#totalBytes -= this.#bytes.get(connection) ?? 0
-      this.#bytes.delete(connection)
+      this.#totalBytes -= this.#usage.get(connection)?.bytes ?? 0
+      this.#usage.delete(connection)
     }
     const connection: Connection = new Connection(
       socket,
@@ -57,6 +66,7 @@ export class ClientConnections {
       { limits, keepalive: null, pingIntervalMs, frameTimeoutMs },
       {
         onFrame: (_, payload) => listener.onMessage(payload.toString()),
+        onDrain: () => flush(),
         onProtocolError: ({ problem }) =>
           context.report(
             connectionError(`Closed the connection of the client ${caller}: ${problem}`, ''),
@@ -70,7 +80,11 @@ export class ClientConnections {
       undefined,
       head,
     )
-    this.#bytes.set(connection, 0)
+    const held = new HeldResults(connection)
+    const flush = (): void => {
+      held.flush()
+      this.#limit(connection)
+    }
     let bytesSincePause = 0
     socket.on('data', ({ length }: Buffer) => {
       this.#limit(connection)
@@ -82,11 +96,16 @@ export class ClientConnections {
     })
     const channel: Channel = {
       get queuedBytes() {
-        return connection.queuedBytes
+        return connection.queuedBytes + held.bytes
       },
       send: (message) => {
         connection.send(FrameType.data, [Buffer.from(message)])
-        this.#limit(connection)
+        flush()
+      },
+      offer: (message) => {
+        const isAccepted = held.add(Buffer.from(message), maxTotalBytesToHold - this.#totalBytes)
+        flush()
+        return isAccepted
       },
       close() {
         forget()
@@ -94,18 +113,23 @@ export class ClientConnections {
       },
     }
     const listener = serve(channel, caller, names)
+    const measure = (): number => channel.queuedBytes + connection.partialBytes + (listener.watcherBytes ?? 0)
+    this.#usage.set(connection, { bytes: 0, measure })
   }
 
   /** Closes the connections that hold the most, so that the clients that keep up are still served. */
   #limit(changed: Connection): void {
     const close = (connection: Connection): void =>
       connection.abort(
-        connectionError(`it has ${this.#bytes.get(connection)} bytes of buffered messages`, ''),
+        connectionError(
+          `it has ${this.#usage.get(connection)?.bytes} bytes of buffered messages and watchers`,
+          '',
+        ),
       )
-    const changedBytes = this.#count(changed)
-    if (changedBytes > maxClientBytes) close(changed)
+    this.#count(changed)
+    if (changed.queuedBytes + changed.partialBytes > maxClientBytes) close(changed)
     if (this.#totalBytes <= maxTotalBytes) return
-    const sizes = Array.from(this.#bytes.keys(), (connection) => ({
+    const sizes = Array.from(this.#usage.keys(), (connection) => ({
       connection,
       bytes: this.#count(connection),
     }))
@@ -114,11 +138,11 @@ export class ClientConnections {
   }
 
   #count(connection: Connection): number {
-    const previous = this.#bytes.get(connection)
-    if (previous === undefined) return 0
-    const bytes = connection.queuedBytes + connection.partialBytes
-    this.#bytes.set(connection, bytes)
-    this.#totalBytes += bytes - previous
+    const usage = this.#usage.get(connection)
+    if (usage === undefined) return 0
+    const bytes = usage.measure()
+    this.#totalBytes += bytes - usage.bytes
+    usage.bytes = bytes
     return bytes
   }
 }

@@ -180,7 +180,9 @@ export class Clients {
     })
     open.add(sequence)
     try {
-      const outcome = await this.#retry(proposal, first, () => ({ [inSession]: requestId() }))
+      // In a session, the eviction of a key does not excuse a second execution.
+      const idempotencyKey = command.id % 3 === 0 ? `key-${command.id}` : undefined
+      const outcome = await this.#retry(proposal, first, () => ({ [inSession]: requestId(), idempotencyKey }))
       session.previous = { command, requestId: requestId() }
       // A retry that was delayed in a proxy arrives after the session has acknowledged its result.
       if (previous !== undefined && client.rng.below(8) === 0)

@@ -1,6 +1,6 @@
 /** A model of sessions and idempotency keys. It is never restored, and decides for each command whether it must be executed. */
 
-import { Buffer } from 'node:buffer'
+import { crc32 } from '../../../src/codec/crc32.ts'
 import type { LogIndex } from '../../../src/core/types.ts'
 import type { Envelope, RequestId } from '../../../src/node/state/envelope.ts'
 import type { World } from './world.ts'
@@ -35,11 +35,12 @@ interface Session {
 }
 
 interface Key {
-  readonly command: Uint8Array
+  readonly checksum: number
   readonly time: number
   readonly bytes: number
 }
 
+const answeredByKey = 'its key belongs to an earlier attempt'
 const closed = 'its session is not open'
 const acknowledgedBefore = 'its sequence number has been acknowledged'
 
@@ -71,12 +72,15 @@ export class Deduplication {
     if (operation.type === 'openSession') this.#open(step.session, step.time)
     if (operation.type === 'closeSession') this.#sessions.delete(String(operation.session))
     if (operation.type !== 'command') return false
-    const { requestId, idempotencyKey, command } = operation
+    const { requestId, idempotencyKey, command, evaluation } = operation
     if (requestId === null && idempotencyKey === null) return false
-    const skipReason =
-      requestId === null
-        ? this.#useKey(idempotencyKey as string, command, step)
-        : this.#useSession(requestId, step)
+    const checksum = evaluation?.checksum ?? crc32(command)
+    const byKey = idempotencyKey === null ? null : this.#useKey(idempotencyKey, checksum, step)
+    const hasResult = (wasExecuted && !step.hasFailed) || byKey === answeredByKey
+    const bySession = requestId === null ? null : this.#useSession(requestId, hasResult, step)
+    if (bySession !== null && idempotencyKey !== null && byKey === null)
+      this.#world.cover('retry skipped by its session without its key')
+    const skipReason = bySession ?? byKey
     const problem = `command #${commandId} at index ${index}`
     if (wasExecuted && skipReason !== null)
       this.#world.violated('AtMostOnce', `${problem} was applied, although ${skipReason}`)
@@ -107,7 +111,8 @@ export class Deduplication {
   /** Returns why the command must be skipped, or `null`. */
   #useSession(
     { session: id, sequence, acknowledged }: RequestId,
-    { commandId, wasExecuted, hasFailed, time, isDiscarded }: Step,
+    hasResult: boolean,
+    { commandId, time, isDiscarded }: Step,
   ): string | null {
     const session = this.#sessions.get(String(id))
     if (session === undefined) {
@@ -122,7 +127,7 @@ export class Deduplication {
     if (sequence <= session.discarded || isDiscarded) this.expired.set(commandId, 'result')
     if (sequence <= session.acknowledged) return acknowledgedBefore
     if (session.results.includes(sequence)) return 'its session has its result'
-    if (!wasExecuted || hasFailed) return null
+    if (!hasResult) return null
     session.results = [...session.results, sequence].sort((a, b) => a - b)
     if (session.results.length > this.#world.config.limits.maxResultsPerSession) {
       session.discarded = session.results.shift() as number
@@ -135,15 +140,15 @@ export class Deduplication {
   /** Returns why the command must be skipped, or `null`. */
   #useKey(
     key: string,
-    command: Uint8Array,
+    checksum: number,
     { time, keyBytes: bytes, wasExecuted, hasFailed }: Step,
   ): string | null {
     this.#evictKeys(time)
     const known = this.#keys.get(key)
     if (known !== undefined)
-      return `its key belongs to ${Buffer.compare(known.command, command) === 0 ? 'an earlier attempt' : 'another command'}`
+      return known.checksum === checksum ? answeredByKey : 'its key belongs to another command'
     if (!wasExecuted || hasFailed) return null
-    this.#keys.set(key, { command, time, bytes })
+    this.#keys.set(key, { checksum, time, bytes })
     this.#keyBytes += bytes
     this.#evictKeys(time)
     return null

@@ -120,7 +120,8 @@ export class SystemLog {
     )
       return
     if (hasKey) this.#keyCounts.set(revision, keyCount)
-    const records = new Map(hasKey ? [] : state.sessions.records())
+    const checksSessions = !hasKey || operation.requestId !== null
+    const records = new Map(checksSessions ? state.sessions.records() : [])
     const keySizes = hasKey ? state.keys.sizes() : []
     const idsOf = (type: string): string[] =>
       [...records.keys()].flatMap((name) => (name.startsWith(`${type}/`) ? name.slice(type.length + 1) : []))
@@ -137,11 +138,14 @@ export class SystemLog {
       hasFailed: this.#commands.lastRevision === revision && this.#commands.hasLastFailed,
       mayBeStale: hasEffects,
       time: state.elapsed,
-      keyBytes: keySizes.at(-1) ?? 0,
+      // A record above the limit evicts all keys, including its own.
+      keyBytes: keySizes.at(-1) ?? this.#world.config.limits.maxKeyBytes + 1,
       session: operation.type === 'openSession' ? (idsOf('session').at(-1) as string) : '',
     })
-    for (const type of hasKey ? (['key'] as const) : (['session', 'result'] as const)) {
-      const [actual, expected] = [(hasKey ? keySizes : idsOf(type)).length, this.deduplication.count(type)]
+    for (const type of ['key', 'session', 'result'] as const) {
+      if (type === 'key' ? !hasKey : !checksSessions) continue
+      const actual = (type === 'key' ? keySizes : idsOf(type)).length
+      const expected = this.deduplication.count(type)
       if (actual !== expected)
         this.#world.violated(
           'SystemState',

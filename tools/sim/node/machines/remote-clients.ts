@@ -20,6 +20,7 @@ import type { MemberProcess, ServingProcess, SimulatedMember } from './simulated
 export const clientCoverage: readonly string[] = [
   'client continued on another member',
   'client repeated a command whose response was lost',
+  'retry skipped by its session without its key',
   'run finished during a stop',
 ]
 
