@@ -201,7 +201,9 @@ describe('a member', () => {
     socket.once('close', () => clearInterval(timer))
     onTestFinished(() => void socket.destroy())
     const responses: string[] = []
-    const reader = new FrameReader({ [FrameType.data]: 2 ** 24, [FrameType.pong]: 4 }, (type, payload) => {
+    const limits = { [FrameType.data]: 2 ** 24, [FrameType.pong]: 4, [FrameType.receipt]: 4 }
+    const reader = new FrameReader(limits, (type, payload) => {
+      if (type === FrameType.receipt) socket.write(Buffer.concat([encodeHeader(type, [payload]), payload]))
       const text = payload.toString('utf8', 0, 400)
       if (type === FrameType.data && text.startsWith('{"id"')) responses.push(text)
     })
@@ -347,20 +349,28 @@ describe('a member', () => {
     const { socket, responses } = await rawClient(member)
     socket.pause()
     const buy = (id: number) => request(id, 'command', '["reports","buy"]', { timeoutMs: 600_000 })
-    socket.write(Buffer.concat(Array.from({ length: 100 }, (_, id) => buy(id))))
-    await vi.waitFor(async () => expect(await node.machines.reports.sold()).toBe(100), 60_000)
+    socket.write(Buffer.concat(Array.from({ length: 80 }, (_, id) => buy(id))))
+    await vi.waitFor(async () => expect(await node.machines.reports.sold()).toBe(80), 60_000)
     socket.write(request(100, 'openSession', ''))
     socket.write(request(101, 'command', '["values","set","urgent","1"]', { priority: 'high' }))
     await vi.waitFor(async () => expect(await node.machines.values.get('urgent')).toBe('1'), 30_000)
     socket.resume()
-    await until(() => responses.length === 102, 'all responses')
+    await until(() => responses.length === 82, 'all responses')
     const results = responses.filter((response) => response.includes('"result"'))
     const urgent = results.flatMap((response, i) => (/^{"id":10[01],/.test(response) ? i : []))
-    expect(urgent).toHaveLength(2)
-    const overtaken = results.slice(urgent[1]! + 1).length
-    expect(overtaken).toBeGreaterThan(60)
-    expect(overtaken * 900_000).toBeLessThan(64 * 2 ** 20)
-    expect(responses.filter((response) => response.includes('"busy"'))).toHaveLength(102 - results.length)
+    expect(urgent.filter((position) => position < 4)).toHaveLength(2)
+    // The second result may have been held too, until the socket had taken the first.
+    expect(results.length - 4).toBeOneOf([73, 74])
+    expect(responses.filter((response) => response.includes('"busy"'))).toHaveLength(82 - results.length)
+  })
+
+  test('delivers more results than a session keeps, with and without keys', async () => {
+    const { member } = await startMember()
+    const remote = (await connectTo(member)).machines.reports
+    const calls = Array.from({ length: 16 }, (_, i) =>
+      remote.with({ idempotencyKey: i % 2 === 0 ? undefined : `order-${i}` }).buy(),
+    )
+    expect([new Set((await Promise.all(calls)).map(Number)).size, await remote.sold()]).toEqual([16, 16])
   })
 
   test('counts watchers toward the limit of all clients', async () => {

@@ -55,7 +55,12 @@ export class ClientConnections {
   add(socket: Socket, head: Buffer, caller: string, names: readonly string[], serve: Serve): void {
     const context = this.#context
     const { frameTimeoutMs } = context.options
-    const limits = { [FrameType.data]: maxClientBytes, [FrameType.ping]: 4, [FrameType.pong]: 4 }
+    const limits = {
+      [FrameType.data]: maxClientBytes,
+      [FrameType.ping]: 4,
+      [FrameType.pong]: 4,
+      [FrameType.receipt]: 4,
+    }
     const forget = (): void => {
       this.#totalBytes -= this.#usage.get(connection)?.bytes ?? 0
       this.#usage.delete(connection)
@@ -65,7 +70,11 @@ export class ClientConnections {
       // The member sends its status instead of keepalives.
       { limits, keepalive: null, pingIntervalMs, frameTimeoutMs },
       {
-        onFrame: (_, payload) => listener.onMessage(payload.toString()),
+        onFrame(type, payload) {
+          if (type === FrameType.data) return listener.onMessage(payload.toString())
+          held.acknowledge(payload)
+          flush()
+        },
         onDrain: () => flush(),
         onProtocolError: ({ problem }) =>
           context.report(
@@ -158,14 +167,17 @@ export function dialMember(
   let connection: Connection | null = null
   const onDialed = (result: DialResult | TransportError): void => {
     if (result instanceof TransportError) return listener.onClose(result)
-    const limits = { [FrameType.data]: maxClientBytes, [FrameType.pong]: 4 }
+    const limits = { [FrameType.data]: maxClientBytes, [FrameType.pong]: 4, [FrameType.receipt]: 4 }
     const { frameTimeoutMs } = context.options
     connection = new Connection(
       result.socket,
       // A ping would cost the member a write.
       { limits, keepalive: FrameType.pong, pingIntervalMs, frameTimeoutMs },
       {
-        onFrame: (_, payload) => listener.onMessage(payload.toString()),
+        onFrame(type, payload) {
+          if (type === FrameType.data) listener.onMessage(payload.toString())
+          else connection?.send(FrameType.receipt, [payload])
+        },
         onProtocolError() {},
         onClose: (error) => listener.onClose(error),
       },

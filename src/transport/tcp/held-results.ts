@@ -9,12 +9,17 @@ import { FrameType } from './framing.ts'
 const maxHeldBytes = 64 * 2 ** 20
 /** Results wait while the socket's queue has this size. It exceeds the window of events, so that those cannot starve them. */
 const maxQueuedBytes = 2 ** 19
+/** The buffers of operating systems and proxies can take 10 MB. On a slow link, a renewal would wait behind that for seconds. */
+const maxBytesInFlight = 2 ** 20
+const bytesPerReceipt = 2 ** 18
 
 export class HeldResults {
   readonly #connection: Connection
   /** Oldest first. Unlike strings, buffers do not take heap from the data of the machines. */
   readonly #messages: Buffer[] = []
   #bytes = 0
+  #bytesInFlight = 0
+  #bytesSinceReceipt = 0
 
   constructor(connection: Connection) {
     this.#connection = connection
@@ -26,19 +31,38 @@ export class HeldResults {
 
   /** Returns false if the message would have to wait, but exceeds `room` or the limit of the connection. */
   add(message: Buffer, room: number): boolean {
-    const mustWait = this.#bytes > 0 || this.#connection.queuedBytes >= maxQueuedBytes
+    const mustWait = this.#bytes > 0 || !this.#canSend
     if (mustWait && message.length > Math.min(room, maxHeldBytes - this.#bytes)) return false
     this.#messages.push(message)
     this.#bytes += message.length
     return true
   }
 
-  /** Sends the results for which the socket's queue has room. */
+  /** Records a receipt that the client has echoed. A false one cannot lift the limit of the socket's queue. */
+  acknowledge(receipt: Buffer): void {
+    if (receipt.length === 4) this.#bytesInFlight -= receipt.readUInt32LE()
+  }
+
+  /** Sends the results for which the connection has room. */
   flush(): void {
-    while (this.#messages.length > 0 && this.#connection.queuedBytes < maxQueuedBytes) {
+    while (this.#messages.length > 0 && this.#canSend) {
       const message = this.#messages.shift() as Buffer
       this.#bytes -= message.length
       this.#connection.send(FrameType.data, [message])
+      this.#bytesInFlight += message.length
+      this.#bytesSinceReceipt += message.length
+      if (this.#bytesSinceReceipt >= bytesPerReceipt) this.#sendReceipt()
     }
+  }
+
+  get #canSend(): boolean {
+    return this.#connection.queuedBytes < maxQueuedBytes && this.#bytesInFlight < maxBytesInFlight
+  }
+
+  #sendReceipt(): void {
+    const receipt = Buffer.alloc(4)
+    receipt.writeUInt32LE(this.#bytesSinceReceipt)
+    this.#bytesSinceReceipt = 0
+    this.#connection.send(FrameType.receipt, [receipt])
   }
 }
