@@ -36,7 +36,9 @@ const program = bundleProgram(new URL('program.ts', import.meta.url))
 async function startMember(options: Partial<Options> = {}) {
   const member = await Member.create('a', { ...options, stateMachine: undefined, machines } as never)
   const node = (await member.open()) as unknown as MachineNode<typeof machines>
-  await node.barrier()
+  // The query waits for the initial values, and the command for any further entry that has asked for them.
+  await node.machines.reports.sold()
+  await node.machines.values.delete('none')
   return { member, node }
 }
 
