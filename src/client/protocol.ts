@@ -33,8 +33,8 @@ export interface Channel {
   readonly queuedBytes: number
   send(message: string): void
   /**
-   * Sends the result of a command, which other messages may overtake. Returns false if there is no room for it. Only a member's
-   * end that queues messages has this method.
+   * Sends a result that other messages may overtake. Returns false if there is no room for it. Only a member's end
+   * that queues messages has this method.
    */
   offer?(message: string): boolean
   close(): void
@@ -70,6 +70,9 @@ export interface Request {
 
 /** `busy` means that the member has discarded the request or its result, because the client has not read earlier responses. */
 export type Outcome = 'result' | 'error' | 'busy'
+
+/** The value of `busy` if the member has discarded the request itself, which therefore has no effect. */
+export const notStarted = '"not-started"'
 
 /** A guess at where a member is, for when its `recorded` address fails. The transport accepts only `expected` there. */
 export interface MemberSource {

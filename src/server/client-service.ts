@@ -21,6 +21,7 @@ import {
   maxPendingLength,
   maxRequests,
   type MemberStatus,
+  notStarted,
   type Outcome,
   type Request,
   resultError,
@@ -116,18 +117,12 @@ export class ClientConnection implements ChannelListener {
       this.#events.delete(id)
     } else if (type === 'acknowledge') this.#events.acknowledge(Number(value))
     else if (type === 'watch') this.#watch(id, header as Request, value)
-    else if (this.#discards(header as Request)) this.#respond(id, 'busy', '')
+    else if (this.#isBusy && !isUrgent(header as Request)) this.#respond(id, 'busy', notStarted)
     else void this.#serve(id, header as Request, value)
   }
 
   get #isBusy(): boolean {
     return this.#channel.queuedBytes > maxQueuedBytes
-  }
-
-  /** On a slow link, a client's large results must not cost it its leases, whose renewal may need a new session. */
-  #discards(request: Request): boolean {
-    const kind = kindOf(request)
-    return this.#isBusy && kind !== 'urgent' && kind !== 'session'
   }
 
   /** A query has the limit of a command, with room for the options of a watcher. */
@@ -171,8 +166,8 @@ export class ClientConnection implements ChannelListener {
 
   #complete(id: number, request: Request, outcome: Outcome, value: unknown): void {
     if (this.#state === 'closed') return
-    const mayWait = kindOf(request) === 'command'
-    if (!mayWait && this.#discards(request)) return this.#respond(id, 'busy', '')
+    const mayWait = !isUrgent(request)
+    if (mayWait && request.type !== 'command' && this.#isBusy) return this.#respond(id, 'busy', '')
     try {
       const text = limited(outcome === 'result' ? stringifyValue(value) : encodeError(value))
       if (!mayWait || this.#channel.offer === undefined) return this.#respond(id, outcome, text)
@@ -298,6 +293,12 @@ export class ClientConnection implements ChannelListener {
       migration: findMigration(machines.instances),
     }
   }
+}
+
+/** On a slow link, a client's large results must not cost it its leases, whose renewal may need a new session. */
+function isUrgent(request: Request): boolean {
+  const kind = kindOf(request)
+  return kind === 'urgent' || kind === 'session'
 }
 
 function limited(text: string, maxLength = maxValueLength): string {

@@ -62,3 +62,17 @@ clusterTest('a command succeeds after refusals that have outlasted the session',
   }
   expect(await deposit(1)).toBe(1)
 })
+
+clusterTest(
+  'a command whose result the member has discarded is never reported as refused',
+  async (cluster) => {
+    const on = await start(cluster, machines)
+    const { client, network } = await connectTo(cluster, machines)
+    network.memberEnd.offer = () => {
+      network.memberEnd.queuedBytes = 2 ** 21
+      return false
+    }
+    await expect(client.machines.account.deposit(50)).rejects.toMatchObject({ applied: 'unknown' })
+    expect(await on(1).account.balance()).toBe(50)
+  },
+)

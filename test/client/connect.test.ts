@@ -341,8 +341,9 @@ describe('a member', () => {
     await vi.waitFor(async () => expect(await node.machines.values.get('urgent')).toBe('1'), 30_000)
     socket.resume()
     await until(() => responses.length === 201, 'all responses')
-    // The buffers of the operating system hold a few more.
-    expect(responses.filter((response) => response.includes('"result"')).length).toBeLessThan(60)
+    // 1 MiB was in flight, whatever the buffers of the operating system would take. The urgent response overtook another 1 MiB.
+    const results = responses.filter((response) => response.includes('"result"'))
+    expect([results.findIndex((result) => result.startsWith('{"id":200,')), results.length]).toEqual([3, 7])
     expect(node.health()).toBe('ready')
   })
 
@@ -364,6 +365,31 @@ describe('a member', () => {
     // The second result may have been held too, until the socket had taken the first.
     expect(results.length - 4).toBeOneOf([73, 74])
     expect(responses.filter((response) => response.includes('"busy"'))).toHaveLength(82 - results.length)
+  })
+
+  test('holds no results once all clients use 192 MiB, until some of them leave', async () => {
+    const { member, node } = await startMember()
+    const call = JSON.stringify(['values', { key: 'x'.repeat(1_000_000) }])
+    const watches = Array.from({ length: 15 }, (_, id) => request(id, 'watch', call))
+    const requests = Buffer.concat([...watches, request(15, 'position', '["values"]')])
+    const others = await Promise.all(Array.from({ length: 7 }, () => rawClient(member)))
+    for (const { socket } of others) socket.write(requests)
+    await until(() => others.every(({ responses }) => responses.length === 1), 'the watchers')
+    const { socket, responses } = await rawClient(member)
+    async function discardedOfFour(): Promise<number> {
+      const expected = (await node.machines.reports.sold()) + 4
+      socket
+        .pause()
+        .write(Buffer.concat([1, 2, 3, 4].map((id) => request(id, 'command', '["reports","buy"]'))))
+      await vi.waitFor(async () => expect(await node.machines.reports.sold()).toBe(expected), 30_000)
+      socket.resume()
+      await until(() => responses.length === 4, 'all responses')
+      return responses.splice(0).filter((response) => response.includes('"busy"')).length
+    }
+    expect(await discardedOfFour()).toBeOneOf([2, 3])
+    others[0]?.socket.destroy()
+    await until(() => node.metrics().clients === 7, 'the disconnection')
+    expect(await discardedOfFour()).toBe(0)
   })
 
   test('delivers more results than a session keeps, with and without keys', async () => {

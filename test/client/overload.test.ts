@@ -81,6 +81,19 @@ describe('an overloaded client', () => {
     expect(successes(await earlier)).toBe(300)
   })
 
+  clusterTest('refuses the calls that its member has been too busy to start', async (cluster) => {
+    const { counter, network } = await distantClient(cluster)
+    network.route = () => 200
+    network.memberEnd.queuedBytes = 2 ** 21
+    const patient = counter.with({ timeoutMs: Infinity }).add()
+    expect(await Promise.all([counter.add(), counter.get()].map(outcomeOf))).toEqual([
+      'overloaded',
+      'overloaded',
+    ])
+    network.memberEnd.queuedBytes = 0
+    expect(await patient).toBe(2)
+  })
+
   clusterTest('does not report a lost quorum as an overload', async (cluster) => {
     const { counter, network } = await distantClient(cluster)
     network.route = () => 1

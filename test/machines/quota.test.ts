@@ -71,6 +71,15 @@ clusterTest('a refused command leaves no trace, and its key works once there is 
   expect(await values.get('new')).toBe(value)
 })
 
+clusterTest('a command that had to wait for a slow link gets a definite refusal', async (cluster) => {
+  const machines = { notes: notes() }
+  await start(cluster, machines, { maxDataBytes })
+  const { client, network, clock } = await connectTo(cluster, machines)
+  network.memberEnd.queuedBytes = 2 ** 21
+  clock.setTimer(1000, () => (network.memberEnd.queuedBytes = 0))
+  await expect(client.machines.notes.put('large', maxDataBytes)).rejects.toMatchObject(refused)
+})
+
 clusterTest('timers, locks, jobs and commands that add nothing work above the quota', async (cluster) => {
   const on = await start(cluster, { notes: notes(), locks: locks(), jobs: scheduler() }, { maxDataBytes })
   await on(2).notes.putLater('large')

@@ -31,7 +31,7 @@ export const FrameType = {
   data: 8,
   /** The source addresses that the listener has observed, as JSON. Sent by it at the start of a control stream. */
   sources: 9,
-  /** u32 size of the results of commands since the previous one. Sent by the listener of a client stream, and echoed. */
+  /** u32 size of the ordinary results since the previous one. Sent by the listener of a client stream, and echoed. */
   receipt: 10,
 } as const
 

@@ -1,6 +1,6 @@
 /**
- * The results of commands that wait for a slow client. In the socket's queue, they would delay the renewals of its leases. If
- * they were discarded, the cluster might no longer have them when the client asks again.
+ * The results that wait for a slow client. In the socket's queue, they would delay the renewals of its leases. If those of
+ * commands were discarded, the cluster might no longer have them when the client asks again.
  */
 
 import type { Connection } from './connection.ts'

@@ -19,6 +19,8 @@ const maxSilentPings = 4
 
 export class ClientNetwork implements ClientTransport {
   route: Route = () => 1
+  /** The member's end of the latest connection. Raising its `queuedBytes` makes the client appear to read slowly. */
+  memberEnd: { queuedBytes: number; offer?: Channel['offer'] } = { queuedBytes: 0 }
   readonly #time: VirtualTime
   readonly #clock: VirtualClock
   readonly #servers: () => ReadonlyMap<string, Server>
@@ -67,6 +69,7 @@ export class ClientNetwork implements ClientTransport {
       () => connection,
     )
     const connection = new ClientConnection(server.member, far, { name: 'simulated', authorize() {} })
+    this.memberEnd = far
     return near
   }
 }
@@ -75,7 +78,7 @@ const ping = ''
 const fin = 'FIN'
 
 class End implements Channel {
-  readonly queuedBytes = 0
+  queuedBytes = 0
   readonly #clock: VirtualClock
   readonly #write: (message: string) => void
   readonly #listener: () => ChannelListener
