@@ -15,14 +15,19 @@ export const callerVersions: unique symbol = /* @__PURE__ */ Symbol.for('quorate
 /** An activation passes through every version below its own, so a date as the number would block all members. */
 const maxVersion = 10_000
 
-/** @throws OptionsError unless the option is a version of the application, and at least `min` */
-export function assertVersion(option: string, version: number, min = 1): void {
-  if (Number.isInteger(version) && version >= min && version <= maxVersion) return
-  const expected = `an integer from ${min} to ${maxVersion}`
-  throw new OptionsError(
-    option,
-    expected,
-    version,
-    'Versions are consecutive, and the first migration has the number 2',
-  )
+const numberingFix = 'Versions are consecutive, and the first migration has the number 2'
+
+function isVersion(version: number): boolean {
+  return Number.isInteger(version) && version >= 1 && version <= maxVersion
+}
+
+/** @throws OptionsError unless the option is a version of the application */
+export function assertVersion(option: string, version: number): void {
+  if (!isVersion(version)) throw new OptionsError(option, `an integer from 1 to ${maxVersion}`, version, numberingFix)
+}
+
+/** @throws OptionsError unless the key of `migrations` is a version after the first */
+export function assertMigrationKey(key: string): void {
+  if (isVersion(Number(key)) && Number(key) > 1) return
+  throw new OptionsError('migrations', `an object whose keys are integers from 2 to ${maxVersion}`, key, numberingFix)
 }

@@ -93,7 +93,7 @@ const paused = { reason: 'incompatible-data' }
 test('a migration cannot be numbered by date', () => {
   machine({ 10_000: plan })
   for (const version of [10_001, 261_231, 20_261_231_120_000])
-    expect(() => machine({ [version]: plan })).toThrow('an integer from 2 to 10000')
+    expect(() => machine({ [version]: plan })).toThrow(`keys are integers from 2 to 10000, got "${version}"`)
 })
 
 clusterTest('the limit of versions also applies to a state machine and to `holdVersion`', async (cluster) => {

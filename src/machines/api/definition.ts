@@ -3,7 +3,7 @@
 import { OptionsError } from '../../core/errors.ts'
 import { assertInteger, assertKnownOptions, isObject } from '../../core/validate.ts'
 import type { ApplyContext } from '../../common/state-machine.ts'
-import { assertVersion } from '../../common/version-range.ts'
+import { assertMigrationKey } from '../../common/version-range.ts'
 import type { ClientContext, MachineClient } from './client.ts'
 import type { CallerSignatures, DeepReadonly, SchemasFor, HandlersFor } from './handler-types.ts'
 import type { HistoryOptions } from '../watch/history.ts'
@@ -218,7 +218,7 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
   const migrations = new Map<number, AnyMigration>()
   // The integer keys of an object are in ascending order.
   for (const [version, migration] of Object.entries(definition.migrations ?? {})) {
-    assertVersion('migrations', Number(version), 2)
+    assertMigrationKey(version)
     const option = `migrations.${version}`
     for (const one of functionsOf(option, migration)) assertSynchronous(option, one)
     migrations.set(Number(version), migration)

@@ -180,6 +180,24 @@ defineMachine({ state, commands: {}, onTimer: async () => void (await later) })
 // @ts-expect-error -- a migration
 defineMachine({ state, commands: {}, migrations: { 2: { name: 'a', step: async () => void (await later) } } })
 
+// A row function returns the row, even if it changes it in place.
+defineMachine({
+  state: () => ({ prices: table<{ amount: number }>() }),
+  commands: {},
+  migrations: {
+    2: { name: 'a', rows: { prices: (row) => row } },
+    3: {
+      name: 'b',
+      rows: {
+        // @ts-expect-error -- it returns `void`
+        prices(row) {
+          row.amount *= 100
+        },
+      },
+    },
+  },
+})
+
 // A result may have the type of a type parameter.
 export function queue<Job>() {
   return defineMachine({
