@@ -93,6 +93,10 @@ export const splitAdvice =
 /** A node cannot tell a wrong address from a second cluster that a restore or a lost disk has left behind. */
 export const wrongAddressAdvice = 'If the address is wrong, correct it. Otherwise only one cluster can remain'
 
+/** A higher `maxDataBytes` on the same heap would replace the refusals with members that run out of memory. */
+export const quotaAdvice =
+  'For more room, restart each member with a higher `--max-old-space-size`. With `openNode`, that raises the default of `maxDataBytes`'
+
 const fixes: Readonly<Partial<Record<RefusalReason | PeerRefusalReason, string>>> = {
   'membership-changed': 'Check members()',
   'invalid-conf-change': 'Check members()',
@@ -109,7 +113,7 @@ const fixes: Readonly<Partial<Record<RefusalReason | PeerRefusalReason, string>>
   'unknown-command': 'Retry once all members run a release that has the command',
   'incompatible-data': 'The data is unchanged. Deploy a release with a working migration for it',
   'outdated-client': 'Deploy the client with the current definition of the machine',
-  'quota-exceeded': 'Delete data, or raise the heap limit or `maxDataBytes` on all members',
+  'quota-exceeded': `Delete data that you do not need. ${quotaAdvice}`,
   'version-not-active': 'Retry once all members are upgraded and the version is activated',
   'version-blocked': 'Upgrade, start or remove those members',
   timeout: 'The request is safe to retry. If timeouts persist, check that a quorum of voters is running',

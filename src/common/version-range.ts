@@ -23,11 +23,17 @@ function isVersion(version: number): boolean {
 
 /** @throws OptionsError unless the option is a version of the application */
 export function assertVersion(option: string, version: number): void {
-  if (!isVersion(version)) throw new OptionsError(option, `an integer from 1 to ${maxVersion}`, version, numberingFix)
+  if (!isVersion(version))
+    throw new OptionsError(option, `an integer from 1 to ${maxVersion}`, version, numberingFix)
 }
 
 /** @throws OptionsError unless the key of `migrations` is a version after the first */
 export function assertMigrationKey(key: string): void {
   if (isVersion(Number(key)) && Number(key) > 1) return
-  throw new OptionsError('migrations', `an object whose keys are integers from 2 to ${maxVersion}`, key, numberingFix)
+  throw new OptionsError(
+    'migrations',
+    `an object whose keys are integers from 2 to ${maxVersion}`,
+    key,
+    numberingFix,
+  )
 }

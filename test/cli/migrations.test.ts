@@ -184,6 +184,6 @@ test('the status shows the size of each machine, and warns before the quota', as
   await expectStatus(
     member,
     'Data: prices 804 B (quota 1000 B)',
-    'Warning: The data of the machines has reached 80% of the quota of a, which is 1000 bytes.',
+    'Warning: The data of the machines uses at least 80% of the quota of a, which is 1000 bytes.',
   )
 })

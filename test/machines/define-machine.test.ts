@@ -126,7 +126,11 @@ test.each([
   ['minVersion', { commands: {}, minVersion: 2 }],
   ['schemas.a', { commands: { a() {} }, schemas: { a: z.string() } }],
   ['migrations', { commands: {}, migrations: { 1: { name: 'a', step() {} } } }],
-  ['migrations', { commands: {}, migrations: { '2026-12-31': { name: 'a', step() {} } } }, 'keys.*2026-12-31'],
+  [
+    'migrations',
+    { commands: {}, migrations: { '2026-12-31': { name: 'a', step() {} } } },
+    'keys.*2026-12-31',
+  ],
   ['migrations.2', { commands: {}, migrations: { 2() {} } }],
   ['migrations.2', { commands: {}, migrations: { 2: { name: '', step() {} } } }],
   ['migrations.2', { commands: {}, migrations: { 2: { rows: {} } } }],

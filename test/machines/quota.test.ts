@@ -139,7 +139,7 @@ clusterTest('a migration whose result is too large fails until the quota is rais
   const on = await start(cluster, { notes: notes() })
   await on(1).notes.put('a', 6000)
   const double: Migration<State> = { name: 'double', rows: { rows: (row) => row + row } }
-  expect(await migrate(cluster, double, maxDataBytes)).toContain('Raise the heap limit or `maxDataBytes`')
+  expect(await migrate(cluster, double, maxDataBytes)).toContain('a higher `--max-old-space-size`')
   expect(await on(1).notes.length('a')).toBe(6000)
   expect(await migrate(cluster, double, 13_000)).toBeUndefined()
   expect(await on(1).notes.length('a')).toBe(12_000)

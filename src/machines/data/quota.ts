@@ -3,6 +3,7 @@
  * effect or a snapshot would diverge from the others.
  */
 
+import { quotaAdvice } from '../../common/errors.ts'
 import { rowBytes } from './size.ts'
 import type { Store, Write } from './store.ts'
 
@@ -24,5 +25,5 @@ export function wouldExceed(store: Store, writes: readonly Write[], maxBytes: nu
 /** The text omits the current size, so that the logger recognizes it as repeated. */
 export function quotaWarning(member: string, dataBytes: number, maxDataBytes: number): string | null {
   if (dataBytes < 0.8 * maxDataBytes) return null
-  return `The data of the machines has reached 80% of the quota of ${member}, which is ${maxDataBytes} bytes. At the quota, the leader refuses commands that add data. Delete data, or raise the heap limit or \`maxDataBytes\` on all members`
+  return `The data of the machines uses at least 80% of the quota of ${member}, which is ${maxDataBytes} bytes. At the quota, the leader refuses commands that add data. Delete data that you do not need. ${quotaAdvice}`
 }

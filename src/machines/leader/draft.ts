@@ -1,6 +1,6 @@
 /** Computes the effects of commands, timers and migrations on the leader, each from the state that the earlier ones have left. */
 
-import { HandlerError, RefusedError, withoutFix } from '../../common/errors.ts'
+import { HandlerError, quotaAdvice, RefusedError, withoutFix } from '../../common/errors.ts'
 import type { ApplyContext } from '../../common/state-machine.ts'
 import type { VersionRange } from '../../common/version-range.ts'
 import type { Draft, EvaluationLimits } from '../../node/state/effects.ts'
@@ -283,7 +283,7 @@ export class MachineDraft implements Draft {
     try {
       const candidate = this.#attempt(instance, 'migration', step)
       if (!this.#stepExceedsQuota(instance, candidate.change)) return this.#commit(instance, candidate)
-      const problem = `it would grow the data of the machines beyond the quota of ${maxDataBytes} bytes. Raise the heap limit or \`maxDataBytes\` on all members`
+      const problem = `it would grow the data of the machines beyond the quota of ${maxDataBytes} bytes. ${quotaAdvice}`
       return fail(
         toAttempt(next, term),
         problem,
