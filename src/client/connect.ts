@@ -74,8 +74,8 @@ const optionNames = [
 
 /**
  * Gives a process the machines of a cluster of nodes, without making it a member. The client needs no disk and no port. If its
- * member fails or loses the quorum, the client continues on another: pending commands are applied at most once, watchers miss
- * no event, and locks stay held.
+ * member fails or loses the quorum, the client continues on another: pending commands are applied at most once, and watchers
+ * resume at their positions. Locks stay held if it finds that member before their leases end.
  *
  * @example
  * ```ts

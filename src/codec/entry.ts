@@ -78,6 +78,12 @@ export function readEntry(reader: ByteReader): Entry {
 /**
  * Encodes an entry as a raftpb.Entry.
  * @throws CodecError if the entry is invalid
+ * @example
+ * ```ts
+ * import { encodeEntry } from 'quorate/codec'
+ *
+ * const bytes = encodeEntry({ type: 'EntryNormal', index: 2, term: 1, data: Uint8Array.of(7) })
+ * ```
  */
 export function encodeEntry(entry: Entry): Uint8Array {
   return encodeWith(entrySize(entry), entry, putEntry)
@@ -86,6 +92,13 @@ export function encodeEntry(entry: Entry): Uint8Array {
 /**
  * Decodes a raftpb.Entry. The payload is a view of `bytes`, so do not modify them afterwards.
  * @throws CodecError if the input is malformed
+ * @example
+ * ```ts
+ * import { decodeEntry, encodeEntry } from 'quorate/codec'
+ *
+ * const bytes = encodeEntry({ type: 'EntryNormal', index: 2, term: 1, data: Uint8Array.of(7) })
+ * const entry = decodeEntry(bytes)
+ * ```
  */
 export function decodeEntry(bytes: Uint8Array): Entry {
   return readEntry(new ByteReader(bytes))
@@ -167,6 +180,12 @@ function readConfChangeV2(reader: ByteReader): ConfChangeV2 {
 /**
  * Encodes a configuration change as a raftpb.ConfChange (version 1) or raftpb.ConfChangeV2 (version 2).
  * @throws CodecError if the change is invalid
+ * @example
+ * ```ts
+ * import { encodeConfChange } from 'quorate/codec'
+ *
+ * const bytes = encodeConfChange({ version: 1, type: 'AddNode', nodeId: 4, context: null })
+ * ```
  */
 export function encodeConfChange(change: ConfChange): Uint8Array {
   return encodeWith(confChangeSize(change), change, putConfChange)
@@ -175,6 +194,13 @@ export function encodeConfChange(change: ConfChange): Uint8Array {
 /**
  * Decodes a raftpb.ConfChange. Only the entry type distinguishes it from a ConfChangeV2. `context` is a view of `bytes`.
  * @throws CodecError if the input is malformed
+ * @example
+ * ```ts
+ * import { decodeConfChange, encodeConfChange } from 'quorate/codec'
+ *
+ * const bytes = encodeConfChange({ version: 1, type: 'AddNode', nodeId: 4, context: null })
+ * const confChange = decodeConfChange(bytes)
+ * ```
  */
 export function decodeConfChange(bytes: Uint8Array): ConfChangeV1 {
   return readConfChange(new ByteReader(bytes))
@@ -183,6 +209,14 @@ export function decodeConfChange(bytes: Uint8Array): ConfChangeV1 {
 /**
  * Decodes a raftpb.ConfChangeV2. `context` is a view of `bytes`.
  * @throws CodecError if the input is malformed
+ * @example
+ * ```ts
+ * import { decodeConfChangeV2, encodeConfChange } from 'quorate/codec'
+ *
+ * const changes = [{ type: 'AddNode', nodeId: 4 }] as const
+ * const bytes = encodeConfChange({ version: 2, transition: 'auto', changes, context: null })
+ * const confChange = decodeConfChangeV2(bytes)
+ * ```
  */
 export function decodeConfChangeV2(bytes: Uint8Array): ConfChangeV2 {
   return readConfChangeV2(new ByteReader(bytes))

@@ -122,6 +122,12 @@ const defaultCodec = new MessageCodec()
 /**
  * Encodes a message with the default options. See {@link MessageCodec.encode}.
  * @throws CodecError if it is not a valid peer message
+ * @example
+ * ```ts
+ * import { encodeMessage } from 'quorate/codec'
+ *
+ * const bytes = encodeMessage({ type: 'MsgTimeoutNow', from: 1, to: 2, term: 3 })
+ * ```
  */
 export function encodeMessage(message: TransportMessage): Uint8Array {
   return defaultCodec.encode(message)
@@ -130,6 +136,13 @@ export function encodeMessage(message: TransportMessage): Uint8Array {
 /**
  * Decodes a message with the default options. Payloads are views of `bytes`; see {@link MessageCodec.decode}.
  * @throws CodecError if the input is malformed
+ * @example
+ * ```ts
+ * import { decodeMessage, encodeMessage } from 'quorate/codec'
+ *
+ * const bytes = encodeMessage({ type: 'MsgTimeoutNow', from: 1, to: 2, term: 3 })
+ * const message = decodeMessage(bytes)
+ * ```
  */
 export function decodeMessage(bytes: Uint8Array): TransportMessage {
   return defaultCodec.decode(bytes)

@@ -36,6 +36,12 @@ function putHardState(bytes: Uint8Array, start: number, state: HardState): numbe
 /**
  * Encodes a raftpb.HardState. A `null` vote is encoded as 0.
  * @throws CodecError if the state is invalid
+ * @example
+ * ```ts
+ * import { encodeHardState } from 'quorate/codec'
+ *
+ * const bytes = encodeHardState({ term: 3, vote: 1, commit: 12 })
+ * ```
  */
 export function encodeHardState(state: HardState): Uint8Array {
   return encodeWith(hardStateSize(state), state, putHardState)
@@ -44,6 +50,13 @@ export function encodeHardState(state: HardState): Uint8Array {
 /**
  * Decodes a raftpb.HardState.
  * @throws CodecError if the input is malformed
+ * @example
+ * ```ts
+ * import { decodeHardState, encodeHardState } from 'quorate/codec'
+ *
+ * const bytes = encodeHardState({ term: 3, vote: 1, commit: 12 })
+ * const hardState = decodeHardState(bytes)
+ * ```
  */
 export function decodeHardState(bytes: Uint8Array): HardState {
   const reader = new ByteReader(bytes)
@@ -107,6 +120,14 @@ function readConfState(reader: ByteReader, state: MutableConfState): void {
 /**
  * Encodes a raftpb.ConfState.
  * @throws CodecError if the state is invalid
+ * @example
+ * ```ts
+ * import { bootstrapBatch } from 'quorate'
+ * import { encodeConfState } from 'quorate/codec'
+ *
+ * const { snapshot: initial } = bootstrapBatch({ voters: [1, 2, 3] })
+ * const bytes = encodeConfState(initial.confState)
+ * ```
  */
 export function encodeConfState(state: ConfState): Uint8Array {
   return encodeWith(confStateSize(state), state, putConfState)
@@ -115,6 +136,15 @@ export function encodeConfState(state: ConfState): Uint8Array {
 /**
  * Decodes a raftpb.ConfState. The lists are neither sorted nor validated.
  * @throws CodecError if the input is malformed
+ * @example
+ * ```ts
+ * import { bootstrapBatch } from 'quorate'
+ * import { decodeConfState, encodeConfState } from 'quorate/codec'
+ *
+ * const { snapshot: initial } = bootstrapBatch({ voters: [1, 2, 3] })
+ * const bytes = encodeConfState(initial.confState)
+ * const confState = decodeConfState(bytes)
+ * ```
  */
 export function decodeConfState(bytes: Uint8Array): ConfState {
   const state = newConfState()
@@ -185,6 +215,14 @@ export function readSnapshot(reader: ByteReader, snapshot: MutableSnapshot): voi
 /**
  * Encodes a raftpb.Snapshot.
  * @throws CodecError if the snapshot is invalid
+ * @example
+ * ```ts
+ * import { bootstrapBatch } from 'quorate'
+ * import { encodeSnapshot } from 'quorate/codec'
+ *
+ * const { snapshot: initial } = bootstrapBatch({ voters: [1, 2, 3] })
+ * const bytes = encodeSnapshot(initial)
+ * ```
  */
 export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
   return encodeWith(snapshotSize(snapshot), snapshot, putSnapshot)
@@ -193,6 +231,15 @@ export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
 /**
  * Decodes a raftpb.Snapshot. `data` is a view of `bytes`, so do not modify them afterwards.
  * @throws CodecError if the input is malformed
+ * @example
+ * ```ts
+ * import { bootstrapBatch } from 'quorate'
+ * import { decodeSnapshot, encodeSnapshot } from 'quorate/codec'
+ *
+ * const { snapshot: initial } = bootstrapBatch({ voters: [1, 2, 3] })
+ * const bytes = encodeSnapshot(initial)
+ * const snapshot = decodeSnapshot(bytes)
+ * ```
  */
 export function decodeSnapshot(bytes: Uint8Array): Snapshot {
   const snapshot = newSnapshot()

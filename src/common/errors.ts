@@ -195,7 +195,7 @@ export class OutcomeUnknownError extends RaftError {
   static override readonly name = 'OutcomeUnknownError'
   /** The request may or may not be applied. */
   readonly applied = 'unknown'
-  /** `'session-expired'` if the cluster has evicted the session of a client. Retrying will not help. */
+  /** `'session-expired'` if the cluster has discarded the session of a client, or the result of this call. Retrying will not help. */
   readonly reason: 'session-expired' | null
 
   /** @internal */

@@ -12,6 +12,12 @@ export type Random = () => number
  * Returns a deterministic random number generator.
  * @param seed - any safe integer; adjacent seeds produce unrelated sequences
  * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `seed` is not a safe integer
+ * @example
+ * ```ts
+ * import { MemStorage, RawNode, seededRandom } from 'quorate'
+ *
+ * const raw = new RawNode({ id: 1, storage: new MemStorage(), random: seededRandom(42) })
+ * ```
  */
 export function seededRandom(seed: number): Random {
   if (!Number.isSafeInteger(seed))

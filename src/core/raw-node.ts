@@ -103,7 +103,7 @@ export type TransferResult =
 
 /**
  * A synchronous Raft node that performs no I/O. The caller invokes `tick` at a fixed interval, passes incoming
- * messages to `step`, and processes the work that `ready` returns.
+ * messages to `step`, and processes the work that `ready` returns. See docs/guide/raw-node.md.
  *
  * A call that throws leaves the node unchanged, unless the error is fatal (`ERR_LOG_LOST`, `ERR_STORAGE`,
  * `ERR_INVARIANT`). A fatal error stops the node, and later calls rethrow it. Methods throw {@link UsageError} for
@@ -112,22 +112,35 @@ export type TransferResult =
  *
  * @example
  * ```ts
- * import { MemStorage, RawNode, type Ready, type Transport } from 'quorate'
+ * import { MemStorage, RawNode } from 'quorate'
  *
- * declare const transport: Transport
- * declare function apply(ready: Ready): void
+ * const nodes = [1, 2, 3].map((id) => {
+ *   const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
+ *   return { storage, raw: new RawNode({ id, storage }) }
+ * })
  *
- * const storage = MemStorage.bootstrap({ voters: [1] })
- * const raw = new RawNode({ id: 1, storage })
- * raw.campaign()
- * while (raw.hasReady()) {
- *   const ready = raw.ready()
- *   transport.send(ready.messages)
- *   storage.append(ready)
- *   transport.send(ready.persistedMessages)
- *   apply(ready) // The snapshot, then the committed commands and configuration changes.
- *   raw.advance(ready)
- * }
+ * for (let tick = 0; tick < 30; tick++)
+ *   for (const { raw, storage } of nodes) {
+ *     raw.tick()
+ *     while (raw.hasReady()) {
+ *       const ready = raw.ready()
+ *       for (const message of ready.messages) nodes[message.to - 1]?.raw.step(message)
+ *       storage.append(ready)
+ *       for (const message of ready.persistedMessages) nodes[message.to - 1]?.raw.step(message)
+ *       // A real service also applies `ready.snapshot` and configuration changes here.
+ *       for (const entry of ready.committedEntries)
+ *         if (entry.type === 'EntryNormal' && entry.data !== null)
+ *           console.log(raw.id, 'applies', new TextDecoder().decode(entry.data))
+ *       raw.advance(ready)
+ *       if (ready.softState?.role === 'leader') raw.propose(new TextEncoder().encode('hello'))
+ *     }
+ *   }
+ * ```
+ *
+ * ```text
+ * 2 applies hello
+ * 3 applies hello
+ * 1 applies hello
  * ```
  */
 export class RawNode {

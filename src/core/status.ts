@@ -19,7 +19,7 @@ export interface ProgressStatus {
   readonly pendingSnapshot: LogIndex | null
   /** The number and payload size of unacknowledged MsgApps, and whether a limit is reached. */
   readonly inflight: { readonly count: number; readonly bytes: ByteCount; readonly full: boolean }
-  /** The member's replication session in this term. See `ReplicationSessionId`. */
+  /** The member's replication session in this term. See `MsgApp.session`. */
   readonly session: number | null
 }
 

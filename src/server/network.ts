@@ -34,8 +34,9 @@ export interface NetworkOptions {
    */
   readonly advertise?: string | undefined
   /**
-   * The initial members of a new cluster, as addresses by name. Pass the same value to all of them, at every start. A node that
-   * is not listed, or has lost its directory, joins through these addresses.
+   * The initial members of a new cluster, as addresses by name. Pass the same value to all of them, at every start. The
+   * cluster forms once all of them are running. A node that is not listed, or has lost its directory, joins through
+   * these addresses.
    */
   readonly members?: Readonly<Record<string, string>> | undefined
   /**

@@ -6,11 +6,10 @@
  *
  * @example
  * ```ts
+ * import { map } from 'quorate/machines'
  * import { startTestCluster } from 'quorate/testing'
  *
- * declare function createStateMachine(): typeof stateMachine
- *
- * const cluster = await startTestCluster({ size: 5, stateMachine: createStateMachine })
+ * const cluster = await startTestCluster({ size: 5, machines: { flags: map<boolean>() } })
  * await cluster.restartNode((await cluster.leader()).name)
  * await cluster.stop()
  * ```

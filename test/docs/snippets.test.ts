@@ -8,7 +8,7 @@ import { excerpts, snippets } from './snippets.ts'
 
 const project = useProject()
 
-/** The variables that a fragment may use without declaring them. */
+/** The variables that a fragment in a Markdown file may use without declaring them. */
 const context = `
   declare const node: import('quorate/cluster').RaftNode<unknown, unknown, unknown, unknown>
   declare const stateMachine: import('quorate/cluster').StateMachine<unknown, unknown, unknown, unknown>
@@ -25,10 +25,13 @@ function runNode(args: readonly string[], cwd: string) {
   return { status, stdout, stderr }
 }
 
-test('every TypeScript snippet compiles with strict options', () => {
-  // The recipes need their frameworks, so tools/check-package compiles them.
-  const files = snippets.map(({ file }) => file).filter((file) => /^(?!docs\/recipes).*\.m?ts$/.test(file))
-  expect(files).toEqual(expect.arrayContaining(['docs/guide/seats.ts', expect.stringMatching(/^src\//)]))
+// The recipes need their frameworks, so tools/check-package compiles them.
+test.each([
+  { place: 'Markdown files', pattern: /^(?!docs\/recipes|src\/).*\.m?ts$/, globals: context },
+  { place: 'doc comments', pattern: /^src\/.*\.m?ts$/, globals: '' },
+])('every TypeScript snippet in $place compiles with strict options', ({ pattern, globals }) => {
+  const files = snippets.map(({ file }) => file).filter((file) => pattern.test(file))
+  expect(files).not.toEqual([])
   const compilerOptions = {
     // A snippet in an example's README imports the files beside it.
     rootDirs: [project, repository],
@@ -44,7 +47,7 @@ test('every TypeScript snippet compiles with strict options', () => {
     include: ['context.d.ts'],
     files,
   }
-  writeFileSync(join(project, 'context.d.ts'), context)
+  writeFileSync(join(project, 'context.d.ts'), globals)
   writeFileSync(join(project, 'check.json'), JSON.stringify(config))
   const compiler = join(repository, 'node_modules/ts7/bin/tsc')
   expect(runNode([compiler, '-p', 'check.json'], project)).toEqual({ status: 0, stdout: '', stderr: '' })

@@ -4,7 +4,8 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { Application, type DeclarationReflection, ReflectionGroup } from 'typedoc'
 import type { DefaultTheme } from 'vitepress'
-import { mainTypes, optionGroups } from './contents.ts'
+import { withExampleFirst, withMethodList } from './api-layout.ts'
+import { firstMethods, mainTypes, optionGroups } from './contents.ts'
 import { type Pages, pathOf } from './pages.ts'
 
 /** Adds the reference to `pages`, and returns its sidebar. Throws after a warning, such as a missing doc comment. */
@@ -12,9 +13,9 @@ export async function addApi(pages: Pages): Promise<DefaultTheme.SidebarItem[]> 
   const app = await Application.bootstrapWithPlugins({ options: join(import.meta.dirname, 'typedoc.json') })
   const project = await app.convert()
   if (project === undefined) throw new Error('TypeDoc cannot read the sources')
-  app.validate(project)
   const modules = project.children ?? []
   modules.forEach(arrange)
+  app.validate(project)
   await app.generateOutputs(project)
   if (app.logger.hasErrors() || app.logger.hasWarnings()) throw new Error('TypeDoc has reported problems')
 
@@ -22,7 +23,10 @@ export async function addApi(pages: Pages): Promise<DefaultTheme.SidebarItem[]> 
   const files = readdirSync(out, { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.md'))
   const paths = new Map(files.map((file) => [basename(file, '.md'), `/api/${file}`]))
   for (const [path, text] of pages) pages.set(path, linkExports(text, paths))
-  for (const file of files) pages.set(`/api/${file}`, condense(readFileSync(join(out, file), 'utf8'), paths))
+  for (const file of files) {
+    const layOut = file.includes('functions') ? withExampleFirst : withMethodList
+    pages.set(`/api/${file}`, condense(layOut(readFileSync(join(out, file), 'utf8')), paths))
+  }
   const openNode = '/api/quorate/node/functions/openNode.md'
   const optionsPath = '/api/quorate/node/interfaces/OpenNodeOptions.md'
   const options = pages.get(optionsPath) ?? ''
@@ -53,10 +57,23 @@ function arrange(module: DeclarationReflection): void {
     // Each error has a static `name`, which only protects its name from minifiers.
     for (const child of member.children?.filter(({ name, flags }) => name === 'name' && flags.isStatic) ?? [])
       module.project.removeReflection(child)
+    // Its other members are on the page of RaftNode. Through `Omit`, they lose their links and their `@internal` tags.
+    if (member.name === 'MachineNode')
+      for (const child of member.children?.filter(({ name }) => name !== 'machines') ?? [])
+        module.project.removeReflection(child)
     // An inherited member is documented in full, and its origin is often just `Omit`.
     for (const child of member.children ?? []) delete child.inheritedFrom
     if (/^(Open|Raft)NodeOptions$/.test(member.name)) groupOptions(member)
+    orderMethods(member)
   }
+}
+
+function orderMethods({ name, groups }: DeclarationReflection): void {
+  const methods = groups?.find(({ title }) => title === 'Methods')
+  if (methods === undefined) return
+  const names = firstMethods[name]?.split(' ') ?? []
+  const first = names.flatMap((method) => methods.children.filter((child) => child.name === method))
+  methods.children = [...new Set([...first, ...methods.children])]
 }
 
 function groupOptions(options: DeclarationReflection): void {

@@ -43,17 +43,23 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
 export const mainTypes: readonly string[] =
   'StateMachine DurableStateMachine Storage AsyncStorage Transport ClusterTransport Client Ready'.split(' ')
 
+/** The methods that come first on the page of a class. The others follow in the order of the source. */
+export const firstMethods: Readonly<Record<string, string>> = {
+  RawNode: 'tick step propose ready advance hasReady',
+  RaftNode: 'start propose read stop',
+}
+
 /** The groups of the options of nodes. The required ones precede them, and all others follow as "Advanced". */
 export const optionGroups: Readonly<Record<string, string>> = {
   Cluster: 'listen members join advertise cluster role zone voterCount autopilot joinTimeoutMs',
   Security: 'secret tls insecure admin',
   Timing: 'timeoutMs heartbeatIntervalMs electionTimeoutMs',
   State: 'holdVersion codecs snapshots checksumIntervalMs leases',
-  Capacity: 'maxCommandBytes maxPendingBytes',
+  Capacity: 'maxCommandBytes maxDataBytes maxPendingBytes',
   Monitoring: 'logger onStopped',
 }
 
-/** Queries, with the result that the search must show first. */
+/** Queries, with the result that the search must show first. Every error code is checked too. */
 export const searches: Readonly<Record<string, string>> = {
   'remove a member': 'guide/membership.html#removing-a-member',
   'leader election': 'guide/locks.html#leader-election',

@@ -14,6 +14,9 @@ const linkOutsideCode = /^ *```[^]*?^ *```$|`[^`\n]*`|!\[[^\]]*\]\(([^)]+\.svg)\
 /** This page has a section for each lesson of the visualizer, with the lesson's title as its heading. */
 export const lessonsPage = 'docs/guide/concepts.md'
 
+/** This page has a table row for each error code. */
+export const errorsPage = 'docs/reference/errors.md'
+
 /** Returns the path on the site of a file or a directory of the repository. */
 export function pathOf(file: string): string {
   if (file === 'README.md') return '/guide/overview.md'
@@ -61,7 +64,21 @@ function convert(file: string, linked: Set<string>): string {
     const lesson = target === lessonsPage ? lessonLink(file, anchor.slice(1)) : null
     return `]${lesson ?? `(${pathOf(target)}${anchor})`}`
   })
+  if (file === errorsPage) return withErrorSections(converted)
   return file === lessonsPage ? addLessonLinks(converted) : converted
+}
+
+/** Turns the row of each error code into a section, because a search result or a link can point only to a heading. */
+function withErrorSections(text: string): string {
+  return text.replaceAll(
+    /^\| Code.* \| (.+) \|\n\|-.*\n((?:\|.*\n)+)/gm,
+    (_, question: string, rows: string) =>
+      rows.replaceAll(
+        /^\| `(\w+)`(?:<br>(\S+))? \| (.+) \| (.+) \|$/gm,
+        (_row, code: string, type: string | undefined, meaning: string, answer: string) =>
+          `### ${code}\n\n${type === undefined ? '' : `${type}: `}${meaning}\n\n**${question}** ${answer}\n`,
+      ),
+  )
 }
 
 /** Returns the destination of a link from `file` to the lesson whose section has this anchor, or null if there is none. */

@@ -57,7 +57,10 @@ export class PositionError extends RaftError {
   }
 }
 
-/** A lock's lease was not renewed in time, or it was released by force (`ERR_LOCK_LOST`). Another request may now hold it. */
+/**
+ * A lock was not renewed in time or was released by force, or the cluster is split (`ERR_LOCK_LOST`). Another request may now
+ * hold the lock.
+ */
 export class LockLostError extends RaftError {
   static override readonly name = 'LockLostError'
 

@@ -19,7 +19,8 @@ export interface JobRun {
   readonly token: number
   /**
    * Aborted after `timeoutMs`, when a stop can wait no longer, when the job is removed, and before another member can take
-   * over. A job that then gives up must throw, as `signal.throwIfAborted()` does, because returning reports a success.
+   * over, unless this process is paused.
+   * A job that then gives up must throw, as `signal.throwIfAborted()` does, because returning reports a success.
    */
   readonly signal: AbortSignal
 }

@@ -3,17 +3,13 @@
  *
  * @example
  * ```ts
- * import { RaftNode } from 'quorate/cluster'
+ * import { bootstrapBatch, RawNode } from 'quorate'
  * import { WalStorage } from 'quorate/wal'
  *
- * const storage = await WalStorage.open({ directory: 'data/wal', cluster: 'orders', node: 'a' })
- * const node = await RaftNode.start({
- *   name: 'a',
- *   stateMachine,
- *   storage,
- *   transport,
- *   onStopped: () => storage.close(),
- * })
+ * const storage = await WalStorage.open({ directory: 'data/wal', cluster: 'orders', node: 1 })
+ * // Only when the cluster is created. A node that has lost its storage needs a new id.
+ * if (process.argv.includes('--bootstrap')) await storage.write(bootstrapBatch({ voters: [1, 2, 3] }))
+ * const raw = new RawNode({ id: 1, storage })
  * ```
  *
  * @module quorate/wal

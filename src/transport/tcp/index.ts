@@ -3,8 +3,12 @@
  *
  * @example
  * ```ts
- * import { RaftNode } from 'quorate/cluster'
+ * import type { Storage } from 'quorate'
+ * import { RaftNode, type StateMachine } from 'quorate/cluster'
  * import { TcpTransport } from 'quorate/tcp'
+ *
+ * declare const stateMachine: StateMachine
+ * declare const storage: Storage
  *
  * const transport = new TcpTransport({ cluster: 'orders', name: 'a', listen: { port: 7100 } })
  * const node = await RaftNode.start({ name: 'a', stateMachine, storage, transport })
