@@ -66,7 +66,7 @@ function loadedCode(file: string): string {
 
 const defaultSteps: Record<string, () => unknown> = {
   async contents() {
-    const expectedPath = /^(dist\/[\w-]+\.(c?js|d\.c?ts)|docs\/.+\.(md|svg)|examples\/.+)$/
+    const expectedPath = /^(dist\/[\w-]+\.(c?js|d\.c?ts)|docs\/.+\.(md|png|svg)|examples\/.+)$/
     const others = project.files.filter((path) => !expectedPath.test(path))
     assert.deepEqual(others.sort(), [
       'CHANGELOG.md',
