@@ -9,6 +9,24 @@ permissions:
   contents: read
 
 jobs:
+  prepared:
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: '24'
+      - name: Check that the tag matches the package version
+        run: test "$GITHUB_REF_NAME" = "v$(jq -r .version package.json)"
+      # Provenance requires package.json to name this repository, in the same letter case.
+      - name: Check that prepare-release has run for this repository and version
+        run: |
+          node tools/release/main.ts "$GITHUB_REPOSITORY"
+          git diff --exit-code
+
   check:
     uses: ./.github/workflows/ci.yml
 
@@ -29,7 +47,7 @@ jobs:
 
   # A separate job, so that the tests and their dependencies run without the permission to publish.
   publish:
-    needs: [check, runtimes]
+    needs: [prepared, check, runtimes]
     runs-on: ubuntu-latest
     timeout-minutes: 10
     environment: npm
@@ -44,12 +62,6 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: '24'
-      - name: Check that the tag matches the package version
-        run: test "$GITHUB_REF_NAME" = "v$(jq -r .version package.json)"
-      - name: Check that the changelog lists the version with a date
-        run: grep -qF "## [${GITHUB_REF_NAME#v}] - 20" CHANGELOG.md
-      - name: Check that package.json names this repository, as provenance requires
-        run: test "$(jq -r .repository.url package.json)" = "git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
       - run: npm ci --ignore-scripts
       - name: Publish, under the tag `next` for a prerelease
         run: |

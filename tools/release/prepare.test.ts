@@ -1,0 +1,52 @@
+import { expect, test } from 'vitest'
+import { readSource } from '../../test/docs/repository.ts'
+import { prepareFiles, type Release } from './prepare.ts'
+
+const candidate: Release = { owner: 'Owner', repository: 'Raft', version: '9.0.0-rc.1', date: '2030-01-02' }
+const unreleased = { 'CHANGELOG.md': '## [Unreleased]\n' }
+const pages = ['README.md', 'docs/guide/getting-started.md', 'tools/docs/home.md']
+
+/** Prepares the real files apart from `files`, so that a reworded page fails here instead of during a release. */
+function prepare(changes: Partial<Release> = {}, files: Record<string, string> = unreleased) {
+  return prepareFiles({ ...candidate, ...changes }, (file) => files[file] ?? readSource(file))
+}
+
+test('a release gets its links and its date', () => {
+  const files = prepare()
+  expect(JSON.parse(files['package.json']!)).toMatchObject({
+    name: 'quorate',
+    homepage: 'https://owner.github.io/Raft/',
+    repository: { url: 'git+https://github.com/Owner/Raft.git' },
+    bugs: { url: 'https://github.com/Owner/Raft/issues' },
+  })
+  expect(files['README.md']).toContain('[The site](https://owner.github.io/Raft/)')
+  expect(files['CHANGELOG.md']).toBe('## [9.0.0-rc.1] - 2030-01-02\n')
+})
+
+test.each(pages)('%s installs a candidate from `next`, and the following release from `latest`', (page) => {
+  const first = prepare()
+  expect(first[page]).toContain('npm install quorate@next')
+  expect(first[page]).not.toMatch(/not published|npm pack|\.tgz/i)
+  const second = prepare({ version: '9.0.0' }, { ...first, ...unreleased })
+  expect(second[page]).toContain('npm install quorate')
+  expect(second[page]).not.toMatch(/@next|release candidate/i)
+})
+
+test('a second run changes nothing, also on a later day', () => {
+  const files = prepare()
+  expect(prepare({ date: '2030-01-03' }, files)).toEqual(files)
+})
+
+test('a second run corrects the name of the repository', () => {
+  expect(prepare({}, prepare({ owner: 'typo' }))).toEqual(prepare())
+})
+
+test("the site of the owner's Pages repository has no path", () => {
+  expect(prepare({ repository: 'Owner.github.io' })['README.md']).toContain('(https://owner.github.io/)')
+})
+
+test('a new version needs a section in the changelog, and a new section needs a new version', () => {
+  expect(() => prepare({ version: '9.0.0' }, prepare())).toThrow('CHANGELOG.md: no text matches')
+  const changelog = '## [Unreleased]\n\n## [9.0.0-rc.1] - 2030-01-02\n'
+  expect(() => prepare({}, { 'CHANGELOG.md': changelog })).toThrow('Set a new version first')
+})

@@ -1,0 +1,81 @@
+/** The edits for a release. Repeating them changes nothing, which is how the release workflow checks that they were made. */
+
+export interface Release {
+  readonly owner: string
+  readonly repository: string
+  readonly version: string
+  /** In the form `YYYY-MM-DD`. */
+  readonly date: string
+}
+
+type Edit = (text: string, release: Release) => string
+
+const editsByFile: Readonly<Record<string, readonly Edit[]>> = {
+  'package.json': [setPackageLinks],
+  'CHANGELOG.md': [setChangelogHeading],
+  'README.md': [setInstallInstructions, setStatus, setSiteLink],
+  'docs/guide/getting-started.md': [setInstallInstructions],
+  'tools/docs/home.md': [setInstallInstructions, setStatus],
+}
+
+/** Returns the new text of each file, by its path. Throws if a file lacks the text to replace. */
+export function prepareFiles(release: Release, read: (file: string) => string): Record<string, string> {
+  const prepared: Record<string, string> = {}
+  for (const [file, edits] of Object.entries(editsByFile)) {
+    try {
+      prepared[file] = edits.reduce((text, edit) => edit(text, release), read(file))
+    } catch (cause) {
+      throw new Error(`${file}: ${(cause as Error).message}`, { cause })
+    }
+  }
+  return prepared
+}
+
+function setPackageLinks(text: string, release: Release): string {
+  const url = `https://github.com/${release.owner}/${release.repository}`
+  const manifest = {
+    ...(JSON.parse(text) as object),
+    homepage: siteUrl(release),
+    repository: { type: 'git', url: `git+${url}.git` },
+    bugs: { url: `${url}/issues` },
+  }
+  return `${JSON.stringify(manifest, null, 2)}\n`
+}
+
+function setChangelogHeading(text: string, { version, date }: Release): string {
+  const heading = `## [${version}] - `
+  if (!text.includes(heading)) return replace(text, /^## \[Unreleased\]$/m, heading + date)
+  if (text.includes('## [Unreleased]'))
+    throw new Error(`there are unreleased changes after ${version}. Set a new version first`)
+  return text
+}
+
+function setInstallInstructions(text: string, release: Release): string {
+  const specifier = isPrerelease(release) ? 'quorate@next' : 'quorate'
+  const withoutNotice = text.replace(/^quorate is not published yet.*\n\n/m, '')
+  return replace(withoutNotice, /(?<=npm install )(path\/to\/quorate-\*\.tgz|quorate(@next)?)/g, specifier)
+}
+
+function setStatus(text: string, release: Release): string {
+  const status = isPrerelease(release) ? 'release candidate' : 'stable release'
+  return replace(text, /release candidate|stable release/, status)
+}
+
+function setSiteLink(text: string, release: Release): string {
+  return replace(text, /^(The site|\[The site\]\(\S+\))/m, `[The site](${siteUrl(release)})`)
+}
+
+/** Returns the address that GitHub Pages gives the repository. */
+function siteUrl({ owner, repository }: Release): string {
+  const host = `${owner.toLowerCase()}.github.io`
+  return repository.toLowerCase() === host ? `https://${host}/` : `https://${host}/${repository}/`
+}
+
+function isPrerelease({ version }: Release): boolean {
+  return version.includes('-')
+}
+
+function replace(text: string, pattern: RegExp, replacement: string): string {
+  if (text.search(pattern) === -1) throw new Error(`no text matches ${String(pattern)}`)
+  return text.replace(pattern, replacement)
+}
