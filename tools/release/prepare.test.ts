@@ -4,7 +4,7 @@ import { prepareFiles, type Release } from './prepare.ts'
 
 const candidate: Release = { owner: 'Owner', repository: 'Raft', version: '9.0.0-rc.1', date: '2030-01-02' }
 const unreleased = { 'CHANGELOG.md': '## [Unreleased]\n' }
-const pages = ['README.md', 'docs/guide/getting-started.md', 'tools/docs/home.md']
+const pages = ['README.md', 'docs/guide/getting-started.md']
 
 /** Prepares the real files apart from `files`, so that a reworded page fails here instead of during a release. */
 function prepare(changes: Partial<Release> = {}, files: Record<string, string> = unreleased) {

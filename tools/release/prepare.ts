@@ -13,9 +13,9 @@ type Edit = (text: string, release: Release) => string
 const editsByFile: Readonly<Record<string, readonly Edit[]>> = {
   'package.json': [setPackageLinks],
   'CHANGELOG.md': [setChangelogHeading],
+  // The landing page of the site copies its install command from the README.
   'README.md': [setInstallInstructions, setStatus, setSiteLink],
   'docs/guide/getting-started.md': [setInstallInstructions],
-  'tools/docs/home.md': [setInstallInstructions, setStatus],
 }
 
 /** Returns the new text of each file, by its path. Throws if a file lacks the text to replace. */
@@ -52,7 +52,7 @@ function setChangelogHeading(text: string, { version, date }: Release): string {
 
 function setInstallInstructions(text: string, release: Release): string {
   const specifier = isPrerelease(release) ? 'quorate@next' : 'quorate'
-  const withoutNotice = text.replace(/^quorate is not published yet.*\n\n/m, '')
+  const withoutNotice = text.replace(/^# Not published yet.*\n/m, '')
   return replace(withoutNotice, /(?<=npm install )(path\/to\/quorate-\*\.tgz|quorate(@next)?)/g, specifier)
 }
 
