@@ -19,15 +19,7 @@ export function payloadsSize(entries: readonly ProposedEntry[]): ByteCount {
   return size
 }
 
-/**
- * Returns the encoded size of an entry in bytes, by which a storage limits the result of `entries`.
- * @example
- * ```ts
- * import { entrySize } from 'quorate'
- *
- * const size = entrySize({ type: 'EntryNormal', index: 2, term: 1, data: Uint8Array.of(7) })
- * ```
- */
+/** Returns the encoded size of an entry. */
 export function entrySize(entry: Entry): ByteCount {
   return 2 + varintSize(entry.term) + varintSize(entry.index) + contentSize(entry)
 }

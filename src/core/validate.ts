@@ -355,6 +355,12 @@ export function frozenConfChange(change: ConfChange): ConfChange {
 /**
  * Returns the size of an entry's raftpb encoding, in bytes. This size counts toward `maxSize` and `maxSizePerMsg`.
  * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `entry` is malformed
+ * @example
+ * ```ts
+ * import { entrySize } from 'quorate'
+ *
+ * const size = entrySize({ type: 'EntryNormal', index: 2, term: 1, data: Uint8Array.of(7) })
+ * ```
  */
 export function checkedEntrySize(entry: Entry): ByteCount {
   assertValid(validateEntries([entry]), 'an entry', 'Pass a log entry', entry)
