@@ -60,6 +60,7 @@ describe('apply', () => {
   )
 
   clusterTest('a rejection reaches only the proposer, and a retry gets the same one', async (cluster) => {
+    class TooLargeError extends CommandRejectedError {}
     let calls = 0
     const machine = () => {
       const list = new ListMachine()
@@ -68,7 +69,7 @@ describe('apply', () => {
         if (command === 'a') return list.items.push(command)
         calls++
         const details = command === 'plain' ? { balance: 3n } : fail
-        throw new CommandRejectedError('too-large', { message: 'Too large', details })
+        throw new TooLargeError('too-large', { message: 'Too large', details })
       }
       return list
     }
@@ -76,6 +77,7 @@ describe('apply', () => {
     for (const id of cluster.ids) {
       const error = await rejectionOf(cluster.node(id).propose('plain', { idempotencyKey: 'k' }))
       expect(error).toBeInstanceOf(CommandRejectedError)
+      expect(error).not.toBeInstanceOf(TooLargeError)
       expect(error).toMatchObject({ reason: 'too-large', message: 'Too large', details: { balance: 3n } })
     }
     expect(calls).toBe(3)

@@ -1,6 +1,7 @@
 import { crc32 as nativeCrc32 } from 'node:zlib'
 import fc from 'fast-check'
 import { MemStorage } from 'quorate'
+import { recoverCluster } from '../../src/node/operations/recover.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { expect, test } from 'vitest'
 import { crc32 } from '../../src/codec/crc32.ts'
@@ -77,6 +78,23 @@ clusterTest('without a quorum, only a local backup is possible', async (cluster)
   cluster.crash(2)
   expect(await outcomeOf(concatChunks(leader.backup()))).toBe('timeout')
   expect(await outcomeOf(concatChunks(leader.backup({ consistency: 'local' })))).toBe('ok')
+})
+
+clusterTest('a recovery keeps an acknowledged write that a local backup lacks', async (cluster) => {
+  const leader = await cluster.bootstrap(2)
+  await leader.propose('acknowledged')
+  // The follower has stored the entry, but not that it is committed.
+  cluster.crash(1)
+  const survivor = await cluster.restart(2)
+  const backup = await concatChunks(survivor.backup({ consistency: 'local' }))
+  expect(Buffer.from(backup).includes('"acknowledged"')).toBe(false)
+
+  await cluster.stop(2)
+  cluster.host(2).clock = cluster.time.createClock()
+  const storage = await cluster.openStorage(2)
+  await recoverCluster(storage, { acceptDataLoss: true, clock: cluster.host(2).clock })
+  await storage.close()
+  expect(await (await cluster.start(2)).read(null)).toEqual(['acknowledged'])
 })
 
 clusterTest('any truncation or changed byte is refused, and the storage stays empty', async (cluster) => {
