@@ -14,22 +14,30 @@ const occasional = { unit: 'interval', rates: [20_000, 10_000, 4_000] } as const
 const specs = {
   drop: perEvent,
   duplicate: perEvent,
+  /** A packet is delayed. */
   straggle: perEvent,
+  /** A packet is repeated much later. */
   replay: { unit: 'ppm', rates: [3_000, 30_000, 100_000] },
   lateRequest: { unit: 'ppm', rates: [30_000, 100_000, 200_000] },
+  /** A node is disconnected just after its request has arrived. */
   cutAfterRequest: { unit: 'ppm', rates: [10_000, 30_000, 100_000] },
+  /** A node neither sends nor receives packets of one type. */
   filter: frequent,
+  /** The links to a node stall, then deliver their backlog at once. */
   clog: frequent,
   slowLink: occasional,
   partition: frequent,
 
   powerLoss: occasional,
   powerLossInIo: { unit: 'ppm', rates: [300, 1_000, 3_000] },
+  /** Unlike in a power loss, unsynced writes stay in the page cache. */
   crash: frequent,
   crashInRestore: { unit: 'ppm', rates: [100_000, 400_000] },
   restart: frequent,
   pause: frequent,
+  /** The leader is suspended while another is elected, and is read when it resumes. */
   pausedLeader: occasional,
+  /** Followers are told that the process of a running leader has ended. */
   falseHint: frequent,
   /** Maximum deviation of clock speed, in percent. */
   skew: { unit: 'degree', rates: [5, 20, 50] },
@@ -50,14 +58,17 @@ const specs = {
   shortWrite: perEvent,
   corruptSnapshot: frequent,
   corruptLog: frequent,
+  /** A copy of a disk starts on another computer. */
   clone: frequent,
+  /** A member runs on an earlier copy of its disk. */
   oldDisk: frequent,
 
   powerLossInRepair: { unit: 'ppm', rates: [500_000, 900_000] },
-  /** Once, after the fault phase. */
+  /** After the fault phase, a member starts once with an empty disk, and then with its own. */
   missingVolume: { unit: 'degree', rates: [1] },
 
   burst: occasional,
+  /** Every node is read just after a write has completed. */
   readProbe: { unit: 'ppm', rates: [100_000, 300_000, 1_000_000] },
 
   /** The number of rollouts that would fit in the fault phase. A slow one mixes the releases for longer. */
@@ -69,6 +80,7 @@ const specs = {
   snapshot: frequent,
   backup: frequent,
   newAddress: frequent,
+  /** A method of the state machine throws, which stops the node. */
   failedMachine: occasional,
   machineDeath: occasional,
   leave: frequent,
@@ -82,14 +94,18 @@ const specs = {
   /** Probability per initial member. */
   wrongBootstrap: { unit: 'ppm', rates: [50_000, 200_000] },
   wipe: { unit: 'interval', rates: [40_000, 20_000, 8_000] },
+  /** The operator calls `recoverCluster` while the old members keep running. */
   recovery: { unit: 'interval', rates: [60_000, 30_000, 10_000] },
+  /** A removed node, a stranger or another cluster sends forged messages and requests. */
   forgery: { unit: 'interval', rates: [1_000, 300] },
   revocation: occasional,
+  /** The leader is isolated while its clock is slow, so that it does not step down. */
   slowLeader: { unit: 'interval', rates: [10_000, 4_000, 2_000] },
+  /** Other work and faults coincide with each part of a snapshot transfer. */
   snapshotOverlap: { unit: 'interval', rates: [4_000, 2_000, 1_500] },
 } as const
 
-/** A kind of fault, operator action or operator mistake. docs/internals/simulator.md describes each kind. */
+/** A kind of fault, operator action or operator mistake. */
 export type FaultKind = keyof typeof specs
 
 export const faultSpecs: FaultSpecs<FaultKind> = specs

@@ -7,7 +7,7 @@ const commonRates = [300, 1_000, 3_000, 10_000, 30_000, 100_000, 300_000]
 const rareRates = [100, 200, 500, 1_000, 2_000, 5_000, 10_000]
 const intervals = [20_000, 10_000, 5_000, 2_000, 1_000]
 
-/** A kind of fault or protocol stress. docs/internals/simulator.md describes each kind and its rate. */
+/** A kind of fault or protocol stress. */
 export type FaultKind =
   | 'drop'
   | 'duplicate'
