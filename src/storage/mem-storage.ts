@@ -75,7 +75,10 @@ export class MemStorage implements Storage {
     return this.#metadata
   }
 
-  /** @throws UsageError if `data` is not a Uint8Array of at most 32 KiB */
+  /**
+   * Replaces the metadata. See {@link Storage.saveMetadata}.
+   * @throws UsageError if `data` is not a Uint8Array of at most 32 KiB
+   */
   saveMetadata(data: Uint8Array): void {
     checkMetadata(data)
     this.#metadata = new Uint8Array(data)
@@ -118,7 +121,10 @@ export class MemStorage implements Storage {
     return this.#log.snapshot ?? 'temporarily-unavailable'
   }
 
-  /** @throws UsageError if the entries leave a gap or their terms decrease, or the snapshot is stale; nothing is written */
+  /**
+   * Writes a batch, such as a `Ready`. See {@link Storage.append}.
+   * @throws UsageError if the entries leave a gap or their terms decrease, or the snapshot is stale; nothing is written
+   */
   append(batch: WriteBatch): void {
     checkBatch(this.#log, batch)
     const { hardState, entries, snapshot } = batch
@@ -127,7 +133,10 @@ export class MemStorage implements Storage {
     if (hardState !== null) this.#log.hardState = hardState
   }
 
-  /** @throws UsageError if `index` is not in the log or not after the last snapshot, or `confState` is invalid */
+  /**
+   * Stores a snapshot of the local state machine. See {@link Storage.createSnapshot}.
+   * @throws UsageError if `index` is not in the log or not after the last snapshot, or `confState` is invalid
+   */
   createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
     const term = checkLocalSnapshot(this.#log, index, confState, data)
     const snapshot = { index, term, confState: canonicalConfState(confState), data }
@@ -135,13 +144,19 @@ export class MemStorage implements Storage {
     return snapshot
   }
 
-  /** @throws UsageError if `index` is beyond the log, or `confState` is invalid */
+  /**
+   * Stores the configuration at `index`. See {@link Storage.saveConfState}.
+   * @throws UsageError if `index` is beyond the log, or `confState` is invalid
+   */
   saveConfState(confState: ConfState, index: LogIndex): void {
     checkConfState(this.#log, confState, index)
     this.#log.confState = { confState: canonicalConfState(confState), index }
   }
 
-  /** @throws UsageError if `index` is already compacted or not covered by a snapshot */
+  /**
+   * Discards the entries up to and including `index`. See {@link Storage.compact}.
+   * @throws UsageError if `index` is already compacted or not covered by a snapshot
+   */
   compact(index: LogIndex): void {
     const term = checkCompact(this.#log, index)
     this.#log.entries.dropBefore(index + 1)

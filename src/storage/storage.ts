@@ -85,16 +85,19 @@ export interface Storage extends LogReader {
 export interface AsyncStorage extends LogReader {
   /** See {@link Storage.snapshotStore}. */
   readonly snapshotStore?: SnapshotStore
-  /** See {@link Storage.metadata}. */
+  /** Returns the metadata. See {@link Storage.metadata}. */
   metadata(): Uint8Array | null
-  /** See {@link Storage.saveMetadata}. Resolves when the metadata is durable. */
+  /** Replaces the metadata. See {@link Storage.saveMetadata}. Resolves when the metadata is durable. */
   writeMetadata(data: Uint8Array): Promise<void>
   /** Resolves when the batch is durable. May resolve earlier if `mustSync` is false and there is no snapshot. */
   write(batch: WriteBatch): Promise<void>
-  /** See {@link Storage.createSnapshot}. Resolves when the snapshot is durable. */
+  /** Stores a snapshot of the local state machine. See {@link Storage.createSnapshot}. Resolves when the snapshot is durable. */
   writeSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Promise<Snapshot>
-  /** See {@link Storage.saveConfState}. */
+  /** Stores the configuration at `index`. See {@link Storage.saveConfState}. */
   writeConfState(confState: ConfState, index: LogIndex): Promise<void>
-  /** See {@link Storage.compact}. Writes may be pending, even one with a later snapshot. Disk space may be freed later. */
+  /**
+   * Discards the entries up to and including `index`. See {@link Storage.compact}. Writes may be pending, even one with a
+   * later snapshot. Disk space may be freed later.
+   */
   compact(index: LogIndex): void
 }

@@ -256,7 +256,7 @@ export class MemTransport implements Transport, ClusterTransport {
     return Promise.resolve(this.#network.resolve(address))
   }
 
-  /** The network routes messages by id. The address decides only if several transports are running with that id. */
+  /** Sets the address of node `id`. The network uses it only if several transports are running with that id. */
   setPeer(id: NodeId, address: string): void {
     this.#peers.set(id, address)
   }

@@ -55,17 +55,27 @@ function arrange(module: DeclarationReflection): void {
 
   for (const member of module.children ?? []) {
     // Each error has a static `name`, which only protects its name from minifiers.
-    for (const child of member.children?.filter(({ name, flags }) => name === 'name' && flags.isStatic) ?? [])
-      module.project.removeReflection(child)
+    removeChildren(member, ({ name, flags }) => name === 'name' && flags.isStatic)
     // Its other members are on the page of RaftNode. Through `Omit`, they lose their links and their `@internal` tags.
-    if (member.name === 'MachineNode')
-      for (const child of member.children?.filter(({ name }) => name !== 'machines') ?? [])
-        module.project.removeReflection(child)
+    if (member.name === 'MachineNode') removeChildren(member, ({ name }) => name !== 'machines')
     // An inherited member is documented in full, and its origin is often just `Omit`.
     for (const child of member.children ?? []) delete child.inheritedFrom
     if (/^(Open|Raft)NodeOptions$/.test(member.name)) groupOptions(member)
     orderMethods(member)
   }
+}
+
+function removeChildren(
+  parent: DeclarationReflection,
+  matches: (child: DeclarationReflection) => boolean,
+): void {
+  for (const child of parent.children?.filter(matches) ?? []) {
+    parent.project.removeReflection(child)
+    // A page is rendered from the groups, which TypeDoc does not update.
+    for (const group of parent.groups ?? [])
+      group.children = group.children.filter((other) => other !== child)
+  }
+  if (parent.groups !== undefined) parent.groups = parent.groups.filter(({ children }) => children.length > 0)
 }
 
 function orderMethods({ name, groups }: DeclarationReflection): void {
@@ -96,6 +106,9 @@ function groupOptions(options: DeclarationReflection): void {
   ].filter(({ children }) => children.length > 0)
 }
 
+/** The compiler expands `Extract<NodeEvent, …>` in the type of a listener to one identical alternative for each event. */
+const expandedEvent = /(?:`Extract`\\<`object` & `object`, ([^>]+>)(?: \\\| )?)+/g
+
 /** Removes what only repeats a signature, and links what doc comments mention as plain text. */
 function condense(page: string, paths: ReadonlyMap<string, string>): string {
   const link = (name: string): string => (paths.has(name) ? `[\`${name}\`](${paths.get(name)})` : name)
@@ -109,6 +122,7 @@ function condense(page: string, paths: ReadonlyMap<string, string>): string {
     )
     .replaceAll(/^#+ Returns\n\n[[`].*\n\n(?=\w)/gm, '**Returns** ')
     .replaceAll('\\<`ArrayBufferLike`\\>', '')
+    .replaceAll(expandedEvent, `\`Extract\`\\<${link('NodeEvent')}, $1`)
     .replaceAll(/^> (`(readonly|optional)` )+/gm, '> ')
     .replaceAll(/^#+ Default Value\n\n/gm, '**Default:** ')
     .replaceAll(/^#+ Throws\n\n(\w*)/gm, (_, error: string) => `- **Throws** ${link(error)}`)

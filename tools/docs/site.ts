@@ -44,9 +44,14 @@ export async function serveSite(base: string): Promise<void> {
   await serve({ root, base })
 }
 
+/** The version and the install command come from the package and its README, so that a release need not edit this page. */
 function homePage(): string {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
-  return readFileSync(join(root, 'home.md'), 'utf8').replace('%VERSION%', version)
+  const install = /^```sh\n[^`]*npm install [^`]*```$/m.exec(readFileSync('README.md', 'utf8'))?.[0]
+  if (install === undefined) throw new Error('README.md has no `sh` block with `npm install`')
+  return readFileSync(join(root, 'home.md'), 'utf8')
+    .replace('%VERSION%', version)
+    .replace('%INSTALL%', install)
 }
 
 /** Returns the warnings and errors. The process is separate because tsx would slow down the import of each page. */

@@ -55,7 +55,7 @@ export interface LockInfo {
   /** Identifies the request, while it waits and while it holds the lock. */
   readonly id: string
   readonly mode: LockMode
-  /** The name of the member that made the request. */
+  /** The name of the member or client that made the request. */
   readonly member: string
   /** The fencing token, or `null` while the request is waiting. */
   readonly token: number | null

@@ -104,7 +104,7 @@ export class WalStorage implements AsyncStorage {
   }
 
   /**
-   * Blocks to read entries that are not cached.
+   * Returns the leading entries of `[lo, hi)` that fit in `maxSize` bytes, but at least one. Blocks to read those that are not cached.
    * @throws WalError if they are damaged or unreadable, or the storage is closed
    */
   entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' | 'unavailable' {
@@ -119,7 +119,7 @@ export class WalStorage implements AsyncStorage {
   }
 
   /**
-   * See {@link AsyncStorage.write}.
+   * Writes a batch, such as a `Ready`. See {@link AsyncStorage.write}.
    * @throws UsageError if the batch is inconsistent with the log and the pending writes, or exceeds 1 GiB
    * @throws WalError if the write fails
    */
@@ -129,7 +129,7 @@ export class WalStorage implements AsyncStorage {
   }
 
   /**
-   * See {@link AsyncStorage.writeSnapshot}.
+   * Stores a snapshot of the local state machine. See {@link AsyncStorage.writeSnapshot}.
    * @throws UsageError if `index` is not in the log or not after the last snapshot, `confState` is invalid, or `data`
    * exceeds 64 MiB
    * @throws WalError if the write fails
@@ -144,7 +144,7 @@ export class WalStorage implements AsyncStorage {
   }
 
   /**
-   * See {@link AsyncStorage.writeConfState}.
+   * Stores the configuration at `index`. See {@link AsyncStorage.writeConfState}.
    * @throws UsageError if `index` is beyond the log, or `confState` is invalid
    * @throws WalError if the write fails
    */
@@ -155,7 +155,7 @@ export class WalStorage implements AsyncStorage {
   }
 
   /**
-   * See {@link AsyncStorage.writeMetadata}.
+   * Replaces the metadata. See {@link AsyncStorage.writeMetadata}.
    * @throws UsageError if `data` is not a Uint8Array of at most 32 KiB
    * @throws WalError if the write fails
    */
