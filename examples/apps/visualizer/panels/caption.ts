@@ -33,7 +33,5 @@ function describeLatest({ source: { trace }, view, t }: Frame): string {
   if (view.nodes.length === 0)
     return 'No node has responded yet. Start a cluster with: npm run kv -- up --nodes 3 --faults'
   const leader = leaderOf(view)
-  return leader === null
-    ? ''
-    : `${nodeName(leader.id)} is the leader. Select a node to crash it or cut it off.`
+  return leader === null ? '' : `${nodeName(leader.id)} is the leader. Select a node to inject a fault.`
 }
