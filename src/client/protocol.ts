@@ -25,7 +25,7 @@ import type { Health } from '../common/health.ts'
 import type { ClusterTime } from '../common/state-machine.ts'
 import type { Consistency } from '../node/raft-node.ts'
 import type { RequestId } from '../node/state/envelope.ts'
-import type { MemberProcess } from '../transport/tcp/sources.ts'
+import type { MemberProcess } from '../transport/tcp/member-process.ts'
 
 /** One end of a connection that delivers messages in order. It closes by itself once the other end has been silent for a while. */
 export interface Channel {

@@ -300,7 +300,7 @@ export function findConflict(
   name: string,
   { migrations }: Shape,
   store: Store,
-  maxVersion: number = Infinity,
+  maxVersion: number = storedVersion(store),
 ): string | null {
   for (const [version, migration] of migrations) {
     const applied = readMeta(store, `migration/${version}`)

@@ -12,7 +12,7 @@ import { dial, type DialResult } from './dial.ts'
 import { connectionError, TransportError } from './errors.ts'
 import { FrameBatch, FrameType } from './framing.ts'
 import { HeldResults } from './held-results.ts'
-import type { MemberProcess } from './sources.ts'
+import type { MemberProcess } from './member-process.ts'
 
 export const maxClientConnections = 1024
 

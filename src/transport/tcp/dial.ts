@@ -14,7 +14,8 @@ import {
 import type { TransportContext } from './context.ts'
 import { checkSecure, isName } from './options.ts'
 import { connectionError, handshakeError, TransportError } from './errors.ts'
-import { asUnreachable, isSource, type MemberProcess } from './sources.ts'
+import { asUnreachable, isSource } from './sources.ts'
+import type { MemberProcess } from './member-process.ts'
 import { type Credentials, dialerOptions, nextCredentials, peerAltNames, tlsError } from './tls.ts'
 
 /** A socket that has completed the handshake. */

@@ -24,7 +24,8 @@ import { isNodeId } from '../../core/validate.ts'
 import type { TransportContext } from './context.ts'
 import { connectionError, handshakeError, revokedError, type TransportError } from './errors.ts'
 import { isName } from './options.ts'
-import { isExpected, type MemberProcess } from './sources.ts'
+import { isExpected } from './sources.ts'
+import type { MemberProcess } from './member-process.ts'
 import {
   callerNames,
   certificateNames,

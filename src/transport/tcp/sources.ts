@@ -11,19 +11,12 @@ import type { NodeId } from '../../core/types.ts'
 import { isNodeId, isUint } from '../../core/validate.ts'
 import { isAddress, isLoopback, isWildcard, type PeerAddress } from './address.ts'
 import { connectionError, type TransportError } from './errors.ts'
+import type { MemberProcess } from './member-process.ts'
 
 /** The IP address from which a process of a member has connected, with the port on which it listens. */
 export interface Source extends PeerAddress {
   readonly id: NodeId
   readonly incarnation: number
-}
-
-/** A process of a member. The dialer of a source names the one that it expects. */
-export interface MemberProcess {
-  readonly id: NodeId
-  readonly incarnation: number
-  /** `null` for a `RawNode`, and for a node that has no cluster yet. */
-  readonly clusterId: string | null
 }
 
 export const isSource = (address: PeerAddress): address is Source => 'incarnation' in address
