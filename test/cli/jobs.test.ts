@@ -90,5 +90,5 @@ test('the status names overdue jobs until they are removed', async () => {
   )
   await expectOutput('job show old-0', 'Next slot')
   for (const name of names) await run(`job remove ${name} --yes`)
-  expect((await run('status')).out).not.toContain('job')
+  expect((await run('status')).out).not.toContain('overdue')
 })
