@@ -43,11 +43,13 @@ export function startUpgrade({ world, app, all, rollout }: Deployment, clients: 
     rollBack(computer)
     world.after(rng.exponential(700), () => rollBackNext(remaining.filter((other) => other !== computer)))
   }
-  // An attempt is so short that a rollback at a random time would rarely meet one.
+  // An attempt is so short that a rollback at a random time would rarely meet one. When the first replica applies the
+  // completion, the others do not know of it yet, so they can still start with the previous release.
   rollout.migrations.onProgress = (progress) => {
-    if (isRollingBack || rng.below({ activated: 5, staged: 30, failed: 1 }[progress]) > 0) return
+    if (isRollingBack || rng.below({ activated: 5, staged: 15, published: 2, failed: 1 }[progress]) > 0)
+      return
     isRollingBack = true
-    world.after(rng.exponential(progress === 'failed' ? 500 : 5), () => rollBackNext([...all]))
+    world.after(rng.exponential(progress === 'failed' ? 500 : 1), () => rollBackNext([...all]))
   }
 }
 

@@ -7,20 +7,21 @@ import type { SystemState } from '../../../../src/node/state/system-state.ts'
 import { evaluationOf } from '../observed-machine.ts'
 import type { World } from '../world.ts'
 
-/** Situations that a large batch of runs must reach. */
+/**
+ * Situations that a large batch of runs must reach. A rollback that loses the race with a completion is only counted, because
+ * 1,000 seeds may have none. test/machines/rollback.test.ts forces it.
+ */
 export const migrationCoverage: readonly string[] = [
-  'migration completed during a rollback',
   'migration repeated after a rollback',
-  'previous release applied a completed migration',
   'previous release served after a failed migration',
   'rolled back after a failed migration',
   'rolled back during a migration',
 ]
 
-type Progress = 'activated' | 'staged' | 'failed'
+type Progress = 'activated' | 'staged' | 'published' | 'failed'
 
 export class MigrationChecks {
-  /** Called when the first replica applies an activation, or a step that does not complete its migration. */
+  /** Called when the first replica applies an activation, or a step of a migration. */
   onProgress: (progress: Progress) => void = () => {}
   readonly #world: World
   /** The operations that a replica has applied, by position. */
@@ -104,6 +105,6 @@ export class MigrationChecks {
     if (outcome !== 'staged') this.#attempt = 'none'
     if (outcome === 'failed') this.#hasFailed = true
     if (outcome === 'published') this.#hasCompleted = true
-    else this.onProgress(outcome)
+    this.onProgress(outcome)
   }
 }
