@@ -63,9 +63,7 @@ program
   .action((options: NodeOptions) => run(nodeBenchmark(options)))
 program
   .command('services')
-  .description(
-    'an application that embeds quorate compared with one that uses etcd, which must be on the PATH',
-  )
+  .description('an application that embeds quorate compared with one that uses etcd')
   .addOption(listOption('--parts <names...>', 'measurements to run', servicesPartNames))
   .option('--quick', 'use fewer and shorter turns')
   .action((options: ServicesOptions) => run(servicesBenchmark(options)))

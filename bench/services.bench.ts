@@ -53,11 +53,14 @@ const rejoinMs = 1500
 export function servicesBenchmark(options: ServicesOptions): Benchmark<ServicesResult> {
   return {
     async run(report) {
-      prepareEtcd()
       if (process.platform !== 'linux' && options.parts.includes('idle'))
         throw new UnavailableError(`The part idle reads /proc, which ${process.platform} does not have`)
+      const etcdProgram = await prepareEtcd()
       await withWorkspace(async (start, startProgram) => {
-        const sides = { quorate: await deployQuorate(start), etcd: await deployEtcd(start, startProgram) }
+        const sides = {
+          quorate: await deployQuorate(start),
+          etcd: await deployEtcd(etcdProgram, start, startProgram),
+        }
         logProgress(`etcd ${sides.etcd.instances[0]?.version}`)
         for await (const result of measure(sides, options)) report(result)
         // etcd does not exit when its stdin closes.

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { UnavailableError } from '../../test/support/compile.ts'
-import { bundledScript } from '../build.ts'
+import { buildGoProgram, bundledScript } from '../build.ts'
 import { freeAddresses, type StartNode, type StartProgram } from '../node/workspace.ts'
 import { parseHello, parseObject, type Worker, WorkerError } from '../worker.ts'
 
@@ -26,10 +26,16 @@ export interface Deployment {
 
 const timeoutMs = 60_000
 
-/** @throws UnavailableError if etcd is missing or etcd3 cannot be installed */
-export function prepareEtcd(): void {
-  if (spawnSync('etcd', ['--version']).status !== 0)
-    throw new UnavailableError('Cannot run etcd: the benchmark needs it on the PATH (https://etcd.io)')
+/**
+ * Installs etcd3, builds the etcd server and returns its path.
+ * @throws UnavailableError if Go is missing or a download fails
+ */
+export function prepareEtcd(): Promise<string> {
+  installEtcd3()
+  return buildGoProgram('etcd', 'bench/services/etcd')
+}
+
+function installEtcd3(): void {
   const cwd = 'bench/services'
   if (existsSync(`${cwd}/node_modules/etcd3`)) return
   const command =
@@ -57,14 +63,18 @@ export async function deployQuorate(start: StartNode): Promise<Required<Deployme
 }
 
 /** etcd's defaults match quorate's: an fsync before each acknowledgment, heartbeats of 100 ms and an election timeout of 1 s. */
-export async function deployEtcd(start: StartNode, startProgram: StartProgram): Promise<Deployment> {
+export async function deployEtcd(
+  program: string,
+  start: StartNode,
+  startProgram: StartProgram,
+): Promise<Deployment> {
   const addresses = await freeAddresses(6)
   const [members, peers] = [named('etcd', addresses.slice(0, 3)), named('etcd', addresses.slice(3))]
   const cluster = Object.entries(peers).map(([name, address]) => `${name}=http://${address}`)
   return deploy(members, async (name) => {
     const [clientUrl, peerUrl] = [`http://${members[name]}`, `http://${peers[name]}`]
     const server = startProgram(name, (directory) => ({
-      program: 'etcd',
+      program,
       args: [
         `--name=${name}`,
         `--data-dir=${directory}`,
