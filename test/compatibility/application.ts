@@ -33,9 +33,20 @@ export const machines = {
   jobs: scheduler(),
 }
 
+/** The second release, whose migration doubles the count. */
+export const migratedMachines = {
+  ...machines,
+  notes: defineMachine({
+    state: () => ({ rows: table<Date>(), count: 0 }),
+    commands: { increment: ({ state }) => ++state.count },
+    queries: { count: ({ state }) => state.count, blank: (_, length: number) => ' '.repeat(length) },
+    migrations: { 2: { name: 'double', step: ({ state }) => void (state.count *= 2) } },
+  }),
+}
+
 export const commonOptions = { logger: false, timeoutMs: 30_000, wal: { segmentSize: 16_384 } } as const
 
-/** The bytes that each side of a TCP connection sent, in base64. */
+/** The bytes that each side of a TCP connection sent, in base64. `connections.json.gz` has an array of them. */
 export interface Connection {
   dialer: string
   listener: string

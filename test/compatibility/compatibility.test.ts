@@ -3,13 +3,16 @@
 import { cpSync, createReadStream, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { gunzipSync } from 'node:zlib'
 
 import { decodeMessage, encodeMessage } from 'quorate/codec'
 import { inspectLog, openNode, recoverCluster, restoreBackup } from 'quorate/node'
 import { WalStorage } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
+import { decodeMessage as decodeClientMessage } from '../../src/client/protocol.ts'
 import { systemClock } from '../../src/common/clock.ts'
 import { decodeRequest, encodeRequest } from '../../src/node/cluster/request-envelope.ts'
+import { decodeEnvelopes, encodeEnvelope, packEntries } from '../../src/node/state/envelope.ts'
 import { encodeHeader, FrameReader, FrameType } from '../../src/transport/tcp/framing.ts'
 import {
   decodeHello,
@@ -19,35 +22,81 @@ import {
   handshakeSize,
   type Hello,
 } from '../../src/transport/tcp/handshake.ts'
+import { decodeSources, encodeSources } from '../../src/transport/tcp/sources.ts'
 import { take } from '../machines/cluster.ts'
 import { quorate } from '../support/command.ts'
+import { freePorts } from '../support/ports.ts'
+import { until } from '../support/recorder.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
-import { commonOptions, type Connection, list, machines } from './application.ts'
+import { frame, RawClient } from '../transport/tcp/nodes.ts'
+import { commonOptions, type Connection, list, machines, migratedMachines } from './application.ts'
 
 const fixtures = fileURLToPath(new URL('fixtures', import.meta.url))
 const versions = readdirSync(fixtures).filter((name) => name !== 'unsupported')
 const items = ['in a session', 'with a key', { forwarded: true }, [['key', 1]], 'last']
 
+// The cluster remembers idempotency keys for a limited time, and a fixture only gets older.
+const clock = { ...systemClock, wallTime: () => 0 }
+
+const handshakeOf = (bytes: Buffer): Buffer => bytes.subarray(0, handshakeSize(bytes))
+
+function connectionsOf(version: string) {
+  const json = gunzipSync(readFileSync(join(fixtures, version, 'connections.json.gz'))).toString()
+  return (JSON.parse(json) as Connection[]).map((connection) => {
+    const dialer = Buffer.from(connection.dialer, 'base64')
+    const { stream } = decodeHello(handshakeOf(dialer)) as Hello
+    return { stream, dialer, listener: Buffer.from(connection.listener, 'base64') }
+  })
+}
+
+function framesOf(bytes: Buffer): { type: number; payload: Buffer }[] {
+  const frames: { type: number; payload: Buffer }[] = []
+  const limits = Object.fromEntries(Object.values(FrameType).map((type) => [type, Infinity]))
+  new FrameReader(limits, (type, payload) => frames.push({ type, payload })).push(
+    bytes.subarray(handshakeSize(bytes)),
+  )
+  return frames
+}
+
+function clientMessagesOf(bytes: Buffer) {
+  return framesOf(bytes)
+    .filter(({ type }) => type === FrameType.data)
+    .map(({ payload }) => {
+      const { header, value } = decodeClientMessage(payload.toString())
+      return { ...(header as { id?: number; type?: string }), value, payload }
+    })
+}
+
 /** Decodes one direction of a connection, and encodes the result again. */
-function transcode(side: keyof Connection, bytes: Buffer): { values: unknown[]; bytes: Buffer } {
-  const handshake = bytes.subarray(0, handshakeSize(bytes))
+function transcode(
+  stream: Hello['stream'],
+  side: keyof Connection,
+  bytes: Buffer,
+): { values: unknown[]; bytes: Buffer } {
+  const handshake = handshakeOf(bytes)
   const values: unknown[] = [side === 'dialer' ? decodeHello(handshake) : decodeReply(handshake)]
   const chunks: Uint8Array[] = [
     side === 'dialer' ? encodeHello(values[0] as Hello) : encodeReply(decodeReply(handshake)),
   ]
-  const limits = Object.fromEntries(Object.values(FrameType).map((type) => [type, bytes.length]))
-  new FrameReader(limits, (type, payload) => {
+  for (const { type, payload } of framesOf(bytes)) {
     let encoded: Uint8Array = payload
     if (type === FrameType.message) {
       values.push(decodeMessage(payload))
       encoded = encodeMessage(decodeMessage(payload))
-    } else if (type === FrameType.request) {
+    } else if (type === FrameType.sources) {
+      values.push(decodeSources(payload))
+      encoded = encodeSources(decodeSources(payload))
+    } else if (type === FrameType.request && stream === 'snapshot') {
+      const snapshot = decodeMessage(payload.subarray(4))
+      values.push(snapshot)
+      encoded = Buffer.concat([payload.subarray(0, 4), encodeMessage(snapshot)])
+    } else if (type === FrameType.request && stream !== 'admin') {
       const request = decodeRequest(payload.subarray(4))
       values.push(request)
       encoded = Buffer.concat([payload.subarray(0, 4), encodeRequest(request)])
-    } else values.push({ type, payload: payload.toString('latin1') })
+    } else values.push({ type, payload: payload.toString('latin1', 0, 1024) })
     chunks.push(encodeHeader(type as FrameType, [encoded]), encoded)
-  }).push(bytes.subarray(handshake.length))
+  }
   return { values, bytes: Buffer.concat(chunks) }
 }
 
@@ -114,12 +163,15 @@ describe.each(['node', 'host'])(
   },
 )
 
+test('the fixtures have every type of frame', () => {
+  const sent = versions.flatMap(connectionsOf).flatMap(({ dialer, listener }) => [dialer, listener])
+  expect(new Set(sent.flatMap(framesOf).map(({ type }) => type))).toEqual(new Set(Object.values(FrameType)))
+})
+
 describe.each(versions)('version %s', (version) => {
   const copy = (name: string): string => copyFixture(version, name)
 
   test("a node's directory keeps its state, members and idempotency keys", async () => {
-    // The cluster remembers idempotency keys for a limited time, and the fixture only gets older.
-    const clock = { ...systemClock, wallTime: () => 0 }
     await using node = await openNode({
       ...commonOptions,
       name: 'a',
@@ -172,14 +224,67 @@ describe.each(versions)('version %s', (version) => {
     expect(await node.read()).toEqual(items)
   })
 
+  test('a recovered directory starts', async () => {
+    await using node = await openNode({
+      ...commonOptions,
+      name: 'a',
+      directory: copy('recovered'),
+      stateMachine: list(),
+    })
+    expect(await node.read()).toEqual(items)
+  })
+
+  test.each(['directory', 'backup'])(
+    "a %s keeps a migration and a client's idempotency key",
+    async (source) => {
+      const member = { name: 'a', directory: source === 'backup' ? temporaryDirectory() : copy('migrated') }
+      if (source === 'backup')
+        await restoreBackup({
+          ...member,
+          backup: createReadStream(join(fixtures, version, 'migrated.backup')),
+        })
+      await using node = await openNode({ ...commonOptions, ...member, machines: migratedMachines, clock })
+      const { notes } = node.machines
+      expect(await notes.count()).toBe(5)
+      expect(await notes.with({ idempotencyKey: 'once' }).increment()).toBe(5)
+    },
+  )
+
+  test("a client's commands and queries get the same responses", async () => {
+    const [port = 0] = await freePorts(1)
+    const member = { name: 'a', directory: copy('migrated'), listen: `127.0.0.1:${port}` }
+    await using node = await openNode({ ...commonOptions, ...member, machines: migratedMachines, clock })
+    await node.barrier()
+    const { dialer, listener } = connectionsOf(version).find(({ stream }) => stream === 'client')!
+    const requests = clientMessagesOf(dialer).filter(({ type = '' }) =>
+      ['open', 'command', 'query'].includes(type),
+    )
+    expect(requests).toHaveLength(4)
+    const client = new RawClient(port)
+    client.write(handshakeOf(dialer))
+    await until(() => client.received.length > 0, 'the handshake')
+    for (const { id, type, payload } of requests) {
+      const responseIn = (bytes: Buffer) => clientMessagesOf(bytes).find((response) => response.id === id)
+      client.write(frame(FrameType.data, payload))
+      await until(() => responseIn(client.received) !== undefined, `response ${id}`)
+      const value = type === 'open' ? (expect.any(String) as string) : responseIn(listener)!.value
+      expect(responseIn(client.received)).toMatchObject({ outcome: 'result', value })
+    }
+  })
+
+  test('every kind of operation decodes to the same value, and encodes to the same bytes', async () => {
+    const entry = new Uint8Array(readFileSync(join(fixtures, version, 'operations.entry')))
+    const envelopes = decodeEnvelopes(entry)
+    expect(packEntries(envelopes.map(encodeEnvelope), 255, Infinity)).toEqual([entry])
+    const lines = envelopes.map((envelope) => `${toJson(envelope)}\n`)
+    await expect(lines.join('')).toMatchFileSnapshot(join(fixtures, version, 'operations.txt'))
+  })
+
   test('network traffic decodes to the same values, and encodes to the same bytes', async () => {
-    const connections = JSON.parse(
-      readFileSync(join(fixtures, version, 'connections.json'), 'utf8'),
-    ) as Connection[]
-    const lines = connections.flatMap((connection, i) =>
+    const lines = connectionsOf(version).flatMap((connection, i) =>
       (['dialer', 'listener'] as const).flatMap((side) => {
-        const { values, bytes } = transcode(side, Buffer.from(connection[side], 'base64'))
-        expect(bytes.toString('base64')).toBe(connection[side])
+        const { values, bytes } = transcode(connection.stream, side, connection[side])
+        expect(bytes.toString('base64')).toBe(connection[side].toString('base64'))
         return values.map((value) => `${i} ${side} ${toJson(value)}\n`)
       }),
     )

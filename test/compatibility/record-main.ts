@@ -7,14 +7,26 @@
  * FOLDER is the version in package.json by default. Between releases, record `unreleased`.
  */
 
-import { createWriteStream, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, createWriteStream, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { Socket } from 'node:net'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { openNode } from 'quorate/node'
+import { gzipSync } from 'node:zlib'
+import { bootstrapBatch } from 'quorate'
+import { connect } from 'quorate/client'
+import { openNode, recoverCluster } from 'quorate/node'
+import { TcpTransport } from 'quorate/tcp'
+import { encodeEnvelope, packEntries } from '../../src/node/state/envelope.ts'
+import { dialMember } from '../../src/transport/tcp/client-stream.ts'
+import { TransportContext } from '../../src/transport/tcp/context.ts'
+import { resolveTcpOptions } from '../../src/transport/tcp/options.ts'
+import { quorate } from '../support/command.ts'
 import { freePorts } from '../support/ports.ts'
 import { TcpProxy } from '../support/tcp-proxy.ts'
-import { commonOptions, type Connection, list, machines } from './application.ts'
+import { commonOptions, type Connection, list, machines, migratedMachines } from './application.ts'
+import { operations } from './operations.ts'
 import { sessionCommand } from '../node/sessions.ts'
 
 const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
@@ -23,8 +35,8 @@ mkdirSync(folder)
 
 const connections: { dialer: Buffer[]; listener: Buffer[] }[] = []
 
-/** Opens a member behind a proxy that records its incoming connections. */
-async function open(name: string, directory: string, seed?: string) {
+/** Returns a free port, and the port of a proxy that records the connections to it. */
+async function recordedPort() {
   const [port = 0] = await freePorts(1)
   const proxy = await new TcpProxy(port).listen()
   proxy.onConnection = (dialer, listener) => {
@@ -33,12 +45,21 @@ async function open(name: string, directory: string, seed?: string) {
     dialer.on('data', (chunk: Buffer) => recorded.dialer.push(chunk))
     listener.on('data', (chunk: Buffer) => recorded.listener.push(chunk))
   }
-  const advertise = `127.0.0.1:${proxy.port}`
+  return { port, proxyPort: proxy.port }
+}
+
+async function recordedAddress() {
+  const { port, proxyPort } = await recordedPort()
+  return { listen: `127.0.0.1:${port}`, advertise: `127.0.0.1:${proxyPort}` }
+}
+
+async function open(name: string, directory: string, seed?: string) {
+  const { listen, advertise } = await recordedAddress()
   const node = await openNode({
     ...commonOptions,
     name,
     directory: join(folder, directory),
-    listen: `127.0.0.1:${port}`,
+    listen,
     advertise,
     join: seed === undefined ? undefined : [seed],
     voterCount: 2,
@@ -71,15 +92,13 @@ await pipeline(a.backup(), createWriteStream(join(folder, 'node.backup')))
 await a.stop()
 rmSync(join(folder, 'second-node'), { recursive: true })
 
-const encode = (chunks: Buffer[]): string => Buffer.concat(chunks).toString('base64')
-// A connection that was opened while a node stopped has no handshake.
-const wire = connections
-  .filter(({ listener }) => listener.length > 0)
-  .map<Connection>(({ dialer, listener }) => ({
-    dialer: encode(dialer),
-    listener: encode(listener),
-  }))
-writeFileSync(join(folder, 'connections.json'), `${JSON.stringify(wire, null, 2)}\n`)
+/** Returns the options of a member on a copy of a recorded directory. */
+function copy(from: string, to: string) {
+  cpSync(join(folder, from), join(folder, to), { recursive: true })
+  return { name: 'a', directory: join(folder, to) }
+}
+
+await recoverCluster({ ...copy('node', 'recovered'), acceptDataLoss: true })
 
 // The snapshot has a field, rows, events and a timer. The log after it has another command.
 const typed = await openNode({ ...commonOptions, name: 'a', directory: join(folder, 'machines'), machines })
@@ -96,3 +115,74 @@ await typed.machines.locks.request('held', () =>
   pipeline(typed.backup(), createWriteStream(join(folder, 'machines.backup'))),
 )
 await typed.stop()
+
+// The log has an activation, a migration, and a client's command with an idempotency key.
+const address = await recordedAddress()
+const release = { machines: migratedMachines }
+const migrated = await openNode({ ...commonOptions, ...copy('machines', 'migrated'), ...address, ...release })
+await migrated.activateVersion()
+await migrated.machines.notes.count()
+const client = await connect({ ...release, endpoints: [address.advertise], name: 'client', logger: false })
+await client.machines.notes.with({ idempotencyKey: 'once' }).increment()
+// A result of this size is followed by a receipt.
+await client.machines.notes.blank(2 ** 18)
+await client.machines.notes.count()
+await client.machines.values.watch({ after: '0' })[Symbol.asyncIterator]().next()
+const backup = await quorate('backup', join(folder, 'migrated.backup'), '--endpoints', address.advertise)
+if (backup.code !== 0) throw new Error(backup.error)
+// The member stops first, so that the session stays open.
+await migrated.stop()
+await client.close({ timeoutMs: 0 })
+
+// A listener reports the source address of a peer only if the peer has a host name, and the source is not on loopback.
+Object.assign(Socket.prototype, {
+  _getpeername(this: { _handle?: { getpeername(result: object): void } }) {
+    const result = {}
+    this._handle?.getpeername(result)
+    return { ...result, address: '192.0.2.1' }
+  },
+})
+const { port, proxyPort } = await recordedPort()
+const target = { host: '127.0.0.1', port: proxyPort }
+const tcp = {
+  cluster: 'raw',
+  insecure: true,
+  listen: { port: 0 },
+  advertise: { host: 'peer.test', port: 7100 },
+}
+const handler = { receive() {}, unreachable() {}, snapshotSent() {}, describe: () => Uint8Array.of(1) }
+// It would warn that two unknown peers send snapshots.
+const receiver = new TcpTransport({ ...tcp, listen: { port }, onError() {} })
+await receiver.start(1, handler)
+const transports = [receiver]
+for (const from of [2, 3]) {
+  const transport = new TcpTransport({ ...tcp, peers: new Map([[1, target]]) })
+  transports.push(transport)
+  await transport.start(from, handler)
+  const { snapshot } = bootstrapBatch({ voters: [1, 2, 3] })
+  transport.send([{ type: 'MsgSnap', from, to: 1, term: 1, snapshot, session: 1 }])
+  await transport.discover(`127.0.0.1:${proxyPort}`, undefined, true)
+  // This waits for a ping and its pong.
+  while (transport.status().some(({ rttMs }) => rttMs === null)) await sleep(50)
+}
+// The listener rejects a dialer that expects another process at a source address.
+await new Promise((onClose) => {
+  const expected = { id: 4, incarnation: 5, clusterId: null }
+  dialMember(new TransportContext(resolveTcpOptions(tcp)), target, { onMessage() {}, onClose }, expected)
+})
+for (const transport of transports.toReversed()) await transport.stop()
+
+const encode = (chunks: Buffer[]): string => Buffer.concat(chunks).toString('base64')
+// A connection that was opened while a node stopped has no handshake.
+const wire = connections
+  .filter(({ listener }) => listener.length > 0)
+  .map<Connection>(({ dialer, listener }) => ({
+    dialer: encode(dialer),
+    listener: encode(listener),
+  }))
+writeFileSync(join(folder, 'connections.json.gz'), gzipSync(JSON.stringify(wire)))
+
+const singles = operations.map((operation, proposal) =>
+  encodeEnvelope({ incarnation: 1000, proposal, operation }),
+)
+writeFileSync(join(folder, 'operations.entry'), Buffer.concat(packEntries(singles, 255, Infinity)))
