@@ -52,8 +52,8 @@ export interface RaftOptions {
    * - `lease-based`: without messages, if the last acknowledged round is less than `electionTick - 1` ticks old. This
    *   is correct only if all nodes tick at the same rate: a paused leader's lease never expires (thesis §6.4.1).
    *
-   * Leases require `checkQuorum`, and the same `readOnly` and `electionTick` on every node. In a running cluster,
-   * enable them on the leader last.
+   * Leases require `checkQuorum`, and the same `readOnly` and `electionTick` on every node. While you change these in a
+   * running cluster, read with `requireQuorum`, because any node may become the leader.
    * @defaultValue 'safe'
    */
   readonly readOnly?: 'safe' | 'lease-based' | undefined

@@ -20,7 +20,7 @@ export interface TransportHandler {
   exited?(peer: NodeId): void
   /**
    * Reports the outcome of sending a MsgSnap to `peer`. Pass it to `RawNode.reportSnapshot`. Called exactly
-   * once per snapshot, unless a snapshot from a later term has superseded it.
+   * once per snapshot, unless a snapshot from a later term has superseded it or the transport has stopped.
    */
   snapshotSent(peer: NodeId, outcome: 'finish' | 'failure'): void
 }

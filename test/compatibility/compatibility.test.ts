@@ -63,7 +63,8 @@ function clientMessagesOf(bytes: Buffer) {
     .filter(({ type }) => type === FrameType.data)
     .map(({ payload }) => {
       const { header, value } = decodeClientMessage(payload.toString())
-      return { ...(header as { id?: number; type?: string }), value, payload }
+      const { id, type, outcome } = header as { id?: number; type?: string; outcome?: string }
+      return { id, type, outcome, value, payload }
     })
 }
 

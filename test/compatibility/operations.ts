@@ -15,7 +15,7 @@ const command = { type: 'command', command: Uint8Array.of(1, 2, 3) } as const
 const samples: { readonly [Type in Operation['type']]: readonly Extract<Operation, { type: Type }>[] } = {
   command: [null, 'key'].flatMap((idempotencyKey) =>
     [null, { session: 300, sequence: 2, acknowledged: 1 }].flatMap((requestId) =>
-      prefixes.map((prefix) => ({ ...command, ...prefix, idempotencyKey, requestId })),
+      Array.from(prefixes, (prefix) => ({ ...command, ...prefix, idempotencyKey, requestId })),
     ),
   ),
   openSession: [{ type: 'openSession', nonce: 2 ** 40 }],

@@ -135,11 +135,10 @@ await migrated.stop()
 await client.close({ timeoutMs: 0 })
 
 // A listener reports the source address of a peer only if the peer has a host name, and the source is not on loopback.
+const { _getpeername: peerName } = Socket.prototype as unknown as { _getpeername: () => object }
 Object.assign(Socket.prototype, {
-  _getpeername(this: { _handle?: { getpeername(result: object): void } }) {
-    const result = {}
-    this._handle?.getpeername(result)
-    return { ...result, address: '192.0.2.1' }
+  _getpeername(this: Socket) {
+    return { ...peerName.call(this), address: '192.0.2.1' }
   },
 })
 const { port, proxyPort } = await recordedPort()

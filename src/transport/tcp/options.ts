@@ -68,7 +68,7 @@ export interface TcpOptions {
   /**
    * Receives errors that need an operator's attention: missing addresses, rejected handshakes, invalid or incomplete frames,
    * undecodable messages and handler exceptions. A peer that is simply down is not reported. `peer` is `null`
-   * if it has not been identified. Each minute, an error is reported once, and at most 64 are reported per peer.
+   * if it has not been identified. Each minute, an error is reported at most once, and at most 64 per peer.
    * @defaultValue `process.emitWarning`, which prints to stderr
    */
   readonly onError?: ((error: TransportError, peer: NodeId | null) => void) | undefined
@@ -80,7 +80,7 @@ export interface TcpOptions {
   readonly maxMessageBytes?: number | undefined
   /**
    * Maximum bytes queued on each connection to a peer. Further messages are dropped and the peer is reported
-   * as unreachable.
+   * as unreachable. At least `maxMessageBytes`.
    * @defaultValue 64 MiB
    */
   readonly maxQueueBytes?: number | undefined

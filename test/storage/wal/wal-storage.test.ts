@@ -5,6 +5,7 @@ import { WalStorage } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
 import { confState, snapshotAt } from '../../support/entries.ts'
 import { seededRandom } from '../../../src/core/random.ts'
+import { resolveWalOptions } from '../../../src/storage/wal/wal-options.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import {
   afterKill,
@@ -361,6 +362,14 @@ describe('open', () => {
     expect(error.fix).toMatch(code === 'EMFILE' ? /limit on open files/ : /permissions/)
     disk.fault = null
     expect((await openOn(disk)).lastIndex()).toBe(5)
+  })
+
+  test('omitted options get their documented defaults', () => {
+    expect(resolveWalOptions({ directory: '/wal', cluster: 'test', node: 1 })).toMatchObject({
+      segmentSize: 64 * 2 ** 20,
+      cacheSize: 32 * 2 ** 20,
+      tornTail: 'strict',
+    })
   })
 
   test('rejects invalid options', async () => {

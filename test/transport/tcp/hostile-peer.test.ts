@@ -5,7 +5,7 @@ import { FrameType } from '../../../src/transport/tcp/framing.ts'
 import { heartbeat, until } from '../../support/recorder.ts'
 import { testCodec } from '../../support/test-codec.ts'
 import { fuzzDialer, fuzzListener } from './frame-fuzzer.ts'
-import { connectAsPeer, frame, local, startNode } from './nodes.ts'
+import { connectAsPeer, frame, local, type RawClient, startNode } from './nodes.ts'
 
 const lastFrame = (term: number, from = 2): Buffer =>
   frame(FrameType.message, testCodec.encode(heartbeat(from, 1, term)))
@@ -38,6 +38,25 @@ test('reconnecting does not reset the limit on active requests', async () => {
   await sendRequests(5, 100)
   await sendRequests(6, 101)
   expect(responders).toHaveLength(13)
+})
+
+test('a peer has at most 4,096 unanswered requests, however small they are', async () => {
+  const node = await startNode(1, { peers: new Map([[2, local(1)]]) })
+  let started = 0
+  node.recorder.handleRequest = () => new Promise(() => void started++)
+  const client = await connectAsPeer(node)
+  const request = frame(FrameType.request, new Uint8Array(4))
+  client.write(Buffer.concat([...Array.from({ length: 4100 }, () => request), lastFrame(1)]))
+  await until(() => node.recorder.heartbeatTerms.includes(1), 'the requests')
+  expect(started).toBe(4096)
+})
+
+test('a fourth process with the same id disconnects the third', async () => {
+  const node = await startNode(1, { peers: new Map([[2, local(1)]]), pingIntervalMs: 60_000 })
+  const clients: RawClient[] = []
+  for (const incarnation of [1, 2, 3, 4]) clients.push(await connectAsPeer(node, { incarnation }))
+  await until(() => clients.some(({ isClosed }) => isClosed), 'a connection to be closed')
+  expect(clients.map(({ isClosed }) => isClosed)).toEqual([false, false, true, false])
 })
 
 const mib = 2 ** 20

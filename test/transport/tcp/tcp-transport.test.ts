@@ -4,6 +4,7 @@ import { RaftError, type TransportHandler } from 'quorate'
 import { type PeerAddress, type TcpOptions, TcpTransport, TransportError } from 'quorate/tcp'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { ClusterTransportHandler } from 'quorate/cluster'
+import { resolveTcpOptions } from '../../../src/transport/tcp/options.ts'
 import { heartbeat, Recorder, until } from '../../support/recorder.ts'
 import { freePorts } from '../../support/ports.ts'
 import { testCodec } from '../../support/test-codec.ts'
@@ -35,6 +36,21 @@ describe('options', () => {
     expect(() => new TcpTransport({ ...options, ...invalid } as TcpOptions)).toThrow(
       expect.objectContaining({ code: 'ERR_INVALID_OPTION', option }),
     )
+  })
+
+  test('omitted options get their documented defaults', () => {
+    expect(resolveTcpOptions(options)).toMatchObject({
+      listen: { host: '127.0.0.1' },
+      insecure: false,
+      maxMessageBytes: 16 * 2 ** 20,
+      maxQueueBytes: 64 * 2 ** 20,
+      maxSnapshotBytes: 256 * 2 ** 20,
+      connectTimeoutMs: 3000,
+      frameTimeoutMs: 5000,
+      pingIntervalMs: 1000,
+      requestTimeoutMs: 5000,
+      backoff: { min: 50, max: 1000 },
+    })
   })
 
   test('rejects missing options', () => {

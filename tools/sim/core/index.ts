@@ -11,6 +11,4 @@ export type { SimEvent } from './interactive/events.ts'
 export { InteractiveSim, type Recording } from './interactive/interactive-sim.ts'
 export { readWrite } from './interactive/requests.ts'
 export { validateAction, validateRecording } from './interactive/validate.ts'
-/** @public The example in docs/internals/simulator.md imports it, which knip cannot see. */
-export { shrink } from './shrink.ts'
 export { simulateRawNode } from './simulate.ts'
