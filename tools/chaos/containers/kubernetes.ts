@@ -23,6 +23,10 @@ function scenarioOf({ name, folder, writerArguments, steps }: Example): Scenario
         until kubectl get pods -l app=${name} --no-headers | awk -v n=$replicas \\
           '$2 == "1/1" && $3 == "Running" { ready++ } END { exit !(NR == n && ready == n) }'; do sleep 1; done
       }
+      leader() {
+        until status=$(quorate status); do sleep 1; done
+        awk '$2 == "leader" { print $1 }' <<< "$status"
+      }
       apply() {
         kubectl apply -f ${folder}/kubernetes.yaml
         await_members
@@ -51,10 +55,7 @@ function scenarioOf({ name, folder, writerArguments, steps }: Example): Scenario
       },
       {
         name: 'forced deletion of the leader',
-        script: `
-          until status=$(quorate status); do sleep 1; done
-          kubectl delete pod --force --grace-period=0 $(awk '$2 == "leader" { print $1 }' <<< "$status")
-          await_members`,
+        script: 'kubectl delete pod --force --grace-period=0 $(leader); await_members',
         mayFailRequests: true,
       },
       {
@@ -99,6 +100,30 @@ export const kv: Scenario = scenarioOf({
   steps: [scaling('kv', 5)],
 })
 
+/**
+ * Replaces all members within the lifetime of a cached DNS record, so that they and the clients depend on source addresses.
+ * The leader is last: until then, the other two are ready even if they cannot reach each other.
+ */
+const quickEvictions: Step = {
+  name: 'three quick evictions under a DNS cache',
+  script: `
+    resolve() { in_writer getent ahostsv4 $1.shop | awk 'NR == 1 { print $1 }'; }
+    # Lets the records that earlier steps have cached expire.
+    sleep 31
+    last=$(leader)
+    declare -A cached
+    for pod in $(printf '%s\\n' shop-{0,1,2} | grep -v $last) $last; do
+      cached[$pod]=$(resolve $pod)
+      until evict $pod; do sleep 0.5; done
+      await_members
+    done
+    for pod in shop-{0,1,2}; do
+      [[ $(resolve $pod) == \${cached[$pod]} ]] && continue
+      echo "The DNS record of $pod is not stale: the cluster has no cache of 30 s, or the evictions took longer" >&2
+      exit 1
+    done`,
+}
+
 const fourMembers = Object.fromEntries([0, 1, 2, 3].map((n) => [`shop-${n}`, `shop-${n}.shop:7100`]))
 
 export const shop: Scenario = scenarioOf({
@@ -114,6 +139,7 @@ export const shop: Scenario = scenarioOf({
         kubectl rollout status deployment/web
         kubectl wait --for=delete --timeout=25s $old`,
     },
+    quickEvictions,
     {
       name: 'a fourth address in the ConfigMap',
       script: `kubectl patch configmap/shop -p '${JSON.stringify({ data: { MEMBERS: JSON.stringify(fourMembers) } })}'`,
