@@ -113,15 +113,18 @@ const quickEvictions: Step = {
     last=$(leader)
     declare -A cached
     for pod in $(printf '%s\\n' shop-{0,1,2} | grep -v $last) $last; do
+      await_members
       cached[$pod]=$(resolve $pod)
       until evict $pod; do sleep 0.5; done
-      await_members
     done
+    # The new last pod knows only names, so it is not ready until a record expires. The other two must serve meanwhile.
+    sleep 10
     for pod in shop-{0,1,2}; do
       [[ $(resolve $pod) == \${cached[$pod]} ]] && continue
       echo "The DNS record of $pod is not stale: the cluster has no cache of 30 s, or the evictions took longer" >&2
       exit 1
-    done`,
+    done
+    await_members`,
 }
 
 const fourMembers = Object.fromEntries([0, 1, 2, 3].map((n) => [`shop-${n}`, `shop-${n}.shop:7100`]))
