@@ -213,6 +213,23 @@ describe('a client', () => {
     expect(await total).toBe(2)
   })
 
+  clusterTest('reads nothing older on a lagging member than it has read before', async (cluster) => {
+    const on = await start(cluster, machines)
+    const { client, reach } = await connectTo(cluster, machines, [2])
+    const { total } = client.machines.counter.with({ consistency: 'local' })
+    await on(3).counter.add(1)
+    cluster.filter = ({ type, to }) => type !== 'MsgApp' || to !== 3
+    await on(2).counter.add(1)
+    expect(await total()).toBe(2)
+    reach.ids = [3]
+    cluster.crash(2)
+    await cluster.until(() => client.member === null)
+    const next = total()
+    await cluster.sleep(2000)
+    cluster.filter = () => true
+    expect([await next, client.member]).toEqual([2, 'n3'])
+  })
+
   clusterTest(
     'stops, with its calls, watchers and jobs, if another cluster has replaced its own',
     async (cluster) => {

@@ -81,6 +81,13 @@ clusterTest('calls take options, and results are copies', async (cluster) => {
   expect(await on(1).bank.with({ consistency: 'local' }).account('a')).toEqual({ balance: 6 })
 })
 
+clusterTest('all machines share one set of idempotency keys', async (cluster) => {
+  const { a, b } = (await start(cluster, { a: map(), b: map() }))(2)
+  const options = { idempotencyKey: 'k' }
+  await a.with(options).set('x', 1)
+  await expect(b.with(options).set('x', 1)).rejects.toMatchObject({ reason: 'idempotency-key-reused' })
+})
+
 clusterTest('bad calls fail for their caller alone', async (cluster) => {
   const on = await start(cluster, { bank, values: map() })
   const { lastIndex } = cluster.node(1).status()

@@ -37,6 +37,18 @@ describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
     expect(await isAborted).toBe(true)
   })
 
+  clusterTest(
+    "is aborted before it passes on, although the holder's clock is 9 % slower",
+    async (cluster) => {
+      const on = await start(cluster, machines)
+      cluster.host(2).clock.setRate(0.91)
+      const first = await hold(on(2))
+      cluster.partition([1, 3], [2])
+      const next = await hold(on(3))
+      expect([first.signal.aborted, next.token > first.token]).toEqual([true, true])
+    },
+  )
+
   // A stop aborts a lock at once, but lets the run of a job continue.
   for (const [id, method, workMs, isReleased] of [
     [1, 'stop', 600, true],

@@ -92,6 +92,27 @@ describe('shared locks', () => {
     })
 })
 
+clusterTest('the signal of a request has no effect once the lock is granted', async (cluster) => {
+  const { holders, controllers } = await queue(cluster, await startLocks(cluster), '1x 2x')
+  controllers[0]?.abort()
+  expect(await holders()).toEqual([0])
+})
+
+clusterTest(
+  'a waiting request that is cut off for longer than its lease loses its place',
+  async (cluster) => {
+    const { held, holders } = await queue(cluster, await startLocks(cluster), '1x 3x 2x')
+    cluster.partition([1, 2], [3])
+    await cluster.sleep(11_000)
+    cluster.network.heal()
+    await cluster.sleep(3000)
+    await held[0]?.release()
+    expect(await holders()).toEqual([2])
+    await held[2]?.release()
+    expect(await holders()).toEqual([1])
+  },
+)
+
 describe('query', () => {
   clusterTest('returns the holders and the waiters, with their members and ages', async (cluster) => {
     const on = await startLocks(cluster)

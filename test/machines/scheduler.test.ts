@@ -124,6 +124,21 @@ describe('every run ends', () => {
     expect(cluster.node(1).metrics().jobs).toEqual([{ ...failed, completed: 1, problem: null, error: null }])
   })
 
+  clusterTest('the delay between attempts doubles up to one minute', async (cluster) => {
+    const { schedule, runs, until } = await setUp(cluster)
+    schedule([1], { cron: calendar(5), maxAttempts: 8 }, () => Promise.reject(new Error('no')))
+    await until(135)
+    expect(runs.slice(1).map((run, i) => Math.round(run.at - runs[i]!.at))).toEqual([1, 2, 4, 8, 16, 32, 60])
+  })
+
+  clusterTest('the history keeps the latest 20 records', async (cluster) => {
+    const { schedule, until, history } = await setUp(cluster)
+    const slots = range(21).map((i) => 5 + i)
+    schedule([1], { cron: calendar(...slots), maxAttempts: 1 }, () => Promise.reject(new Error('no')))
+    await until(26)
+    expect(await history()).toEqual(slots.slice(1).map((slot) => `failed ${slot} ${slot} no`))
+  })
+
   for (const [behavior, job, nextAt] of [
     ['returns once it is aborted', aborted, 8],
     ['ignores its signal', never, 11],

@@ -95,6 +95,17 @@ test('rejects `leader` without a quorum, and an unknown name', async () => {
   expect(() => cluster.network.cut('node-1', 2)).toThrow('The cluster has no node 2')
 })
 
+test('`stop` rejects if the checksums of the nodes differ', async () => {
+  const stateMachine = (name: string) => {
+    let state = ''
+    return { ...counter(), apply: () => (state += name).length, checksum: () => state }
+  }
+  const cluster = await startTestCluster({ stateMachine, seed: 1 })
+  await cluster.nodes[0]!.propose(1)
+  await expect(cluster.stop()).rejects.toMatchObject({ code: 'ERR_CONFORMANCE' })
+  expect(cluster.nodes).toEqual([])
+})
+
 test('rejects a state machine that two nodes share', async () => {
   const shared = counter()
   await expect(startTestCluster({ stateMachine: () => shared })).rejects.toThrow('of node-1 for node-2')

@@ -96,7 +96,7 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client, Sche
   readonly history?: HistoryOptions | undefined
   /**
    * Returns the object that `node.machines` exposes in place of the commands and queries, for methods that need several
-   * calls or that run the caller's code. It is called once on each member, at the first use.
+   * calls or that run the caller's code. It is called once on each member, at the first use, and once by `connect`.
    */
   readonly client?:
     | ((

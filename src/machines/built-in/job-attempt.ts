@@ -10,7 +10,7 @@ import { checkOnRead, sleep } from './waiting.ts'
 export interface JobRun {
   /**
    * The scheduled time, or the time of `trigger`, in milliseconds since the epoch. All attempts have the same one, so use
-   * it as an idempotency key.
+   * it in an idempotency key, together with the name of the job.
    */
   readonly slot: number
   /** 1 for the first attempt at this slot, on any member. */

@@ -71,7 +71,8 @@ export interface LockSnapshot {
 
 /**
  * Locks as `node.machines` exposes them. The requests for a lock are granted in the order in which they reach the leader, and
- * those of one member in the order of its calls. Locks are not reentrant.
+ * those of one member in the order of its calls. A waiting request that is cut off for longer than its `ttlMs` loses its place.
+ * Locks are not reentrant.
  */
 export interface LocksClient {
   /**
