@@ -21,3 +21,6 @@ export function checkCallOptions(options: {
 
 /** An option of `propose`, for the commands of timers and migrations, which a split member does not refuse. */
 export const ignoreSplit: unique symbol = /* @__PURE__ */ Symbol.for('quorate:ignoreSplit')
+
+/** An option of `propose`, whose value an idempotency key compares instead of the checksum of the command. */
+export const inputChecksum: unique symbol = /* @__PURE__ */ Symbol.for('quorate:inputChecksum')

@@ -298,3 +298,25 @@ test("during a rollout, a command has the leader's schema, and a query or a map 
   }
   expect(await earlier.machines.echo.read(input)).toEqual(input)
 })
+
+clusterTest('a map recognizes a retry by its input, whatever the schema adds to it', async (cluster) => {
+  let nextId = 1
+  const users = map({ schema: z.object({ name: z.string(), id: z.number().default(() => nextId++) }) })
+  for (const machines of await startCallers(cluster, { users })) {
+    const create = machines.users.with({ idempotencyKey: 'create' })
+    expect(await create.compareAndSet('a', undefined, { name: 'Ada' })).toBe(true)
+    await machines.users.with({ idempotencyKey: 'update' }).update([{ key: 'b', value: { name: 'Bo' } }])
+    expect((await machines.users.list()).entries.map(([, { id }]) => id)).toEqual([1, 2])
+    expect(await failure(create.compareAndSet('a', undefined, { name: 'Eve' }))).toMatchObject({
+      reason: 'idempotency-key-reused',
+    })
+  }
+})
+
+clusterTest('a map recognizes a retry by its output if the input is not plain data', async (cluster) => {
+  const on = await start(cluster, { links: map({ schema: z.instanceof(URL).transform(String) }) })
+  for (const id of [1, 2]) {
+    const links = on(id).links.with({ idempotencyKey: 'key' })
+    expect(await links.compareAndSet('a', undefined, new URL('https://example.com'))).toBe(true)
+  }
+})

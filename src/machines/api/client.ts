@@ -1,8 +1,11 @@
 /** Turns the commands and queries of a machine into methods. */
 
+import { crc32 } from '../../codec/crc32.ts'
 import { UsageError } from '../../core/errors.ts'
 import type { Random } from '../../core/random.ts'
 import { assertKnownOptions } from '../../core/validate.ts'
+import { inputChecksum } from '../../common/call-options.ts'
+import { jsonCodec } from '../../common/codecs.ts'
 import type { Logger } from '../../common/logger.ts'
 import type { CallOptions } from '../../node/api/options.ts'
 import type { ClusterTime } from '../../common/state-machine.ts'
@@ -128,13 +131,17 @@ export async function callMethod(
 ): Promise<unknown> {
   try {
     const args = signatures.validate(method, input)
-    // JSON has no `undefined`, so an omitted argument would make the codec take its slow path.
-    while (args.length > 0 && args.at(-1) === undefined) args.pop()
+    dropOmitted(args)
     // A query may wait for the leader, and the caller may change an argument meanwhile.
     if (!signatures.commands.has(method))
       return await node.read([name, method, ...copyArguments(`${name}.${method}`, args)], options)
+    // The output of a map's schema may differ in a retry, because of a default such as the time, or in another release.
+    const comparesInput = options.idempotencyKey !== undefined && args.some((arg, i) => arg !== input[i])
+    const proposeOptions = comparesInput
+      ? { ...options, [inputChecksum]: checksumOfInput([name, method, ...input]) }
+      : options
     try {
-      return (await node.propose([name, method, ...args], options)).result
+      return (await node.propose([name, method, ...args], proposeOptions)).result
     } catch (error) {
       // The node's own error has a path within the whole call, and does not name the argument.
       if (error instanceof UsageError) copyArguments(`${name}.${method}`, args)
@@ -142,6 +149,21 @@ export async function callMethod(
     }
   } catch (error) {
     throw errorOfCall(error, name, method)
+  }
+}
+
+/** JSON has no `undefined`, so an omitted argument would make the codec take its slow path. */
+function dropOmitted(args: unknown[]): void {
+  while (args.length > 0 && args.at(-1) === undefined) args.pop()
+}
+
+/** Returns the checksum that the command would have without a schema, or `undefined` if the input is not plain data. */
+function checksumOfInput(call: unknown[]): number | undefined {
+  dropOmitted(call)
+  try {
+    return crc32(jsonCodec().encode(call))
+  } catch {
+    return undefined
   }
 }
 
