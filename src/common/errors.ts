@@ -111,7 +111,7 @@ const fixes: Readonly<Partial<Record<RefusalReason | PeerRefusalReason, string>>
     'Use a new key for each distinct command. A retry must encode to the same bytes, with its properties in the same order',
   'undecodable-command': 'Check the command, and that all nodes use the same codec',
   'unknown-command': 'Retry once all members run a release that has the command',
-  'incompatible-data': 'The data is unchanged. Deploy a release with a working migration for it',
+  'incompatible-data': 'The data is unchanged. Deploy a release that can read or migrate it',
   'outdated-client': 'Deploy the client with the current definition of the machine',
   'quota-exceeded': `Delete data that you do not need. ${quotaAdvice}`,
   'version-not-active': 'Retry once all members are upgraded and the version is activated',

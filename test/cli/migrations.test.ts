@@ -164,7 +164,7 @@ test('the status names a changed and an undeclared field until a migration has c
     member,
     'DEGRADED',
     'The machine shop is paused, because its field prices is stored as a plain value',
-    'Next: The data is unchanged. Deploy a release with a working migration for it.',
+    'Next: The data is unchanged. Deploy a release that can read or migrate it.',
   )
   await second.stop()
   const step = ({ state }: { state: State }) => void (state['prices'] = table())
