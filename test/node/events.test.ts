@@ -3,7 +3,7 @@ import type { NodeEvent } from 'quorate/cluster'
 import { expect, vi } from 'vitest'
 import { clusterTest } from '../support/driver-cluster.ts'
 import { countRetained } from '../support/gc.ts'
-import { range } from './helpers.ts'
+import { holdInRestore, range } from './helpers.ts'
 
 async function collect(stream: AsyncIterable<NodeEvent>): Promise<NodeEvent[]> {
   const events: NodeEvent[] = []
@@ -93,6 +93,16 @@ clusterTest(
     expect(getEventListeners(signal, 'abort')).toEqual([])
   },
 )
+
+clusterTest('`applied` also reports the commands that arrive in a snapshot', async (cluster) => {
+  const leader = await cluster.bootstrap(3, { snapshots: false })
+  const finishRestore = await holdInRestore(cluster, 3)
+  const seen: unknown[] = []
+  cluster.node(3).on('applied', ({ revision }) => seen.push([revision, cluster.host(3).machine.items]))
+  finishRestore()
+  await cluster.converged()
+  expect(seen).toEqual([[await leader.barrier(), range(20)]])
+})
 
 clusterTest('on, once and off manage listeners', async (cluster) => {
   const node = await cluster.bootstrap(1)

@@ -53,7 +53,7 @@ export interface NodeEvents {
   }
   /** The commit index advanced to `index`. `term` is the node's current term. */
   logCommitted: { readonly index: LogIndex; readonly term: Term }
-  /** The state machine applied all entries up to `index`, and all commands up to `revision`. */
+  /** The state includes all entries up to `index`, and all commands up to `revision`, from the log or the leader's snapshot. */
   applied: { readonly index: LogIndex; readonly revision: number }
   /** The node took a snapshot. */
   snapshotTaken: { readonly index: LogIndex; readonly term: Term }
