@@ -6,6 +6,7 @@ import { isRaftError, OptionsError, unknownOptionError, redacted } from '../core
 import { memberIds } from '../core/conf-state.ts'
 import { isObject } from '../core/validate.ts'
 import { systemClock } from '../common/clock.ts'
+import { isDurable } from '../common/state-machine.ts'
 import { isEmpty } from '../node/cluster/metadata.ts'
 import { finalConfState } from '../node/formation/sole-member.ts'
 import { createLog, type Log } from '../common/logger.ts'
@@ -134,7 +135,9 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     // A new node bootstraps its log before it listens. If the port is in use, no peer has seen that log. Keeping it would
     // leave a cluster of one in the directory, which a retry with `members` or `join` could not turn into a member.
     const hasNeverListened = isRaftError(error) && error.code === 'ERR_TRANSPORT_LISTEN'
-    const isUnused = hasNoState || (opened?.wasEmpty === true && hasNeverListened)
+    // The database of an on-disk state machine already refers to that log, however, and would not start with another.
+    const isDisposable = opened?.wasEmpty === true && !isDurable(options.stateMachine)
+    const isUnused = hasNoState || (isDisposable && hasNeverListened)
     try {
       await close()
       if (isNew && isUnused) await rm(walOptions.directory, { recursive: true })

@@ -6,6 +6,7 @@ import { createServer } from 'node:http'
 import { inspect } from 'node:util'
 import { TcpTransport } from 'quorate/tcp'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { type Contents, DiskMachine } from '../support/disk-machine.ts'
 import { until } from '../support/recorder.ts'
 import {
   counter,
@@ -133,6 +134,16 @@ test('rejects a port that is in use, and opens once it is free', async () => {
   await release()
   expect((await (await a.open()).propose(5)).result).toBe(5)
   expect(onStopped).not.toHaveBeenCalled()
+})
+
+test('an on-disk state machine still matches its log after a first start on a port in use', async () => {
+  const a = await Member.create('a')
+  const disk: { synced: Contents } = { synced: { items: ['existing'], records: new Map() } }
+  const options = (): object => ({ stateMachine: new DiskMachine(disk) })
+  const release = await occupy(a.address)
+  await expect(a.open(options())).rejects.toMatchObject({ code: 'ERR_TRANSPORT_LISTEN' })
+  await release()
+  expect(await (await a.open(options())).read(null)).toEqual(['existing'])
 })
 
 test('rejects a second open without disturbing the first', async () => {
