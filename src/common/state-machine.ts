@@ -26,8 +26,8 @@ export interface ClusterTime {
 
 /**
  * The position of a command in the history of a cluster, like a revision in etcd: a safe integer that is unique, the same on
- * every node, and higher for each later command, also after a restore or a recovery. Revisions may have gaps. They are not
- * log indexes, because a log entry may hold several commands.
+ * every node, and higher for each later command, also after a restore or a recovery on a machine with a correct clock.
+ * Revisions may have gaps. They are not log indexes, because a log entry may hold several commands.
  */
 export type Revision = number
 
@@ -141,9 +141,9 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    */
   restoreFrom?(snapshot: AsyncIterable<Uint8Array>, context: VersionContext): PromiseLike<void>
   /**
-   * Returns a short digest of the state, which must be equal for equal states. The replicas compare it at the same index
-   * every `checksumIntervalMs`, and emit `stateMismatch` if it differs. Members that declare different versions are not
-   * compared. No command is applied until it completes.
+   * Returns a digest of the state of at most 256 characters, which must be equal for equal states. The replicas compare it at
+   * the same index every `checksumIntervalMs`, and emit `stateMismatch` if it differs. Members that declare different versions
+   * are not compared. No command is applied until it completes.
    */
   checksum?(context: VersionContext): string | PromiseLike<string>
 }
@@ -158,8 +158,9 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
  *
  * The node treats a state machine as durable if it has all five methods that this interface adds.
  *
- * `snapshot` is called only when a peer or a backup needs one. It may include or omit the records. `restoreFrom` need not
- * be atomic, because the node calls it again after a crash. It is never called while a {@link SnapshotView} is open.
+ * `snapshot` is called only for a peer, a backup or a recovery, and to compare initial states if there is no `checksum`. It may
+ * include or omit the records. `restoreFrom` need not be atomic, because the node calls it again after a crash. It is never
+ * called while a {@link SnapshotView} is open.
  *
  * @example
  * ```ts

@@ -1,6 +1,6 @@
 import { describe, expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
-import { clusterTest, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeOptions, numericIdTest, type TestCluster } from '../support/driver-cluster.ts'
 import { forgeRequest, outcomeOf, recordRequests, stallDisk } from './helpers.ts'
 
 // The election timeout is 150 ms, so `voterTimeoutMs` is 1,500.
@@ -301,6 +301,24 @@ describe('voters', () => {
       await expectAfter(cluster, 5000, '123|5')
     },
   )
+})
+
+clusterTest('a dead voter is not evicted unless a learner takes its vote', async (cluster) => {
+  await bootstrap(cluster, 3)
+  cluster.crash(3)
+  await expectAfter(cluster, 2 * autopilot.removalTimeoutMs, '123|')
+})
+
+numericIdTest('the leader changes roles only to keep the quorum when a voter leaves', async (cluster) => {
+  const leader = await cluster.bootstrap(3)
+  await cluster.join(4, 'learner')
+  cluster.crash(3)
+  await cluster.sleep(4000)
+  expect(leader.status().confState).toMatchObject({ voters: [1, 2, 3], learners: [4] })
+  await cluster.node(2).leave()
+  await cluster.start(3)
+  await cluster.sleep(4000)
+  expect(leader.status().confState).toMatchObject({ voters: [1], learners: [3, 4] })
 })
 
 describe('stop', () => {

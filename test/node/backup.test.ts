@@ -47,6 +47,15 @@ clusterTest("a follower's backup becomes a new cluster with other members", asyn
   expect(node.status().clusterId).not.toBe(old.clusterId)
 })
 
+clusterTest('a restore keeps the number of voters, and the revocations of other names', async (cluster) => {
+  const node = await cluster.bootstrap(1, { voterCount: 5 })
+  for (const name of ['former', 'restored']) await node.revoke(name)
+  await restore(cluster, 2, await concatChunks(node.backup()))
+  cluster.crash(1)
+  const restored = await cluster.start(2, { name: 'restored', voterCount: 3 })
+  expect(restored.clusterStatus()).toMatchObject({ voterCount: 5, revoked: ['former'] })
+})
+
 clusterTest('a backup is refused if its node stops before it has been read', async (cluster) => {
   const node = await cluster.bootstrap(1)
   const stream = node.backup()

@@ -1,7 +1,7 @@
 import type { Leadership } from 'quorate/cluster'
 import { expect } from 'vitest'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import { fill, SlowMachine } from './helpers.ts'
+import { fill, outcomeOf, recordMessages, SlowMachine } from './helpers.ts'
 
 /** Registers a task on each node, and returns the runs. */
 function recordRuns(cluster: TestCluster) {
@@ -68,6 +68,18 @@ clusterTest('a failed task is logged and restarted', async (cluster) => {
   expect(runs).toBe(3)
   expect(cluster.host(1).warnings).toEqual([expect.stringContaining('injected')])
 })
+
+clusterTest(
+  'a task that has returned runs again in the same term after a failed transfer',
+  async (cluster) => {
+    const leader = await cluster.bootstrap(3)
+    const { term } = leader.status()
+    const runs = recordRuns(cluster)
+    recordMessages(cluster, 'MsgTimeoutNow', false)
+    expect(await outcomeOf(leader.transferLeadership(2))).toBe('OutcomeUnknownError')
+    expect(runs).toMatchObject([true, false].map((aborted) => ({ id: 1, term, signal: { aborted } })))
+  },
+)
 
 clusterTest('runs of one task do not overlap', async (cluster) => {
   const leader = await cluster.bootstrap(2)

@@ -69,6 +69,13 @@ test('an outgoing voter is removed when the joint configuration ends, which keep
   expect(apply(joint, null, 6)).toMatchObject({ confIndex: 5, removed: new Set([2]) })
 })
 
+test('beyond 1,000 evicted members, the oldest is removed for good', () => {
+  const evicted = new Map(Array.from({ length: 1000 }, (_, i) => [10 + i, `former-${i}`]))
+  const before = { ...initial, evicted, names: new Map([[2, 'b']]) }
+  const after = apply(before, changeOf('RemoveNode', 2, '{"evicted":[2]}'))
+  expect([after.evicted.size, after.evicted.get(2), after.removed]).toEqual([1000, 'b', new Set([10])])
+})
+
 test('only the first admission of a member counts', () => {
   const admitted = applyAdmission(applyAdmission(applyAdmission(initial, 2, 10), 2, 11), 9, 12)
   expect(admitted.storageIds).toEqual(new Map([[2, 10]]))

@@ -150,6 +150,14 @@ describe('stop', () => {
     expect(cluster.time.now - start).toBeLessThan(50)
   })
 
+  clusterTest('calls `onStopped` once, and waits for it', async (cluster) => {
+    let count = 0
+    const node = await cluster.bootstrap(1, { onStopped: () => cluster.sleep(100).then(() => void count++) })
+    await Promise.all([node.stop(), node.stop()])
+    await node.stop()
+    expect(count).toBe(1)
+  })
+
   clusterTest('lets pending requests complete', async (cluster) => {
     await cluster.bootstrap(3)
     const node = cluster.node(2)

@@ -251,7 +251,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   readonly holdVersion?: number | undefined
   /**
    * A pino-style logger, `console`, or `false` for no output. Elections, membership changes and snapshots are logged at
-   * `info`. A repeated message is logged at most once a minute.
+   * `info`. A repeated message is logged about once a minute.
    * @defaultValue writes warnings and errors to stderr, with the stack traces and causes of exceptions
    */
   readonly logger?: Logger | false | undefined
