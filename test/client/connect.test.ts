@@ -100,6 +100,16 @@ describe('connect', () => {
     expect((await connectTo(member, { secret })).member).toBe('a')
   })
 
+  test('is refused by a member with 1,024 clients, until one of them closes', async () => {
+    const { member } = await startMember()
+    const first = await connectTo(member)
+    for (let count = 1; count < 1024; count++) await connectTo(member)
+    await expect(connectTo(member, { timeoutMs: 2000 })).rejects.toThrow('already has 1024 clients')
+    await first.machines.values.set('key', 'value')
+    await first.close()
+    expect(await (await connectTo(member)).machines.values.get('key')).toBe('value')
+  })
+
   test('is counted in the metrics and the status until it closes', async () => {
     const { member, node } = await startMember()
     const [client] = [await connectTo(member), await connectTo(member)]
