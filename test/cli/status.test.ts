@@ -89,3 +89,10 @@ test.each(['b:7100', 'c:7100'])('%s is not taken for a removed member while it j
   expect(out).toContain('It is still joining')
   expect(out).not.toContain('No member has this address')
 })
+
+test('an overloaded member degrades the cluster', () => {
+  const statusOf = (isOverloaded: boolean): string =>
+    format({ views: [{ ...leader, voterCount: 1, members: [{ ...voter, isOverloaded }] }], failures: [] })
+  expect(statusOf(false)).toContain('HEALTHY')
+  expect(statusOf(true)).toMatch(/DEGRADED.* a leader 1 \S*overloaded/)
+})

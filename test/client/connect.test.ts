@@ -119,6 +119,12 @@ describe('connect', () => {
     expect(JSON.stringify(await quorate('status', '--endpoints', member.address))).toContain('Clients: a 1')
   })
 
+  test('names the holder of its locks after its process by default', async () => {
+    const { member, node } = await startMember()
+    await (await connectTo(member)).machines.locks.acquire('a')
+    expect(JSON.stringify((await node.machines.locks.query()).held)).toContain(`-${process.pid}"`)
+  })
+
   test('rejects a node without machines', async () => {
     const member = await Member.create('a')
     await member.open()
@@ -168,6 +174,19 @@ describe("a client's certificate", async () => {
 
     const operator = await issue('quorate-admin://quorate/operator')
     await expect(connectTo(member, { tls: operator.files })).rejects.toThrow(/for quorate-client:/)
+  })
+
+  test('is read again when the client looks for a member', async () => {
+    const { member, node } = await startMember({ tls: (await issue('quorate://quorate/a')).files })
+    const { files } = await issue('quorate-client://quorate/first')
+    const client = await connectTo(member, { tls: files })
+    const { pem } = await issue('quorate-client://quorate/second')
+    for (const name of ['cert', 'key'] as const) writeFileSync(files[name], String(pem[name]))
+    await node.stop()
+    const restarted = await member.open()
+    await client.machines.values.set('a', '1')
+    await restarted.revoke('first')
+    await client.machines.values.set('a', '2')
   })
 
   test('stops its client when it is revoked', async () => {

@@ -1,6 +1,7 @@
 import { getEventListeners } from 'node:events'
 import { type Followed, map, type MapClient } from 'quorate/machines'
 import { expect } from 'vitest'
+import { connectTo } from '../client/cluster.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
 import { start, updateAll } from './cluster.ts'
 
@@ -37,12 +38,25 @@ clusterTest('reads the map again after it has fallen behind the history', async 
   const { values } = (await start(cluster, { values: map<number>({ history: { maxBytes: 500 } }) }))(2)
   await values.set('deleted', 0)
   const stream = values.follow()
-  await stream.next()
+  const first = (await stream.next()).value as Followed<number>
   await values.delete('deleted')
   for (let i = 0; i < 5; i++) await values.set('a', i)
   expect(await next(stream)).toEqual([{ a: 4 }, null])
   await values.set('a', 5)
   expect(await next(stream)).toEqual([{ a: 5 }, 'set'])
+  expect([...first.entries]).toEqual([['deleted', 0]])
+})
+
+clusterTest('a client reads pages that end at their size, and then an update key by key', async (cluster) => {
+  const machines = { values: map<string>() }
+  const { values } = (await start(cluster, machines))(1)
+  for (const key of 'abc') await values.set(key, 'x'.repeat(600_000))
+  const stream = (await connectTo(cluster, machines)).machines.values.follow()
+  const { entries } = (await stream.next()).value as Followed<string>
+  expect(entries.size).toBe(3)
+  await values.update(['a', 'b'].map((key) => ({ key, value: undefined })))
+  await stream.next()
+  expect([...entries.keys()]).toEqual(['b', 'c'])
 })
 
 clusterTest(

@@ -5,6 +5,7 @@ import { expect, test } from 'vitest'
 import { systemClock } from '../../src/common/clock.ts'
 import { MachineSet } from '../../src/machines/machine-set.ts'
 import { History } from '../../src/machines/watch/history.ts'
+import { defaultMaxDataBytes } from '../../src/server/heap.ts'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { retainedBytes } from '../support/gc.ts'
@@ -164,6 +165,15 @@ clusterTest('`maxDataBytes` must be a size, and needs machines', async (cluster)
   await expect(cluster.restart(1, running({ notes: notes() }, { maxDataBytes: NaN }))).rejects.toThrow(
     '`maxDataBytes`',
   )
+})
+
+clusterTest('the default is 256 MiB without `openNode`', async (cluster) => {
+  await start(cluster, { notes: notes() })
+  expect(cluster.node(1).metrics().maxDataBytes).toBe(256 * 2 ** 20)
+})
+
+test('histories lower the default of `openNode` from a sixth of the heap to a sixteenth', () => {
+  expect(defaultMaxDataBytes(2 ** 50) / defaultMaxDataBytes(0)).toBeCloseTo(6 / 16)
 })
 
 const entry = { revision: 1, term: 1, timestamp: 0, elapsed: 0, version: 1 }

@@ -277,3 +277,24 @@ for (const version of [1, 2])
       expect(await machinesOf(cluster, 4).users.add('bob')).toBe(version)
     },
   )
+
+clusterTest('a migration of a new machine above its `minVersion` prevents a rollback', async (cluster) => {
+  await startUsers(cluster)
+  const next = { ...release(), guests: machine({ 2: plan }, 1) }
+  await deploy(cluster, next, [1])
+  await cluster.elect(1)
+  await deploy(cluster, next, [2, 3])
+  await expect(cluster.restart(3, running(release()))).rejects.toMatchObject(lacks(2))
+})
+
+clusterTest('a cluster cannot return to a version before its first', async (cluster) => {
+  const on = await start(cluster, release({ 2: plan }, {}, 1))
+  await on(3).other.set('a', 1)
+  await expect(cluster.restart(3, running(release()))).rejects.toMatchObject(lacks(2))
+})
+
+clusterTest("another machine's migration raises the `version` of a command", async (cluster) => {
+  const on = await startUsers(cluster)
+  await deploy(cluster, release({ 3: faulty }, { 2: plan }, 1))
+  expect([await on(1).users.add('bob'), await on(1).users.get('ann')]).toEqual([2, {}])
+})

@@ -1,5 +1,6 @@
 import { type JobInfo, type JobRun, locks, type ScheduleOptions, scheduler } from 'quorate/machines'
-import { describe, expect } from 'vitest'
+import { startTestCluster } from 'quorate/testing'
+import { describe, expect, test } from 'vitest'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { concatChunks } from '../../src/common/chunks.ts'
 import { wallEpoch } from '../../tools/sim/common/env/virtual-clock.ts'
@@ -155,6 +156,20 @@ describe('every run ends', () => {
       expect([reason, Math.floor(runs[1]?.at ?? 0)]).toMatchObject([{ name: 'TimeoutError' }, nextAt])
       expect(await history()).toEqual([expect.stringMatching(/^failed 5 5 .*timeoutMs/), 'completed 6 6'])
     })
+
+  test('the default timeout of a run is ten minutes', async () => {
+    await using cluster = await startTestCluster({ seed: 1, size: 1, machines })
+    const { jobs } = (await cluster.leader()).machines
+    const signals: AbortSignal[] = []
+    jobs.schedule('a', { everyMs: 1000 }, (run) => {
+      signals.push(run.signal)
+      return signals.length === 1 && aborted(run)
+    })
+    await cluster.advance(599_000)
+    expect(signals[0]?.aborted).toBe(false)
+    await cluster.advance(4000)
+    expect(signals[0]?.reason).toMatchObject({ name: 'TimeoutError' })
+  })
 
   clusterTest('an attempt that kills its process counts', async (cluster) => {
     const { schedule, runs, until, history, warnings } = await setUp(cluster)

@@ -73,6 +73,32 @@ clusterTest(
   },
 )
 
+clusterTest('timers that fire together share a revision', async (cluster) => {
+  const pair = defineMachine({
+    state: () => ({}),
+    commands: { set: ({ setTimer }) => ['a', 'b'].forEach((key) => setTimer(key, { afterMs: 100 })) },
+    onTimer: ({ emit, revision }) => emit(revision),
+  })
+  const on = await start(cluster, { pair })
+  await on(1).pair.set()
+  const items = await take(on(1).pair.watch(), 2)
+  const revision = await cluster.node(1).barrier()
+  expect(items.map(({ event }) => event)).toEqual([revision, revision])
+})
+
+clusterTest('a timer stays stored until a release has `onTimer`, even an empty one', async (cluster) => {
+  const on = await start(cluster, { alarms })
+  await on(1).alarms.set('delay', { afterMs: 5000 })
+  const bytesAfter = async (onTimer?: () => void) => {
+    const removed = defineMachine({ state: () => ({}), commands: {}, onTimer })
+    for (const id of cluster.ids) await cluster.restart(id, running({ alarms: removed }))
+    await cluster.sleep(10_000)
+    return cluster.node(1).metrics().machines[0]?.dataBytes
+  }
+  expect(await bytesAfter()).toBeGreaterThan(0)
+  expect(await bytesAfter(() => {})).toBe(0)
+})
+
 clusterTest('a timer fires after all members have restarted', async (cluster) => {
   const on = await start(cluster, { alarms })
   await on(1).alarms.set('delay', { afterMs: 5000 })

@@ -244,6 +244,29 @@ clusterTest('a row that is too deep for a list is refused when it is written', a
   expect((await values.list()).entries).toEqual([['k', nested(100)]])
 })
 
+clusterTest('rows and fields may have 128 levels, events 160 and results 200', async (cluster) => {
+  const { probe } = (await start(cluster, machines))(2)
+  // `emit` puts the value into an array.
+  for (const [call, depth] of [
+    [probe.store, 128],
+    [probe.assign, 128],
+    [probe.emit, 159],
+    [probe.produce, 200],
+  ] as const) {
+    source.value = nested(depth)
+    await call()
+    source.value = nested(depth + 1)
+    await expect(call()).rejects.toThrow(HandlerError)
+  }
+})
+
+clusterTest('a query may reject a call, but a schema that throws always fails it', async (cluster) => {
+  const { probe } = (await start(cluster, machines))(2)
+  source.value = new CommandRejectedError('no')
+  await expect(probe.failQuery()).rejects.toThrow(CommandRejectedError)
+  await expect(probe.schemaThrows(1)).rejects.toThrow(HandlerError)
+})
+
 clusterTest('NaN is refused in rows and fields, but not in results', async (cluster) => {
   const { probe } = (await start(cluster, machines))(2)
   for (const value of [{ total: NaN }, { total: new Date(NaN) }]) {

@@ -222,6 +222,7 @@ clusterTest(
     expect(new Set(ends)).toEqual(new Set(['ok', 'overloaded']))
     expect(applied).toEqual(range(500).filter((i) => ends[i] === 'ok'))
     expect(applied.length).toBeGreaterThan(80)
+    expect([node.metrics().overloadedProposals, cluster.host(1).warnings]).toEqual([501 - applied.length, []])
   },
 )
 
@@ -385,6 +386,22 @@ clusterTest('proposals without a timeout all succeed, and take turns with the ot
   const patient = Promise.all(range(400).map((i) => node.propose(i, { timeoutMs: Infinity })))
   await cluster.sleep(2000)
   await Promise.all([fill(node, 20), patient])
+})
+
+clusterTest('proposals without a timeout share `maxPendingBytes` with the others', async (cluster) => {
+  const node = await cluster.bootstrap(1, { ...options, maxPendingBytes: 20_000 })
+  const patient = range(200).map((i) => outcomeOf(node.propose(i, { timeoutMs: Infinity })))
+  expect(await outcomeOf(node.propose(0))).toBe('overloaded')
+  expect(new Set(await Promise.all(patient))).toEqual(new Set(['ok', 'overloaded']))
+})
+
+clusterTest('a query without a timeout is refused if it would wait beyond the default', async (cluster) => {
+  const node = await cluster.bootstrap(1, options)
+  slow(cluster, [1], 'query', true)
+  const read = () => outcomeOf(node.read(null, { timeoutMs: Infinity }))
+  const burst = Promise.all(range(300).map(read))
+  await cluster.sleep(1000)
+  expect([await read(), new Set(await burst)]).toEqual(['overloaded', new Set(['ok'])])
 })
 
 clusterTest('a caller that retries at once lets the node work', async (cluster) => {

@@ -1,21 +1,36 @@
 /** The contract suites must pass correct implementations and fail broken ones. */
 
+import { type PeerMessage, seededRandom } from 'quorate'
 import { storageSuite, transportSuite } from 'quorate/testing'
 import { describe, expect, test } from 'vitest'
 import { brokenImplementations } from './broken-implementations.ts'
 import { runSuite } from './run-suite.ts'
 import { hooksFor, JournalStorage } from './storage-suite/journal-storage.ts'
-import { FakeNetwork, SimulatedClock } from './transport-suite/fake-transport.ts'
+import { FakeNetwork, FakeTransport, SimulatedClock } from './transport-suite/fake-transport.ts'
 
 describe('MemStorage with a simulated disk', () => {
   storageSuite({ test, ...hooksFor(() => new JournalStorage()) })
 })
 
-describe('a correct transport in simulated time', () => {
+class UnreliableTransport extends FakeTransport {
+  readonly #random = seededRandom(1)
+
+  override send(messages: readonly PeerMessage[]): void {
+    for (const message of messages.toReversed()) {
+      const copies = message.type === 'MsgSnap' ? 1 : Math.floor(5 * this.#random())
+      for (let i = 0; i < Math.min(2, copies); i++) this.enqueue(message)
+    }
+  }
+}
+
+describe.each([
+  ['a correct transport in simulated time', FakeTransport],
+  ['a transport that loses, duplicates and reorders messages', UnreliableTransport],
+])('%s', (_, Transport) => {
   const clock = new SimulatedClock()
   transportSuite({
     test,
-    create: () => new FakeNetwork(clock),
+    create: () => new FakeNetwork(clock, Transport),
     wait: (ms) => clock.wait(ms),
     timeoutMs: 200,
     overloadBytes: 2 ** 24,

@@ -16,7 +16,7 @@ import type { TimerOptions } from '../data/timers.ts'
 export interface CommandContext<State, Event = unknown> extends ApplyContext {
   /** Change it in place. The changes take effect when the function returns, and are discarded if it throws. */
   readonly state: State
-  /** The version that the machine's data has reached. It rises once a migration has completed, and never decreases. */
+  /** The version that the machine's data has reached. It rises once a migration of any machine has completed, and never decreases. */
   readonly version: number
   /** Appends a copy of `event` to the history that watchers read, unless the function throws. */
   readonly emit: (event: Event) => void

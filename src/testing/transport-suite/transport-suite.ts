@@ -40,7 +40,8 @@ const cases: readonly TransportCase[] = [
 
 /**
  * Registers tests of the `Transport` and `ClusterTransport` contracts. The tests tolerate lost,
- * duplicated and reordered messages, and fail on any that are altered or misrouted.
+ * duplicated and reordered messages, and fail on any that are altered or misrouted. Snapshots and requests
+ * between running nodes must arrive.
  *
  * @example
  * ```ts
