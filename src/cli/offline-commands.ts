@@ -8,7 +8,6 @@ import { verifyBackup } from '../node/operations/restore.ts'
 import { inspectLog, recoverCluster, restoreBackup } from '../server/offline.ts'
 import { assertUnlocked } from '../storage/fs/lock.ts'
 import { nodeFileSystem } from '../storage/fs/node-fs.ts'
-import { runSync } from '../storage/fs/steps.ts'
 import { manifestFile } from '../storage/wal/format.ts'
 import { inspect, type Inspection, type InspectOptions } from '../storage/wal/inspect.ts'
 import { describeBackup, readBackup } from './backup-file.ts'
@@ -26,7 +25,7 @@ export const offlineCommands: Commands = {
     async run({ args: [path], values, terminal }) {
       if (!existsSync(path)) throw usageError(`${path} does not exist`)
       if (statSync(path).isDirectory()) {
-        const inspection = inspectDirectory(path, values)
+        const inspection = await inspectDirectory(path, values)
         return { json: inspection, lines: inspection.lines, isFailure: !inspection.isIntact }
       }
       const info = await readBackup(path, 'Verifying', terminal, verifyBackup)
@@ -91,11 +90,11 @@ export const offlineCommands: Commands = {
     example: 'recover data/app-0',
     async run({ args: [path], values, terminal }) {
       if (!existsSync(path)) throw usageError(`${path} does not exist`)
-      const { identity, isIntact } = inspectDirectory(path, {})
+      const { identity, isIntact } = await inspectDirectory(path, {})
       if (identity === null || !isIntact)
         throw new CommandError(
           'ERR_WAL_CORRUPT',
-          `The log in ${path} is damaged. See \`quorate inspect ${path}\``,
+          `The data in ${path} is damaged. See \`quorate inspect ${path}\``,
         )
       const name = identity.node
       const directory =
@@ -112,11 +111,11 @@ export const offlineCommands: Commands = {
   },
 }
 
-function inspectDirectory(path: string, options: InspectOptions): Inspection {
+function inspectDirectory(path: string, options: InspectOptions): Promise<Inspection> {
   // `openNode` keeps the log in a subdirectory.
   const log = existsSync(join(path, 'raft')) ? join(path, 'raft') : path
   assertUnlocked(log)
-  return runSync(nodeFileSystem, inspect(log, options))
+  return inspect(nodeFileSystem, log, options)
 }
 
 function nextSteps(name: string): string[] {

@@ -1,6 +1,6 @@
 /** Follows the steps that `quorate recover` and `quorate restore` print, on real sockets. */
 
-import { rmSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { Member } from '../server/nodes.ts'
@@ -39,4 +39,20 @@ test.each([
     expect(await node.read(null)).toBe(7)
     expect(node.clusterStatus().clusterId).toBe(survivor.clusterStatus().clusterId)
   }
+})
+
+test.each([
+  ['does not match its checksum', (file: string) => writeFileSync(file, readFileSync(file).fill(7, 20, 24))],
+  ['is missing', (file: string) => rmSync(file)],
+])('inspect reports a snapshot that %s, and recover refuses it', async (problem, damage) => {
+  const member = await Member.create('a')
+  await (await member.open()).stop()
+  expect((await quorate('inspect', member.directory)).code).toBe(0)
+  const snapshots = join(member.directory, 'raft', 'snapshots')
+  for (const name of readdirSync(snapshots)) damage(join(snapshots, name))
+
+  const inspected = await quorate('inspect', member.directory)
+  expect([inspected.code, inspected.out]).toEqual([1, expect.stringMatching(`DAMAGED: .*${problem}`)])
+  expect((await quorate('recover', member.directory, '--yes')).code).toBe(1)
+  expect(await quorate('inspect', member.directory)).toEqual(inspected)
 })

@@ -1,8 +1,11 @@
 /** A read-only report on a log, for operators. It covers everything readable, even in a damaged log. */
 
-import { describeCause } from '../../core/errors.ts'
-import type { EntryId } from '../../core/types.ts'
-import { listDirectory, readFile, type FileSteps, withFile } from '../fs/steps.ts'
+import { describeCause, UsageError } from '../../core/errors.ts'
+import type { EntryId, Snapshot } from '../../core/types.ts'
+import { defaultChunkSize, FileSnapshotStore } from '../file-snapshot-store.ts'
+import type { FileSystem } from '../fs/file-system.ts'
+import { secureRandom } from '../fs/random-id.ts'
+import { listDirectory, readFile, runSync, type FileSteps, withFile } from '../fs/steps.ts'
 import { decodeManifest, segmentFileName, type Manifest, manifestFile, parseSequence } from './format.ts'
 import { type LogState, type WalOperation, readOperations } from './operations.ts'
 import { recover } from './recovery.ts'
@@ -11,7 +14,7 @@ import { WalError } from '../fs/wal-error.ts'
 
 export interface Inspection {
   readonly lines: readonly string[]
-  /** Whether the log can be opened. */
+  /** Whether the log can be opened, and its snapshot can be read. */
   readonly isIntact: boolean
   /** `null` if the manifest is damaged. */
   readonly identity: Manifest['identity'] | null
@@ -25,18 +28,23 @@ export interface InspectOptions {
 }
 
 /** Inspects the WAL in `directory`, which must not be in use. */
-export function* inspect(directory: string, options: InspectOptions = {}): FileSteps<Inspection> {
+export async function inspect(
+  fileSystem: FileSystem,
+  directory: string,
+  options: InspectOptions,
+): Promise<Inspection> {
   const lines: string[] = []
-  const names = yield* listDirectory(directory)
+  const names = runSync(fileSystem, listDirectory(directory))
   if (!names.includes(manifestFile) && !names.some((name) => name.endsWith('.wal')))
     throw new Error(`There is no log in ${directory}`)
-  const manifest = yield* inspectManifest(directory, names, lines)
+  const manifest = runSync(fileSystem, inspectManifest(directory, names, lines))
   // Without a manifest, fall back to the file names.
   const files =
     manifest?.segments.map(({ sequence }) => segmentFileName(sequence)) ??
     names.filter((name) => parseSequence(name) !== null).toSorted()
-  for (const file of files) yield* inspectSegment(directory, file, options, lines)
-  const lastEntry = manifest === null ? null : yield* tryRecovery(directory, manifest, options, lines)
+  for (const file of files) runSync(fileSystem, inspectSegment(directory, file, options, lines))
+  const lastEntry =
+    manifest === null ? null : await tryRecovery(fileSystem, directory, manifest, options, lines)
   return {
     isIntact: lastEntry !== null,
     identity: manifest?.identity ?? null,
@@ -153,20 +161,19 @@ function describeState({ compacted, lastIndex, hardState, snapshot }: LogState):
 }
 
 /** Runs recovery as `open` would, and returns the last entry, or `null` if it fails. */
-function* tryRecovery(
+async function tryRecovery(
+  fileSystem: FileSystem,
   directory: string,
   { identity }: Manifest,
   options: InspectOptions,
   lines: string[],
-): FileSteps<EntryId | null> {
+): Promise<EntryId | null> {
   try {
-    const { index, torn } = yield* recover({
-      directory,
-      identity,
-      tornTail: 'strict',
-      maxMergeBytes: 0,
-    })
-    const { lastIndex, compacted, metadata } = index.state
+    const { index, torn } = runSync(
+      fileSystem,
+      recover({ directory, identity, tornTail: 'strict', maxMergeBytes: 0 }),
+    )
+    const { lastIndex, compacted, metadata, snapshot } = index.state
     const term = lastIndex > compacted.index ? index.extents.term(lastIndex) : compacted.term
     lines.push(describeState(index.state))
     if (options.records === true) lines.push(describeMetadata(metadata))
@@ -175,10 +182,22 @@ function* tryRecovery(
       lines.push(
         `torn write at byte ${torn.offset} of ${torn.file}; it was never acknowledged and will be ignored`,
       )
+    if (snapshot !== null) await verifySnapshot(fileSystem, `${directory}/snapshots`, snapshot)
     lines.push('INTACT: the log can be opened')
     return { index: lastIndex, term }
   } catch (error) {
     lines.push(`DAMAGED: ${describeCause(error)}`)
     return null
+  }
+}
+
+/** Opening a log does not read the file of its snapshot, but starting the member does. */
+async function verifySnapshot(fileSystem: FileSystem, directory: string, { data }: Snapshot): Promise<void> {
+  const options = { directory, fileSystem, chunkSize: defaultChunkSize, random: secureRandom }
+  try {
+    for await (const _ of FileSnapshotStore.forWal(options, []).read(data));
+  } catch (error) {
+    // The snapshot of a RawNode or of an on-disk state machine need not refer to a file.
+    if (!(error instanceof UsageError)) throw error
   }
 }

@@ -4,6 +4,7 @@ import { crc32 } from 'node:zlib'
 import { WalStorage } from 'quorate/wal'
 import { expect, test } from 'vitest'
 import { quorate as run } from '../../support/command.ts'
+import { confState } from '../../support/entries.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import { batchOf, entriesFrom, entryOf, filesOf, openOn } from '../../support/wal.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
@@ -89,4 +90,12 @@ test('exits with 2 for a newer format version, without reporting damage', async 
   const { code, out, error } = await run('inspect', directory)
   expect([code, out]).toEqual([2, ''])
   expect(error).toMatch(/^quorate: Expected format version 3, got 4 .*Upgrade quorate/)
+})
+
+test.each([0, 40])('accepts snapshot data of %i bytes that refers to no file', async (size) => {
+  const directory = await createLog()
+  const storage = await WalStorage.open({ directory, cluster: 'test', node: 7, segmentSize: 4096 })
+  await storage.writeSnapshot(1, confState({ voters: [7] }), new Uint8Array(size))
+  await storage.close()
+  expect(await run('inspect', directory)).toMatchObject({ code: 0 })
 })
