@@ -153,7 +153,7 @@ export const clusterCommands: Commands = {
     options: ['yes', ...connectionOptions],
     summary: 'Refuse the certificate of a member or an operator for good',
     details:
-      'A member with that name is also removed. This excludes the holder only if each has its own certificate. With a `secret` or a shared certificate, replace those instead.',
+      'A member with that name is also removed. This excludes the holder only if each has its own certificate. Otherwise change the `secret`, or replace the CA of a shared certificate and restart the members.',
     example: 'member revoke app-2',
     async run(invocation) {
       const [name] = invocation.args

@@ -38,6 +38,7 @@ export interface StorageOptions {
  * ```
  *
  * @throws BackupError if the backup is truncated or corrupt; the call may be repeated with another one
+ * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if this version of quorate cannot read the backup
  * @throws UsageError (`ERR_INVALID_ARGUMENT`) if the directory or storage already has a log
  * @throws WalError if the directory is in use, or belongs to another member or cluster
  */

@@ -8,6 +8,8 @@ import type { TlsFiles } from 'quorate/node'
 import { TcpTransport } from 'quorate/tcp'
 import { MemNetwork, MemTransport } from 'quorate'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { Client } from '../../src/cli/client.ts'
+import { Terminal } from '../../src/cli/terminal.ts'
 import { parseAddress } from '../../src/transport/tcp/address.ts'
 import { maxAdminConnections } from '../../src/transport/tcp/admin-stream.ts'
 import { encodeHeader, FrameType } from '../../src/transport/tcp/framing.ts'
@@ -98,6 +100,15 @@ test('a service can make the command read-only, or turn it off', async () => {
     code: 1,
     error: expect.stringContaining('"read-only"') as string,
   })
+  const client = new Client({ timeout: '30' }, new Terminal(process, new AbortController().signal))
+  for (const type of [
+    'removeMember',
+    'promote',
+    'setVoterCount',
+    'transferLeadership',
+    'activateVersion',
+  ] as const)
+    await expect(client.call(member.address, { type })).rejects.toThrow('"read-only"')
   await node.stop()
   await member.open({ admin: false })
   expect(await run('status')).toMatchObject({

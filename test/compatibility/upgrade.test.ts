@@ -112,6 +112,12 @@ describe('an upgrade of quorate', () => {
 })
 
 describe('a new cluster starts at the level that its members share', () => {
+  clusterTest('except with `holdVersion`', async (cluster) => {
+    const node = await cluster.bootstrap(3, { ...next, holdVersion: 1 })
+    await cluster.sleep(2000)
+    expect(node.status().formatLevel).toBe(1)
+  })
+
   for (const [second, level] of [
     [next, nextLevel],
     [{}, supportedFormatLevel],

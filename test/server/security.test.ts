@@ -217,6 +217,26 @@ describe('reloading', () => {
     await expectServed(a, renewed)
   })
 
+  test('refuses a replaced certificate only once its CA is replaced too', async () => {
+    const [directory, stolen] = [temporaryDirectory(), await issue('*')]
+    const next = await foreignCa.issue('URI:quorate://quorate/*')
+    const bothCas = `${String(stolen.ca)}\n${String(next.ca)}`
+    const a = await Member.create('a', { tls: writeFiles(stolen, directory) })
+    await a.open()
+    const tls = { ...stolen, ca: bothCas }
+    const intruder = new TcpTransport({ cluster: 'quorate', listen: { port: 0 }, tls, ...generousTimeouts })
+    onTestFinished(() => intruder.stop())
+
+    writeFiles({ ...next, ca: bothCas }, directory)
+    await vi.waitFor(() => expectServed(a, next), 30_000)
+    await intruder.discover(a.address)
+    writeFiles(next, directory)
+    await vi.waitFor(
+      () => expect(intruder.discover(a.address)).rejects.toThrow('untrusted certificate'),
+      30_000,
+    )
+  })
+
   test('warns about invalid files and keeps the old credentials', async () => {
     const directory = temporaryDirectory()
     const tls = writeFiles(forA, directory)

@@ -18,8 +18,9 @@ export interface TlsFiles {
   /** The private key of `cert`. */
   readonly key: string
   /**
-   * How often to check the files for changes, in milliseconds. New credentials apply to new connections. Invalid ones
-   * are logged as a warning, and the previous ones stay in use.
+   * How often to check the files for changes, in milliseconds. New credentials apply to new connections. Files that are
+   * malformed, or have the wrong key or name, cause a warning, and the previous ones stay in use. A certificate that has
+   * expired or is from another CA is loaded.
    * @defaultValue 5000
    */
   readonly reloadIntervalMs?: number | undefined
