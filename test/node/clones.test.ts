@@ -90,6 +90,21 @@ clusterTest(
   },
 )
 
+clusterTest('a new member knows the process of its leader from its admission', async (cluster) => {
+  const leader = await cluster.bootstrap(1)
+  await leader.propose('a')
+  // After the admission, the next hello or report that the new member gets is that of the clone.
+  cluster.intercept = (request, send) =>
+    request.type === 'report' ||
+    (request.type === 'hello' && request.from !== clone && request.hello.cluster !== null)
+      ? Promise.reject(new Error('lost'))
+      : send()
+  const joined = cluster.join(2, 'learner')
+  await cluster.sleep(timeoutMs)
+  await expectLeaderToOutlastClone(cluster)
+  await joined
+})
+
 clusterTest('a member that has just joined does not follow the clone of its leader', async (cluster) => {
   const leader = await cluster.bootstrap(1)
   await leader.propose('a')

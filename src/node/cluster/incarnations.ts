@@ -189,10 +189,16 @@ export class Incarnations {
     return 'challenger'
   }
 
+  /** Records the sender of a hello and the processes that it accepts, without replacing an accepted process. */
+  recordReport(peer: NodeId, { lineage, accepted }: IncarnationReport): void {
+    if (lineage[0] !== undefined) this.#record(peer, lineage[0])
+    for (const [id, incarnation] of accepted) this.#record(id, incarnation)
+  }
+
   /** Handles the hello of an accepted process of this cluster. */
   async merge(peer: NodeId, report: IncarnationReport): Promise<void> {
     const { lifecycle, identity, peers } = this.#parts
-    const { lineage, accepted, hasLeader, challenger } = report
+    const { accepted, hasLeader, challenger } = report
     const own = identity.incarnation
     const seen = accepted.find(([id]) => id === this.#options.id)?.[1]
     this.#isAccepted ||= seen?.token === this.#token
@@ -201,9 +207,8 @@ export class Incarnations {
     const { leader } = this
     const prevails = (theirs: Incarnation, ours: Incarnation): boolean =>
       leader === null ? hasLeader || outranks(theirs, ours) : leader === peer
-    if (lineage[0] !== undefined) this.#record(peer, lineage[0])
+    this.recordReport(peer, report)
     for (const [id, theirs] of accepted) {
-      this.#record(id, theirs)
       const ours = this.#accepted.get(id)
       if (ours === undefined || includes([ours.incarnation, ...ours.ancestors], theirs)) continue
       if (prevails(theirs, ours.incarnation)) this.#accept(id, theirs)

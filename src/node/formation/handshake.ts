@@ -145,10 +145,18 @@ export class Handshake {
     })
   }
 
+  /** Returns a hello that shows that its sender's cluster has admitted this storage, if there is one. */
+  admission(): { readonly peer: NodeId; readonly hello: Hello } | null {
+    for (const [peer, hello] of this.#hellos)
+      if (hello.cluster !== null && hello.recipient.storageId === this.#identity.storageId)
+        return { peer, hello }
+    return null
+  }
+
   /** Returns the cluster that this new node may bootstrap or join now, or `null` if it must keep waiting. */
   decide(now: number): Cluster | null {
-    for (const { cluster, recipient } of this.#hellos.values())
-      if (cluster !== null && recipient.storageId === this.#identity.storageId) return cluster
+    const admission = this.admission()
+    if (admission !== null) return admission.hello.cluster
     const { name, electionTimeoutMs } = this.#options
     const { initialMembers } = this.#identity
     if (initialMembers === null || this.awaited().length > 0) {

@@ -75,7 +75,6 @@ export const nodeExemptions = [
   'copies: copy failed instead of being shut out',
   // Only a member that has heard of the original can recognize a copy (reference/cluster.md#undetectable-copies).
   'copies: no other member is left',
-  'copies: drill waited for a new member',
 
   // A transport does not report which message was lost (reference/transport.md).
   'load: backlog resent after a reported loss',

@@ -97,12 +97,6 @@ export class Copies {
   /** Runs copies of all members, which may form a quorum of their own. The checkers report any effect on the originals. */
   async #drill(rng: Rng): Promise<void> {
     const world = this.#world
-    const areAllKnown = (): boolean =>
-      this.#deployment.all.every((one) => !this.#acceptedByPeers(one).includes(undefined))
-    if (!areAllKnown()) {
-      world.exempt('copies: drill waited for a new member')
-      await world.waitFor(areAllKnown, 2 * world.config.node.electionTimeoutMs)
-    }
     const members = this.#deployment.all.filter((one) => this.#peersOf(one).length > 0)
     if (members.length === 0) return
     world.note('copies of all members start')
@@ -147,8 +141,10 @@ export class Copies {
     // A member that has not heard of a later incarnation cannot tell the copy from a restart. That is a documented limit.
     const next = { ...copied.incarnation, generation: copied.incarnation.generation + 1, startedAt: Infinity }
     const isOutranked = (incarnation: Incarnation): boolean => {
-      const seen = this.#acceptedByPeers(computer)
-      return seen.length > 0 && seen.every((one) => one !== undefined && outranks(one, incarnation))
+      const seen = this.#peersOf(computer).map((peer) =>
+        peer?.peerIncarnations?.find(([id]) => id === copied.node),
+      )
+      return seen.length > 0 && seen.every((entry) => entry !== undefined && outranks(entry[1], incarnation))
     }
     const mayStart = (): boolean => kind === 'a current clone' || isOutranked(next)
     await world.waitFor(() => isOver() || mayStart(), 20 * electionTimeoutMs)
@@ -189,12 +185,6 @@ export class Copies {
     world.note(`node ${computer.number} gets its own disk back`)
     computer.isOff = false
     computer.start()
-  }
-
-  /** Returns the incarnation of the computer's member that each of its peers has stored. */
-  #acceptedByPeers(computer: Computer): readonly (Incarnation | undefined)[] {
-    const own = computer.disk.metadata?.node
-    return this.#peersOf(computer).map((peer) => peer?.peerIncarnations?.find(([id]) => id === own)?.[1])
   }
 
   /** Returns the stored metadata of the other members if the computer is ready, and otherwise nothing. */
