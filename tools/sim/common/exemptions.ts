@@ -81,6 +81,9 @@ export const nodeExemptions = [
 ] as const
 
 export const rawNodeExemptions = [
+  // A transport must deliver a MsgProp at most once, unless the application deduplicates its commands, as the
+  // simulated one does (guide/storage-and-transport.md).
+  'proposal duplicated by the network',
   // The search has exhausted its budget for a key.
   'linearizability check inconclusive',
   // Draining a backlog over a narrow link is slow.

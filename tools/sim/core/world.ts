@@ -23,6 +23,7 @@ export type Invariant =
   | 'ReadFreshness'
   | 'Linearizability'
   | 'AtMostOnce'
+  | 'ProposalAppendedOnce'
   | 'ProgressAccuracy'
   | 'FlowControl'
   | 'MessageRouting'

@@ -126,6 +126,13 @@ const rawNodeMutants: readonly Mutant<RawNodeInvariant>[] = [
     replace: 'session.serial > serial',
   },
   {
+    id: 'M38b',
+    invariant: 'ProposalAppendedOnce',
+    description: 'a follower forwards a proposal twice',
+    find: 'return forwardProposal(raft, self, m)',
+    replace: 'return forwardProposal(raft, self, m) ?? forwardProposal(raft, self, m)',
+  },
+  {
     id: 'M26',
     invariant: 'ProgressAccuracy',
     description: 'a reordered acknowledgment decreases the match index',

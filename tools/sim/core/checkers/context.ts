@@ -1,6 +1,7 @@
 import type { RawNode } from '../../../../src/core/raw-node.ts'
 import type { NodeId } from '../../../../src/core/types.ts'
 import type { ClusterContext } from '../../common/checkers/context.ts'
+import type { Exemption } from '../../common/exemptions.ts'
 import type { SimConfig } from '../config.ts'
 import type { CoveragePoint } from '../coverage.ts'
 import type { Disk } from '../env/disk.ts'
@@ -19,6 +20,7 @@ export interface CheckerContext extends ClusterContext {
   raw(id: NodeId): RawNode | null
   /** Reports the first node to apply a new configuration. */
   configured(id: NodeId): void
+  exempt(name: Exemption): void
   cover(point: CoveragePoint): void
   violated(invariant: Invariant, message: string): never
 }

@@ -14,6 +14,7 @@ import { Ledger } from '../../common/checkers/ledger.ts'
 import { LogChecker } from '../../common/checkers/logs.ts'
 import { MembershipChecker } from './membership.ts'
 import { ProgressChecker } from './progress.ts'
+import { ProposalChecker } from './proposals.ts'
 
 /** Dispatches simulation events to the invariant checkers. */
 export class Oracle implements Observer {
@@ -24,6 +25,7 @@ export class Oracle implements Observer {
   readonly #durability: DurabilityChecker
   readonly #apply: ApplyChecker
   readonly #progress: ProgressChecker
+  readonly #proposals: ProposalChecker
   readonly #leases: LeaseChecker
   readonly #coverage: CoverageTracker
 
@@ -43,6 +45,7 @@ export class Oracle implements Observer {
     )
     this.#apply = new ApplyChecker(context, this.ledger, start, confState)
     this.#progress = new ProgressChecker(context, this.logs)
+    this.#proposals = new ProposalChecker(context)
     this.#leases = new LeaseChecker(context, this.logs)
     this.#coverage = new CoverageTracker(context, this.logs)
   }
@@ -68,18 +71,24 @@ export class Oracle implements Observer {
     }
     this.logs.traced(event)
     this.membership.traced(event)
-    if (isChecked && event.type === 'committed' && this.logs.node(event.node)?.role === 'leader')
-      this.#durability.committed(event.node, event.to)
+
+    if (!isChecked || this.logs.node(event.node)?.role !== 'leader') return
+    if (event.type === 'committed') this.#durability.committed(event.node, event.to)
+    if (event.type === 'entriesAppended')
+      for (const entry of event.entries) this.#proposals.appendedByLeader(event.node, entry)
   }
 
   sent(id: NodeId, message: PeerMessage): void {
-    if (this.#context.isChecked) this.#durability.sent(id, message)
+    if (!this.#context.isChecked) return
+    this.#durability.sent(id, message)
+    this.#proposals.sent(message)
   }
 
   received(id: NodeId, message: Message): void {
     if (!this.#context.isChecked) return
     this.#durability.received(id, message)
     this.#progress.received(id, message)
+    this.#proposals.received(message)
     this.#leases.received(message)
     if (message.type === 'MsgStorageAppendResp') this.#coverage.written(id, message)
   }

@@ -191,7 +191,8 @@ export class SimNode {
     reply: (response: ClientResult) => void,
   ): SubmitResult {
     return this.#request(({ raw, applier }) => {
-      const result = raw.propose(data)
+      // A client's retry passes the same bytes. The copy lets `ProposalChecker` tell the calls apart.
+      const result = raw.propose(data.slice())
       if (result.dropped !== undefined) {
         this.#world.cover(`proposal dropped: ${result.dropped}`)
         return 'rejected'
