@@ -26,13 +26,18 @@ test('1,000 groups keep their own state through the failure of a server, with on
   expect(totals(cluster)).toEqual([expected, expected, expected])
 })
 
-test('a server that has missed compacted entries catches up from snapshots', () => {
+test.each([
+  { missed: 150, source: 'the log' },
+  { missed: 1500, source: 'snapshots' },
+])('a server that has missed $missed entries catches up from $source', ({ missed, source }) => {
   const cluster = new Cluster(2)
   cluster.paused.add(3)
   cluster.run(60)
-  for (const leader of cluster.leaders()) for (let count = 0; count < 150; count++) leader.add(1)
+  for (const leader of cluster.leaders()) for (let count = 0; count < missed; count++) leader.add(1)
   cluster.run(5)
+  for (const { raw } of cluster.leaders())
+    expect(raw.status().firstIndex > missed).toBe(source === 'snapshots')
   cluster.paused.clear()
   cluster.run(10)
-  expect(totals(cluster).flat()).toEqual([150, 150, 150, 150, 150, 150])
+  expect(totals(cluster).flat()).toEqual(Array.from({ length: 6 }, () => missed))
 })

@@ -2,6 +2,8 @@ import { MemStorage, type NodeId, type PeerMessage, type Random, RawNode } from 
 
 /** The log is compacted once it has this many applied entries. */
 const maxAppliedEntries = 100
+/** The leader keeps at most this many applied entries for a follower, which may be dead. */
+const maxRetainedEntries = 1000
 
 const encode = (value: number): Uint8Array => new TextEncoder().encode(String(value))
 const decode = (data: Uint8Array): number => Number(new TextDecoder().decode(data))
@@ -46,6 +48,14 @@ export class Replica {
     const last = this.#storage.snapshot()
     if (last !== 'temporarily-unavailable' && applied <= last.index + maxAppliedEntries) return
     this.#storage.createSnapshot(applied, this.raw.status().confState, encode(this.total))
-    this.#storage.compact(applied)
+
+    // A follower that fell behind the log during each snapshot transfer would never catch up.
+    const oldest = Math.max(this.#storage.firstIndex() - 1, applied - maxRetainedEntries)
+    let index = applied
+    for (const { state, match, next } of this.raw.status().progress) {
+      const position = state === 'StateReplicate' ? match : next - 1
+      if (position >= oldest) index = Math.min(index, position)
+    }
+    if (index >= this.#storage.firstIndex()) this.#storage.compact(index)
   }
 }

@@ -28,9 +28,13 @@ async function route(replica: Replica, request: IncomingMessage): Promise<string
       return value
     }
     case 'PUT /keys/':
+      await replica.set(name, body)
+      return undefined
+    case 'POST /keys/':
       return replica.set(name, body)
     case 'DELETE /keys/':
-      return replica.set(name, null)
+      await replica.set(name, null)
+      return undefined
     case 'PUT /members/':
       return addLearner(replica, parseId(name), body)
     case 'PUT /voters/':

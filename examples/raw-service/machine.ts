@@ -1,4 +1,5 @@
 import type { NodeId } from 'quorate'
+import { type Outcome, RequestError } from './requests.ts'
 
 export const encode = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value))
 export const decode = (data: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(data))
@@ -18,14 +19,14 @@ export class Machine {
   addresses = new Map<NodeId, string | null>()
   #bytes = 0
 
-  /** Returns false, and changes nothing, if the state is full. An exception would stop every node. */
-  apply(command: Command): boolean {
+  /** Returns the command's result, or an error if it is rejected. An exception would stop every node. */
+  apply(command: Command): Outcome {
     switch (command.type) {
       case 'set':
         return this.#set(command.key, command.value)
       case 'member':
         this.addresses.set(command.member, command.address)
-        return true
+        return undefined
       default:
         // A node that skipped the command would differ from the others without an error.
         throw new Error('Cannot apply a command of an unknown type. Update this node')
@@ -43,13 +44,15 @@ export class Machine {
     this.#bytes = saved.bytes
   }
 
-  #set(key: string, value: string | null): boolean {
-    const bytes = this.#bytes - sizeOf(key, this.values.get(key) ?? null) + sizeOf(key, value)
-    if (bytes > maxStateBytes) return false
+  /** Returns the previous value. */
+  #set(key: string, value: string | null): Outcome {
+    const previous = this.values.get(key)
+    const bytes = this.#bytes - sizeOf(key, previous ?? null) + sizeOf(key, value)
+    if (bytes > maxStateBytes) return new RequestError(507, 'The store is full')
     this.#bytes = bytes
     if (value === null) this.values.delete(key)
     else this.values.set(key, value)
-    return true
+    return previous
   }
 }
 

@@ -4,7 +4,7 @@ import type { TcpTransport } from 'quorate/tcp'
 import type { WalStorage } from 'quorate/wal'
 import { type Command, decode, encode, Machine } from './machine.ts'
 import { type Application, createReadyLoop, type ReadyLoop } from './ready-loop.ts'
-import { RequestError, Requests } from './requests.ts'
+import { RequestError, Requests, type Result } from './requests.ts'
 import { compact } from './storage.ts'
 
 /** Without these, the leader's memory and its queue for a slow follower would grow with the load. */
@@ -33,6 +33,8 @@ export class Replica implements Application {
     const { raw, transport } = this
     await transport.start(raw.id, {
       receive: (message) => {
+        // A removed node may not know of its removal, and still forward writes.
+        if (message.type === 'MsgProp' && this.#isRemoved(message.from)) return
         try {
           raw.step(message)
         } catch (error) {
@@ -64,14 +66,14 @@ export class Replica implements Application {
     return this.machine.values.get(key)
   }
 
-  /** Resolves once this node has applied the write. A follower forwards it to the leader. */
-  set(key: string, value: string | null): Promise<void> {
+  /** Resolves with the previous value once this node has applied the write. A follower forwards it. */
+  set(key: string, value: string | null): Promise<Result> {
     return this.#request((id) => this.raw.propose(encode({ id, type: 'set', key, value })))
   }
 
   /** The address is in the same entry as the change, so no node has one without the other. */
-  changeMember(type: ConfChangeType, member: NodeId, address: string | null): Promise<void> {
-    return this.#request((id) => {
+  async changeMember(type: ConfChangeType, member: NodeId, address: string | null): Promise<void> {
+    await this.#request((id) => {
       const context = encode({ id, type: 'member', member, address })
       return this.raw.proposeConfChange({ version: 2, changes: [{ type, nodeId: member }], context })
     })
@@ -86,22 +88,31 @@ export class Replica implements Application {
     const data = entry.type === 'EntryNormal' ? entry.data : entry.change?.context
     if (!data?.length) return // Such as the first entry of each leader.
     const command = decode(data) as Command & { id: string }
-    const isApplied = this.machine.apply(command)
+    const outcome = this.machine.apply(command)
     if (command.type === 'member') this.#updatePeers()
-    this.#requests.finish(command.id, isApplied ? undefined : new RequestError(507, 'The store is full'))
+    this.#requests.finish(command.id, outcome)
   }
 
-  async afterReady({ readStates, softState }: Ready): Promise<void> {
+  async afterReady({ readStates, droppedReads, softState }: Ready): Promise<void> {
     if (softState?.role === 'leader') console.log(`node ${this.raw.id} is the leader`)
     for (const { context, index } of readStates) this.#requests.confirmRead(decode(context) as string, index)
+    for (const context of droppedReads)
+      this.#requests.finish(decode(context) as string, new RequestError(503, 'The leader has stepped down'))
     this.#requests.finishReads(this.raw.status().applied)
     await compact(this.raw, this.#storage, this.machine)
   }
 
-  #request(submit: Parameters<Requests['run']>[0]): Promise<void> {
+  async #request(submit: Parameters<Requests['run']>[0]): Promise<Result> {
+    // A removed node receives no more entries, so it would never learn the outcome.
+    if (this.#isRemoved(this.raw.id)) throw new RequestError(503, 'This node has been removed')
+
     const finished = this.#requests.run(submit)
     this.#loop.schedule()
     return finished
+  }
+
+  #isRemoved(id: NodeId): boolean {
+    return this.machine.addresses.get(id) === null
   }
 
   #updatePeers(): void {

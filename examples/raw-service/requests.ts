@@ -14,34 +14,39 @@ export class RequestError extends Error {
   }
 }
 
+/** What a command returns to its caller. */
+export type Result = string | undefined
+export type Outcome = Result | RequestError
+
 /** The requests of this process that are waiting for Raft. */
 export class Requests {
-  readonly #pending = new Map<string, { readIndex: LogIndex; finish(error?: Error): void }>()
+  readonly #pending = new Map<string, { readIndex: LogIndex; finish(outcome: Outcome): void }>()
 
-  /** Passes a new request ID to `submit`, and waits until that request is finished. */
+  /** Passes a new request ID to `submit`, and waits for the result of that request. */
   async run(
     submit: (id: string) => { dropped?: string | undefined; refused?: string | undefined },
-  ): Promise<void> {
+  ): Promise<Result> {
     if (this.#pending.size >= maxPending) throw new RequestError(503, 'Too many requests are in progress')
     // A counter would repeat after a restart, and an old entry would then acknowledge a new request.
     const id = randomUUID()
     const { dropped, refused } = submit(id)
     if (dropped ?? refused) throw new RequestError(503, `Not accepted: ${dropped ?? refused}`)
-    // Raft does not report a lost proposal or read. A second proposal could be applied in addition to the first.
+    // Raft does not report a lost message. A second proposal could be applied in addition to the first.
     const timer = setTimeout(
       () => this.finish(id, new RequestError(504, 'The outcome is unknown')),
       timeoutMs,
     )
-    const error = await new Promise<Error | undefined>((finish) => {
+    const outcome = await new Promise<Outcome>((finish) => {
       this.#pending.set(id, { readIndex: Infinity, finish })
     })
     clearTimeout(timer)
-    if (error !== undefined) throw error
+    if (outcome instanceof RequestError) throw outcome
+    return outcome
   }
 
   /** Ignores the requests of other processes, and those that have timed out. */
-  finish(id: string, error?: Error): void {
-    this.#pending.get(id)?.finish(error)
+  finish(id: string, outcome?: Outcome): void {
+    this.#pending.get(id)?.finish(outcome)
     this.#pending.delete(id)
   }
 

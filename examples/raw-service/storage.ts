@@ -49,7 +49,12 @@ export async function openStorage(
   )
 }
 
-/** Takes a snapshot and shortens the log, if that is due (§7). Call it between Readys. */
+/**
+ * Takes a snapshot and shortens the log, if that is due (§7). Call it between Readys.
+ *
+ * If the leader deleted the entries after a snapshot during its transfer, the follower would need another
+ * snapshot, and might never catch up. Without a limit, the entries for a dead follower would fill the disk.
+ */
 export async function compact(raw: RawNode, storage: WalStorage, machine: Machine): Promise<void> {
   const { applied, confState } = raw.status()
   // Do not count from firstIndex: a crash can undo the compaction
@@ -58,5 +63,14 @@ export async function compact(raw: RawNode, storage: WalStorage, machine: Machin
   const lastIndex = last === 'temporarily-unavailable' ? 0 : last.index
   if (applied < lastIndex + 500) return
   await storage.writeSnapshot(applied, confState, machine.snapshot())
-  storage.compact(applied - 100) // Keep entries for followers that lag.
+
+  // Keep the entries that a follower needs, unless it is too far behind.
+  const oldest = Math.max(storage.firstIndex() - 1, applied - 20_000)
+  let index = applied - 100
+  for (const { state, match, next } of raw.status().progress) {
+    // During a snapshot transfer, `next` is the entry after the snapshot.
+    const position = state === 'StateReplicate' ? match : next - 1
+    if (position >= oldest) index = Math.min(index, position)
+  }
+  if (index >= storage.firstIndex()) storage.compact(index)
 }

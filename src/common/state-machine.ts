@@ -136,8 +136,10 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    */
   restore?(snapshot: Uint8Array, context: VersionContext): void | PromiseLike<void>
   /**
-   * A streaming alternative to `restore`, used if present. Each chunk has its own ArrayBuffer. The boundaries may differ from
-   * those of `snapshot`.
+   * A streaming alternative to `restore`, used if present. Each chunk has its own ArrayBuffer.
+   *
+   * The chunks are not those that `snapshot` produced: one can end inside a record or a character. Carry an
+   * incomplete record over to the next chunk, and decode text with one `TextDecoder` and `{ stream: true }`.
    */
   restoreFrom?(snapshot: AsyncIterable<Uint8Array>, context: VersionContext): PromiseLike<void>
   /**

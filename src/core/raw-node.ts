@@ -224,7 +224,8 @@ export class RawNode {
   /**
    * Proposes a command. A leader appends it, and a follower forwards it to the leader (§8).
    * @param data - stored by reference; do not modify it afterwards. It must fit in a message of the transport, or it
-   * blocks all later entries
+   * blocks all later entries. A `Buffer` comes back from a network or a disk as a plain `Uint8Array`, so
+   * decode entries with a `TextDecoder`, not with `toString()`
    */
   propose(data: Uint8Array): ProposeResult {
     return this.#run(this.#propose, data)
@@ -236,7 +237,8 @@ export class RawNode {
   }
 
   /**
-   * Proposes several commands. Either all are appended, at consecutive indexes, or none is.
+   * Proposes several commands. Either all are appended, at consecutive indexes, or none is. The batch is not
+   * a transaction: if the leader fails, only a prefix of it may be committed.
    * @throws UsageError if the batch is empty or an element is not a Uint8Array
    */
   proposeBatch(batch: readonly Uint8Array[]): ProposeResult {
@@ -378,7 +380,8 @@ export class RawNode {
 
   /**
    * Makes a leader give up its read lease until a quorum has acknowledged a later heartbeat. The lease is measured in
-   * ticks, so call this after a period in which the node was not ticked (thesis §6.4.1).
+   * ticks, so call this after a period in which the node was not ticked (thesis §6.4.1). Do not run the
+   * missed ticks instead: a follower that runs them after a heartbeat can vote during its leader's lease.
    */
   releaseLease(): void {
     this.#run(() => {

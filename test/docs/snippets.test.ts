@@ -111,3 +111,22 @@ test('the rollout property finds the bug that the testing guide plants', () => {
   expect(stdout).toContain('Counterexample')
   expect(status).toBe(1)
 })
+
+test('the restoreFrom of the state machine guide accepts chunks of every size', () => {
+  const { code } = snippets.find(({ file }) => file === 'docs/guide/streaming-store.ts')!
+  const check = String.raw`
+    import { deepStrictEqual } from 'node:assert'
+    const [source, target] = [new Store(), new Store()]
+    source.values.set('größe', '日本語').set('😀', 'a\nb\u2028c').set('', '\ufeff')
+    const bytes = Buffer.concat([...source.snapshot().serialize()])
+    async function* split(size) {
+      for (let start = 0; start < bytes.length; start += size) yield bytes.subarray(start, start + size)
+    }
+    for (let size = 1; size <= bytes.length; size++) {
+      target.values.set('obsolete', '')
+      await target.restoreFrom(split(size))
+      deepStrictEqual(target.values, source.values)
+    }`
+  writeFileSync(join(project, 'chunks.ts'), code + check)
+  expect(runNode([runnable(project, 'chunks.ts')], project)).toMatchObject({ status: 0, stderr: '' })
+})

@@ -6,13 +6,13 @@ test('a full state fits in a snapshot, is still full after a restore, and accept
   const [machine, restored] = [new Machine(), new Machine()]
   const value = '\0'.repeat(65_536) // Six times as large in JSON.
   const results = Array.from({ length: 90 }, (_, i) => machine.apply({ type: 'set', key: `${i}`, value }))
-  expect(results.indexOf(false)).toBe(85)
+  expect(results.findIndex((result) => result !== undefined)).toBe(85)
   const snapshot = machine.snapshot()
   expect(snapshot.length).toBeLessThan(32 * 2 ** 20)
   restored.restore(snapshot)
-  expect(restored.apply({ type: 'set', key: 'new', value })).toBe(false)
-  expect(restored.apply({ type: 'set', key: '0', value: null })).toBe(true)
-  expect(restored.apply({ type: 'set', key: 'new', value })).toBe(true)
+  expect(restored.apply({ type: 'set', key: 'new', value })).toMatchObject({ status: 507 })
+  expect(restored.apply({ type: 'set', key: '0', value: null })).toBe(value)
+  expect(restored.apply({ type: 'set', key: 'new', value })).toBeUndefined()
 })
 
 test('lost requests are limited in number, and end with an unknown outcome', async () => {

@@ -65,10 +65,16 @@ test('the history is linearizable through kills, snapshots and the replacement o
   )
   for (const id of running()) await expect.poll(() => operate(id, 'write'), pollOptions).toBe(true)
 
-  // The leader is killed, and its successor compacts the entries that it needs.
+  // The leader is killed, and the entries that it needs are compacted. That takes a second election,
+  // because a leader keeps the entries of its own term for a follower that has not responded.
   const first = await leader()
   await nodes.kill(first)
-  await writeUntilCompacted((await status(await leader())).lastIndex + 1)
+  const successor = await leader()
+  const missed = (await status(successor)).lastIndex + 1
+  await expect.poll(() => operate(successor, 'write'), pollOptions).toBe(true)
+  await nodes.kill(successor)
+  nodes.start(successor)
+  await writeUntilCompacted(missed)
   nodes.start(first)
   await readEverywhere()
 
@@ -151,6 +157,7 @@ test('a node refuses invalid requests, and restarts after a kill between a snaps
   await leader()
   expect(await status(1)).toMatchObject({ firstIndex: 2 })
   expect(await send(1, 'GET', '/keys/a')).toEqual({ status: 200, text: 'kept' })
+  expect(await send(1, 'POST', '/keys/a', 'new')).toEqual({ status: 200, text: 'kept' })
   expect(await nodes.get(1)!.kill('SIGTERM')).toBe(0)
 })
 
