@@ -6,7 +6,7 @@
 import { describeCause, isRaftError, isUnsupportedFormat, LogLostError, RaftError } from '../core/errors.ts'
 import type { EntryId, LogIndex, NodeId, Term } from '../core/types.ts'
 
-/** The reason for a {@link RefusedError}. */
+/** The reason for a {@link RefusedError}. Those that concern only machines and clients are experimental. */
 export type RefusalReason =
   /** The node that was to carry out the request is not the leader, or not yet ready to act as one. */
   | 'not-leader'
@@ -251,6 +251,7 @@ export class CommandRejectedError<Details = unknown> extends RaftError {
 /**
  * A command, a query or a schema of a machine has failed (`ERR_HANDLER_FAILED`). That is usually a bug in the application.
  * An idempotency key does not store it, so a retry with the same key runs the command again.
+ * @experimental
  */
 export class HandlerError extends RaftError {
   static override readonly name = 'HandlerError'
@@ -296,6 +297,7 @@ export class ResultCodecError extends RaftError {
  * An earlier call with the same idempotency key was applied, but its stored result is from before the caller's `minVersion` of
  * the machine, or from after a migration that the called member lacks, so it may have another shape (`ERR_RESULT_OUTDATED`).
  * The command was not applied again.
+ * @experimental
  */
 export class ResultOutdatedError extends RaftError {
   static override readonly name = 'ResultOutdatedError'
@@ -413,13 +415,13 @@ export class BackupError extends RaftError {
   }
 }
 
-/** The database of a {@link DurableStateMachine} does not match the log (`ERR_STATE_MISMATCH`). Neither was changed. */
-export class StateMismatchError extends RaftError {
-  static override readonly name = 'StateMismatchError'
+/** The database of a {@link DurableStateMachine} does not match the log (`ERR_DATABASE_MISMATCH`). Neither was changed. */
+export class DatabaseMismatchError extends RaftError {
+  static override readonly name = 'DatabaseMismatchError'
 
   /** @internal */
   constructor(problem: string, fix: string) {
-    super('ERR_STATE_MISMATCH', problem, fix)
+    super('ERR_DATABASE_MISMATCH', problem, fix)
   }
 }
 

@@ -27,6 +27,12 @@ export const allDeviations = {
    */
   durableVoteRequests: true,
   /**
+   * Safety. A Ready with a snapshot has `mustSync`, because the follower acknowledges the snapshot after the
+   * write. In etcd/raft, the application must know to sync it regardless.
+   * Test: ready.test.ts
+   */
+  durableSnapshot: true,
+  /**
    * Liveness. The commit index is synced before a configuration change is applied, so a restart cannot bring back a
    * removed voter (ADR 0004).
    * Test: features/durable-membership.test.ts

@@ -30,7 +30,7 @@ export type RaftErrorCode =
   | 'ERR_CHANGE_INCOMPLETE'
   | 'ERR_SHUTDOWN_TIMEOUT'
   | 'ERR_STATE_MACHINE'
-  | 'ERR_STATE_MISMATCH'
+  | 'ERR_DATABASE_MISMATCH'
   | 'ERR_INITIAL_STATE'
   | 'ERR_APP_VERSION'
   | 'ERR_COMMAND_REJECTED'
@@ -89,9 +89,15 @@ export class RaftError extends Error {
   declare readonly fix: string
   /** The rejected value, if any. It is not enumerable, so that loggers do not print it. */
   declare readonly value: unknown
-  /** If a call of a machine has failed, the name of the machine. */
+  /**
+   * If a call of a machine has failed, the name of the machine.
+   * @experimental
+   */
   declare readonly machine?: string
-  /** If a call of a machine has failed, the name of the method. */
+  /**
+   * If a call of a machine has failed, the name of the method.
+   * @experimental
+   */
   declare readonly method?: string
 
   // The published declarations have only this signature, which no argument satisfies. Without it, every subclass would appear
@@ -140,7 +146,11 @@ export function unknownOptionError(option: string, names: readonly string[], val
 /** A method was called with an invalid argument or in an invalid state. The call had no effect. */
 export class UsageError extends RaftError {
   static override readonly name = 'UsageError'
-  /** If a schema of a machine has rejected an argument, its first 20 issues. Each `path` is relative to the argument. */
+  /**
+   * If a schema of a machine has rejected an argument, its first 20 issues. Each `path` is relative to the
+   * argument.
+   * @experimental
+   */
   declare readonly issues?: readonly { readonly message: string; readonly path: readonly string[] }[]
 }
 

@@ -19,7 +19,8 @@ export interface RaftOptions {
   readonly storage: LogReader
   /**
    * The last index that the state machine durably applied before a restart. Entries up to it are not returned again.
-   * Must be between the storage's `firstIndex() - 1` and `lastIndex()`.
+   * Must be between the storage's `firstIndex() - 1` and `lastIndex()`. If the stored snapshot has a later
+   * index than the state machine, restore that snapshot first, and pass its index.
    * @defaultValue the index of the stored snapshot
    */
   readonly applied?: LogIndex | undefined
@@ -118,7 +119,10 @@ export interface RaftOptions {
    * @defaultValue a generator seeded with `id`
    */
   readonly random?: Random | undefined
-  /** Receives protocol events synchronously. It must not throw or call the node. */
+  /**
+   * Receives protocol events synchronously. It must not throw or call the node. All events except
+   * `snapshotWithheld` are diagnostics, which may change in any release.
+   */
   readonly trace?: Trace | undefined
   /**
    * Checks the node's invariants after every call, which slows it down. Pass `invariants` from `quorate/testing`.

@@ -63,10 +63,10 @@ export type ProposeResult =
 export type ConfChangeResult =
   | ProposeResult
   | {
-      /** The leader refused the configuration change, and appended an empty entry at `index` instead. */
+      /** Why the leader refused the change. It will never be committed, so there is no index to wait for. */
       readonly refused: ConfChangeRefusal
-      readonly index: LogIndex
-      readonly term: Term
+      readonly index?: undefined
+      readonly term?: undefined
       readonly forwarded?: undefined
       readonly dropped?: undefined
     }
@@ -247,7 +247,8 @@ export class RawNode {
 
   /**
    * Proposes a configuration change. It takes effect on each node when the committed entry is passed to
-   * `applyConfChange`. If the change is not currently allowed, the leader appends an empty entry instead.
+   * `applyConfChange`. If the change is not currently allowed, the result is `refused`, and the leader
+   * appends an empty entry instead.
    * @throws UsageError if `change` is malformed
    */
   proposeConfChange(change: ConfChangeProposal): ConfChangeResult {
@@ -462,7 +463,7 @@ function proposeAll(raft: Raft, entries: readonly ProposedEntry[]): ConfChangeRe
   if (typeof result === 'string') return { dropped: result }
   const index = raft.log.lastIndex - entries.length + 1
   const refused = result[0]
-  return refused === undefined ? { index, term } : { refused: refused.reason, index, term }
+  return refused === undefined ? { index, term } : { refused: refused.reason }
 }
 
 function forwardToLeader(raft: Raft, entries: readonly ProposedEntry[]): ProposeResult {

@@ -13,7 +13,7 @@ export interface ProgressStatus {
   readonly isLearner: boolean
   /** Whether flow control has paused replication to the member. */
   readonly paused: boolean
-  /** Whether the member has responded since the last quorum check. */
+  /** Whether the member has responded since the last quorum check. A diagnostic. */
   readonly recentActive: boolean
   /** The index of the snapshot in flight; `null` outside StateSnapshot. */
   readonly pendingSnapshot: LogIndex | null
@@ -43,7 +43,7 @@ export interface Status {
   readonly confIndex: LogIndex
   /** Ticks since the election timer was reset. On a leader, ticks since the last quorum check. */
   readonly electionElapsed: number
-  /** The current election timeout, in ticks. */
+  /** The current election timeout, in ticks. A diagnostic. */
   readonly randomizedElectionTimeout: number
   /** The vote responses that a candidate has received; empty in other roles. */
   readonly votes: readonly { readonly id: NodeId; readonly granted: boolean }[]

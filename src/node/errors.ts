@@ -1,7 +1,6 @@
 /** The errors that the users of a node catch, for `quorate/cluster` and `quorate/node`. */
 
 export {
-  ConfChangeError,
   InvariantError,
   LogLostError,
   OptionsError,
@@ -13,6 +12,7 @@ export {
 export {
   BackupError,
   CommandRejectedError,
+  DatabaseMismatchError,
   HandlerError,
   IncompleteChangeError,
   JoinError,
@@ -22,7 +22,6 @@ export {
   ResultCodecError,
   ResultOutdatedError,
   StateMachineError,
-  StateMismatchError,
   VersionError,
   ShutdownTimeoutError,
   ShutOutError,

@@ -55,7 +55,7 @@ export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = ne
  * (`ERR_WAL_ID_MISMATCH`), or is corrupt and the others have no quorum to replace this member (`ERR_WAL_CORRUPT`)
  * @throws JoinError if the node cannot join its cluster
  * @throws VersionError if the cluster's data needs a version or a migration that this release lacks
- * @throws StateMismatchError if the database of an on-disk state machine does not match the log
+ * @throws DatabaseMismatchError if the database of an on-disk state machine does not match the log
  */
 export function openNode<Command, Result, Query = void, QueryResult = never>(
   options: OpenNodeOptions<Command, Result, Query, QueryResult>,

@@ -13,7 +13,7 @@ export interface WriteBatch {
   /** A snapshot that replaces the entire log before `entries` are appended, or `null`. */
   readonly snapshot: Snapshot | null
   /**
-   * Whether the batch must be durable when the call returns. A batch with a snapshot always must be.
+   * Whether the batch must be durable when the call returns. A node always sets it with a snapshot.
    * It is false if only the commit index has changed, unless a configuration change waits for that.
    */
   readonly mustSync: boolean
@@ -89,7 +89,7 @@ export interface AsyncStorage extends LogReader {
   metadata(): Uint8Array | null
   /** Replaces the metadata. See {@link Storage.saveMetadata}. Resolves when the metadata is durable. */
   writeMetadata(data: Uint8Array): Promise<void>
-  /** Resolves when the batch is durable. May resolve earlier if `mustSync` is false and there is no snapshot. */
+  /** Resolves when the batch is durable. May resolve earlier if `mustSync` is false. */
   write(batch: WriteBatch): Promise<void>
   /** Stores a snapshot of the local state machine. See {@link Storage.createSnapshot}. Resolves when the snapshot is durable. */
   writeSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Promise<Snapshot>

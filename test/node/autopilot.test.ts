@@ -171,7 +171,8 @@ describe('voters', () => {
   ] as const)
     clusterTest(`${JSON.stringify(change)} never leaves two voters beside a learner`, async (cluster) => {
       await bootstrap(cluster, 5)
-      await cluster.node(2).changeMembership(change)
+      if ('revoke' in change) await cluster.node(2).revoke(change.revoke)
+      else await cluster.node(2).changeMembership(change)
       expect(roles(cluster, 2)).toBe(expected)
       const changes = cluster.host(2).eventsOf('membershipChanged')
       expect(Math.min(...changes.map(({ confState }) => confState.voters.length))).toBe(3)

@@ -168,7 +168,7 @@ clusterTest('a restore waits until an open view has been released', async (clust
 describe('start refuses a database that', () => {
   const expectMismatch = async (cluster: TestCluster, id: number, problem: string): Promise<void> => {
     const error = await rejectionOf(cluster.restart(id))
-    expect(error).toMatchObject({ code: 'ERR_STATE_MISMATCH' })
+    expect(error).toMatchObject({ code: 'ERR_DATABASE_MISMATCH' })
     expect(error.message).toContain(problem)
   }
 

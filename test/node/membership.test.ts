@@ -6,6 +6,7 @@ import {
   applyConfChange,
   initialMembership,
   type Membership,
+  isRequestedChange,
   planChange,
   validateChange,
 } from '../../src/node/state/membership.ts'
@@ -44,6 +45,7 @@ test.each<[MembershipChange<number>, string[]]>([
 test.each<[unknown, string]>([
   [null, 'not an object'],
   [{}, 'none of'],
+  [{ revoke: 'a' }, 'none of'],
   [{ add: 1, remove: 2 }, '`remove` is not allowed'],
   [{ add: '1' }, '`add` is not a node id'],
   [{ add: 1, as: 'witness' }, '`as`'],
@@ -54,6 +56,16 @@ test.each<[unknown, string]>([
   [{ replace: { voters: [1] }, addresses: { one: 'a' } }, '`addresses`'],
 ])('rejects the change %j', (change, problem) => {
   expect(validateChange(change)).toContain(problem)
+})
+
+test.each([
+  [{ revoke: 'a' }, true],
+  [{ revoke: 1 }, false],
+  [{ revoke: 'a', remove: 1 }, false],
+  [{ remove: 1 }, true],
+  [{ remove: 'a' }, false],
+])('a peer may request the change %j: %s', (change, isValid) => {
+  expect(isRequestedChange(change)).toBe(isValid)
 })
 
 test.each(['not JSON', '[1]', '{"3":4}', '{"9":"a stranger"}'])(

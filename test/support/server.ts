@@ -233,7 +233,7 @@ export class Server {
 
   #persist(batch: WriteBatch): void {
     this.storage.append(batch)
-    if (batch.mustSync || batch.snapshot !== null) this.#syncedHardState = this.storage.hardState()
+    if (batch.mustSync) this.#syncedHardState = this.storage.hardState()
   }
 
   #respond(responses: readonly Message[]): void {

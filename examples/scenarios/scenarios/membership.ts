@@ -89,8 +89,7 @@ function changeMembership(
   changes: readonly ConfChangeSingle[],
 ): LogIndex {
   const { index, refused } = demo.cluster.act(leader, () => leader.proposeMembership(changes))
-  if (index === undefined || refused !== undefined)
-    throw new ExpectationError('the leader accepts the membership change')
+  if (index === undefined) throw new ExpectationError('the leader accepts the membership change')
   waitUntil(demo.cluster, 'the membership has changed', () => {
     const { applied, confState } = leader.status()
     return applied >= index && confState.votersOutgoing.length === 0

@@ -98,7 +98,9 @@ function appliedAtStart(options: ResolvedRaftOptions, log: RaftLog): LogIndex {
       'applied',
       `from ${firstIndex - 1} to ${lastIndex}`,
       applied,
-      'Pass the last index that the state machine has applied',
+      applied > lastIndex
+        ? 'The state machine is ahead of the log. Check that both belong to this node, and that the storage has lost no writes'
+        : "The state machine is behind the start of the log. Restore it from the stored snapshot first, and pass that snapshot's index",
     )
   return applied
 }

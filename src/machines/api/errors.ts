@@ -39,7 +39,11 @@ export function errorOfCall(error: unknown, machine: string, method: string): Er
   return Object.assign(copy, { machine, method })
 }
 
-/** A watcher cannot continue from its position (`ERR_WATCH_POSITION`). Read the state, and watch from its position. */
+/**
+ * A watcher cannot continue from its position (`ERR_WATCH_POSITION`). Read the state, and watch from its
+ * position.
+ * @experimental
+ */
 export class PositionError extends RaftError {
   static override readonly name = 'PositionError'
   /**
@@ -60,6 +64,7 @@ export class PositionError extends RaftError {
 /**
  * A lock was not renewed in time or was released by force, or the cluster is split (`ERR_LOCK_LOST`). Another request may now
  * hold the lock.
+ * @experimental
  */
 export class LockLostError extends RaftError {
   static override readonly name = 'LockLostError'

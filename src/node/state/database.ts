@@ -2,7 +2,7 @@
 
 import { decodeText, encodeText } from '../../codec/bytes.ts'
 import type { LogReader } from '../../core/log/log-reader.ts'
-import { callStateMachine, StateMachineError, StateMismatchError } from '../../common/errors.ts'
+import { callStateMachine, StateMachineError, DatabaseMismatchError } from '../../common/errors.ts'
 import type { AnyDurableStateMachine } from '../../common/state-machine.ts'
 import type { Config } from '../runtime/config.ts'
 import { isThenable, runSteps, type Steps } from '../../common/async.ts'
@@ -26,14 +26,14 @@ export class Database {
 
   /**
    * Returns the stored state if the log continues it, or `null` if the database is new or behind the start of the log.
-   * @throws StateMismatchError if the database belongs to another log or is ahead of this one
+   * @throws DatabaseMismatchError if the database belongs to another log or is ahead of this one
    */
   async load(log: LogReader): Promise<SystemState | null> {
     const records = await this.#records()
     if (records.length === 0) return null
     const owner = records.find(([key]) => key === ownerKey)?.[1]
     if (owner === undefined || decodeText(owner) !== this.#owner)
-      throw new StateMismatchError(
+      throw new DatabaseMismatchError(
         'The database was written together with another Raft log',
         'Start the node with the log that belongs to it. To rejoin a cluster or to restore a backup, delete the database. To create a new cluster from its data, start with an empty log and delete only the records that `load` returns',
       )
@@ -44,7 +44,7 @@ export class Database {
     // An initial member stores its initial state before it writes the log.
     if (index < log.firstIndex() - 1 || (index === 1 && log.lastIndex() === 0)) return null
     if (log.term(index) === term) return state
-    throw new StateMismatchError(
+    throw new DatabaseMismatchError(
       `The database has applied entry ${index} of term ${term}, which is not in the log; the log ends at index ${log.lastIndex()}`,
       'The log was replaced by an older copy. Delete both and rejoin the cluster, or delete the log and the records that `load` returns to create a new cluster from the data',
     )

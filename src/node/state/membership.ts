@@ -43,8 +43,6 @@ export type MembershipChange<Reference = NodeId | string> =
   | { readonly update: Reference; readonly address: string }
   /** Removes a member. Its id can never be added again. */
   | { readonly remove: Reference }
-  /** Revokes a name permanently, and removes the member that has it, if any. See {@link RaftNode.revoke}. */
-  | { readonly revoke: string }
   /** Replaces the configuration through joint consensus (thesis §4.3). */
   | {
       readonly replace: {
@@ -54,9 +52,12 @@ export type MembershipChange<Reference = NodeId | string> =
       readonly addresses?: Readonly<Record<number, string>> | undefined
     }
 
+/** A change that a member can request from the leader. `revoke` comes only from {@link RaftNode.revoke}. */
+export type RequestedChange = MembershipChange<NodeId> | { readonly revoke: string }
+
 /** A change that the leader can plan: members are given by id, and a joining node has a name. */
 export type ResolvedChange =
-  | MembershipChange<NodeId>
+  | RequestedChange
   /** Makes these members the voters, and all others learners. */
   | { readonly reassign: readonly NodeId[] }
   /** Takes learners out of the configuration. The ids of those that have names are not barred. */
@@ -256,7 +257,6 @@ const changeProperties = {
   promote: ['promote'],
   update: ['update', 'address'],
   remove: ['remove'],
-  revoke: ['revoke'],
   replace: ['replace', 'addresses'],
   voterCount: ['voterCount'],
 }
@@ -265,7 +265,7 @@ const changeProperties = {
 export function validateChange(value: unknown): string | null {
   if (!isObject(value)) return 'it is not an object'
   const [kind, allowed] = Object.entries(changeProperties).find(([name]) => name in value) ?? []
-  if (kind === undefined) return 'it has none of add, promote, update, remove, revoke, replace and voterCount'
+  if (kind === undefined) return 'it has none of add, promote, update, remove, replace and voterCount'
   const unknown = Object.keys(value).find((name) => allowed?.includes(name) !== true)
   if (unknown !== undefined) return `\`${unknown}\` is not allowed with \`${kind}\``
   const {
@@ -282,7 +282,6 @@ export function validateChange(value: unknown): string | null {
       ? null
       : '`add` is not a node id (a named node adds itself when it starts with `join`)'
   if (kind === 'voterCount') return isVoterCount(target) ? null : '`voterCount` is not a positive integer'
-  if (kind === 'revoke') return isMemberName(target) ? null : '`revoke` is not a name'
   if (kind !== 'replace')
     return isNodeId(target) || isMemberName(target) ? null : `\`${kind}\` is neither a name nor a node id`
   if (!isObject(target)) return '`replace` is not an object'
@@ -290,6 +289,13 @@ export function validateChange(value: unknown): string | null {
   const [other] = Object.keys(others)
   if (other !== undefined) return `\`replace.${other}\` is unknown`
   return validateConfState({ ...emptyConfState, voters, learners })
+}
+
+/** Returns whether a value from a peer is a valid {@link RequestedChange}. */
+export function isRequestedChange(value: unknown): boolean {
+  if (isObject(value) && 'revoke' in value)
+    return Object.keys(value).length === 1 && isMemberName(value['revoke'])
+  return validateChange(value) === null && !hasName(value as MembershipChange)
 }
 
 /** Returns the id of a member that is given by name or id. Throws RefusedError if no member has the name. */

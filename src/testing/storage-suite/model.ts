@@ -177,7 +177,6 @@ function randomSnapshotBatch(random: Random, model: Model): WriteBatch {
     },
     entries: random() < 0.5 ? randomEntries(random, index + 1, term, between(random, 1, 3)) : [],
     hardState: randomHardState(random, term, index),
-    mustSync: random() < 0.5,
   })
 }
 
@@ -283,14 +282,12 @@ async function runWithCrashes(fixture: StorageFixture, seed: number): Promise<vo
   for (let i = 1; i <= 60; i++) {
     const model = possible.at(-1) as Model
     const batch =
-      random() < 0.9
-        ? randomBatch(random, model)
-        : batchOf({ snapshot: randomSnapshot(random, model), mustSync: false })
+      random() < 0.9 ? randomBatch(random, model) : batchOf({ snapshot: randomSnapshot(random, model) })
     const context = `seed ${seed}, batch ${i}`
     await withContext(context, () => storage.write(batch))
     const next = model.clone()
     next.append(batch)
-    possible = batch.mustSync || batch.snapshot !== null ? [next] : [...possible, next]
+    possible = batch.mustSync ? [next] : [...possible, next]
     if (random() > 0.3) continue
     storage = await fixture.crash(storage)
     possible = [assertRecovered(`${context}, after a power loss`, storage, possible)]

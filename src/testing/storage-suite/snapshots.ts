@@ -71,7 +71,7 @@ const installCases: readonly StorageCase[] = [
   storageCase('stores a snapshot and a hard state from one batch', async (storage) => {
     await fill(storage)
     const hardState = { term: 6, vote: null, commit: 20 }
-    await write(storage, { snapshot: snapshotAt(20, 6), hardState, mustSync: false })
+    await write(storage, { snapshot: snapshotAt(20, 6), hardState })
     assertInstalled(storage, 20, 6)
     assertEqual('hardState()', storage.hardState(), hardState)
   }),

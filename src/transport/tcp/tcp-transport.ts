@@ -156,7 +156,11 @@ export class TcpTransport implements Transport, ClusterTransport {
     return this.#peerFor(to).request(request, signal, isUrgent)
   }
 
-  /** Returns whether a pending request with this `signal` has yet to arrive. It notices the arrival within `pingIntervalMs`. */
+  /**
+   * Returns whether a pending request with this `signal` has yet to arrive. It notices the arrival within
+   * `pingIntervalMs`.
+   * @experimental
+   */
   isInTransit(to: NodeId, signal: AbortSignal): boolean {
     return this.#peers.get(to)?.isInTransit(signal) ?? false
   }
@@ -166,6 +170,7 @@ export class TcpTransport implements Transport, ClusterTransport {
    * @throws TransportError if the node is unreachable or the handshake fails; see `isPermanent`
    * @throws OptionsError, with `isPermanent: true`, if the address is invalid
    * @throws the abort reason of `signal`
+   * @experimental
    */
   async discover(address: string, signal?: AbortSignal, isInvitation = false): Promise<Uint8Array> {
     const target = parseAddress(address)
@@ -178,6 +183,7 @@ export class TcpTransport implements Transport, ClusterTransport {
    * Returns one address for each A and AAAA record of the host in `address`, or `address` itself if there is only one.
    * Certificates identify members rather than hosts, so they are verified in the same way at each address.
    * @throws the error of `dns.lookup`, if the host has never been resolved
+   * @experimental
    */
   async resolve(address: string): Promise<readonly string[]> {
     const { host, port } = parseAddress(address)
@@ -220,7 +226,10 @@ export class TcpTransport implements Transport, ClusterTransport {
     this.#peerFor(id).keepConnected()
   }
 
-  /** Throws the error that {@link TcpTransport.setPeer} would throw for this address. */
+  /**
+   * Throws the error that {@link TcpTransport.setPeer} would throw for this address.
+   * @experimental
+   */
   validateAddress(id: NodeId, address: string): void {
     this.#resolveAddress(id, address)
   }
@@ -240,7 +249,11 @@ export class TcpTransport implements Transport, ClusterTransport {
     this.#peers.get(id)?.release()
   }
 
-  /** Closes the connections of these names, and refuses new ones. Only with one certificate per member can a peer not choose another name. */
+  /**
+   * Closes the connections of these names, and refuses new ones. Only with one certificate per member can a
+   * peer not choose another name.
+   * @experimental
+   */
   setRevoked(names: readonly string[]): void {
     this.#context.registry.setRevoked(names)
   }

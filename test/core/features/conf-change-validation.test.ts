@@ -14,11 +14,7 @@ test('a refused change is replaced by a no-op entry', () => {
   const c = electedCluster()
   c.proposeChange(1, confChange('RemoveNode', 5))
 
-  expect(c.proposeChange(1, confChange('RemoveNode', 4))).toEqual({
-    refused: 'conf-change-in-progress',
-    index: 4,
-    term: 1,
-  })
+  expect(c.proposeChange(1, confChange('RemoveNode', 4))).toEqual({ refused: 'conf-change-in-progress' })
   c.stabilize()
 
   expect(c.entries(2).at(-1)).toEqual({ type: 'EntryNormal', index: 4, term: 1, data: null })

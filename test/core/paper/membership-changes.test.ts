@@ -102,11 +102,7 @@ test('a change is rejected until the previous change is applied (thesis §4.1)',
   c.elect(1)
   c.proposeChange(1, confChange('RemoveNode', 5))
 
-  expect(c.proposeChange(1, confChange('RemoveNode', 4))).toEqual({
-    refused: 'conf-change-in-progress',
-    index: 4,
-    term: 1,
-  })
+  expect(c.proposeChange(1, confChange('RemoveNode', 4))).toEqual({ refused: 'conf-change-in-progress' })
   c.stabilize()
   expect(c.status(1).confState.voters).toEqual([1, 2, 3, 4])
 

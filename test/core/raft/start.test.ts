@@ -130,12 +130,13 @@ describe('startup validation', () => {
   })
 
   test.each([
-    ['before the stored log begins', 2],
-    ['past the last index', 9],
-  ])('rejects `applied` %s', (_, applied) => {
+    ['before the stored log begins', 2, 'Restore it from the stored snapshot'],
+    ['past the last index', 9, 'ahead of the log'],
+  ])('rejects `applied` %s', (_, applied, advice) => {
     const act = (): unknown => new RawNode({ id: 1, storage: createStorage(), applied })
     expect(act).toThrow(OptionsError)
     expect(act).toThrow(expect.objectContaining({ option: 'applied', value: applied }))
+    expect(act).toThrow(advice)
   })
 })
 

@@ -155,7 +155,7 @@ abstract class CustomSync extends JournalStorage {
 
 class SyncsNoSnapshots extends CustomSync {
   protected syncTo(batch: WriteBatch, before: number): number {
-    return batch.snapshot !== null && !batch.mustSync ? before : this.durable
+    return batch.snapshot !== null ? before : this.durable
   }
 }
 
@@ -348,7 +348,7 @@ export const brokenDisks: readonly BrokenStorage[] = [
   ],
   ['does not sync entries alone', SyncsNoEntries, 'makes earlier batches durable with a synced batch'],
   ['does not sync a hard state alone', SyncsNoVotes, 'keeps a synced term and vote after a power loss'],
-  ['syncs a snapshot only with mustSync', SyncsNoSnapshots, 'syncs a snapshot regardless of mustSync'],
+  ['does not sync a snapshot', SyncsNoSnapshots, 'keeps an installed snapshot after a power loss'],
   [
     'syncs only up to the first unsynced batch',
     SyncStopsEarly,

@@ -25,7 +25,7 @@ export class JournalStorage extends MemStorage {
     this.journal((storage) => {
       storage.append(batch)
     })
-    if (batch.mustSync || batch.snapshot !== null) this.sync()
+    if (batch.mustSync) this.sync()
   }
 
   override createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {

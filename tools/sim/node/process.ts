@@ -315,7 +315,7 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
   #failed(error: unknown): void {
     const message = describeCause(error)
     const code = isRaftError(error) ? error.code : null
-    if (code === 'ERR_STATE_MISMATCH') {
+    if (code === 'ERR_DATABASE_MISMATCH') {
       const problem = `the database of node ${this.number} does not match its log`
       this.#world.violated('DurableState', `${problem}: ${message}`, error)
     }

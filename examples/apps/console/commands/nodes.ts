@@ -125,7 +125,7 @@ export const remove: Command = {
 /** Proposes a membership change and returns its index. @throws InputError if the leader rejects it */
 function proposeOrThrow(session: Session, leader: DemoNode, type: ConfChangeType, nodeId: NodeId): LogIndex {
   const { index, refused, dropped } = propose(session, leader, type, nodeId)
-  if (index !== undefined && refused === undefined) return index
+  if (index !== undefined) return index
   const reason =
     refused === 'conf-change-in-progress'
       ? 'another change is in progress'

@@ -100,7 +100,7 @@ export class SyncLoop implements Loop {
     const { hardState, entries, snapshot } = ready
     if (hardState !== null || entries.length > 0 || snapshot !== null)
       process.disk.write({ kind: 'write', hardState, entries, snapshot })
-    if (!ready.mustSync && snapshot === null) return this.#finish(ready)
+    if (!ready.mustSync) return this.#finish(ready)
     const { written } = process.disk
     process.schedule(syncTime(process), () => {
       if (process.maybeCrash('before the sync')) return
@@ -179,8 +179,7 @@ export class AsyncLoop implements Loop {
     for (const { hardState, entries, snapshot } of group)
       if (hardState !== null || entries.length > 0 || snapshot !== null)
         process.disk.write({ kind: 'write', hardState, entries, snapshot })
-    if (!group.some(({ mustSync, snapshot }) => mustSync || snapshot !== null))
-      return this.#finishWrite(group)
+    if (!group.some(({ mustSync }) => mustSync)) return this.#finishWrite(group)
     const { written } = process.disk
     process.schedule(syncTime(process), () => {
       if (process.maybeCrash('before the sync')) return
