@@ -88,7 +88,7 @@ function changeMembership(
   leader: DemoNode,
   changes: readonly ConfChangeSingle[],
 ): LogIndex {
-  const { index, refused } = demo.cluster.act(leader, () => leader.proposeMembership(changes))
+  const { index } = demo.cluster.act(leader, () => leader.proposeMembership(changes))
   if (index === undefined) throw new ExpectationError('the leader accepts the membership change')
   waitUntil(demo.cluster, 'the membership has changed', () => {
     const { applied, confState } = leader.status()

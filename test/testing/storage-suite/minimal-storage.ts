@@ -41,8 +41,7 @@ function apply<Result>(change: Change<Result>, log: MemStorage): Result {
   }
 }
 
-const syncOf = ({ mustSync, snapshot }: WriteBatch): Sync =>
-  mustSync || snapshot !== null ? 'everything' : 'nothing'
+const syncOf = ({ mustSync }: WriteBatch): Sync => (mustSync ? 'everything' : 'nothing')
 
 function readsOf(disk: Disk, log: MemStorage) {
   return { ...readerOf(log), disk, snapshotStore: disk.store, metadata: () => log.metadata() }
