@@ -127,6 +127,7 @@ export class HttpTransport implements ClusterTransport {
     return queue
   }
 
+  /** Never retries. A batch that has failed may have arrived, and the leader would append its proposals twice. */
   async #sendBatch(to: NodeId, route: Route, messages: readonly TransportMessage[]): Promise<void> {
     if (this.#handler === null) return
     const address = this.#peers.get(to)
@@ -217,7 +218,9 @@ export class HttpTransport implements ClusterTransport {
       if (messages.some(({ to }) => to !== this.#self)) return 421
       for (const message of messages) this.#handler?.receive(message)
       return this.#handler === null ? 503 : 204
-    } catch {
+    } catch (error) {
+      // The sender only sees a failure, so an error of the handler would otherwise go unnoticed.
+      if (request.complete) process.emitWarning(`Cannot receive Raft messages: ${String(error)}`)
       return 400
     }
   }

@@ -91,7 +91,8 @@ export interface RaftOptions {
    */
   readonly asyncStorageWrites?: boolean | undefined
   /**
-   * Makes followers drop proposals instead of forwarding them to the leader.
+   * Makes followers drop proposals instead of forwarding them to the leader. Set it if the transport can deliver a
+   * message twice, because the leader appends every copy of a forwarded proposal.
    * @defaultValue false
    */
   readonly disableProposalForwarding?: boolean | undefined

@@ -35,7 +35,9 @@ export interface ClusterTransport extends Transport {
    */
   readonly advertisedAddress: string | null
   /**
-   * Maximum size of a message in bytes, if there is one. It also limits the size of a command.
+   * Maximum size of an encoded message, a request or a response, in bytes. It also limits the size of a command.
+   * Without it, the transport must carry messages of 4.1 MiB, and requests and responses of 1.1 MiB. Those sizes
+   * grow in proportion if `maxCommandBytes` exceeds its default.
    * @experimental
    */
   readonly maxMessageBytes?: number
@@ -45,9 +47,10 @@ export interface ClusterTransport extends Transport {
    */
   start(self: NodeId, handler: ClusterTransportHandler): Promise<void>
   /**
-   * Sends a request outside the Raft protocol and resolves with the response. A request holds up to about 1 MiB,
-   * or one command if that is larger. Requests and responses are shared like the payloads of messages.
+   * Sends a request outside the Raft protocol and resolves with the response. See `maxMessageBytes` for their
+   * sizes. Requests and responses are shared like the payloads of messages.
    * A handler may take long, so a request must not wait for the response to an earlier one.
+   * `stop` rejects the pending requests.
    *
    * A request must reach the peer's handler at most once, so a transport must not retry it. If the promise
    * rejects, the peer may still have handled the request. Set `mayHaveArrived: false` on the error only if

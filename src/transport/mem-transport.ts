@@ -146,6 +146,7 @@ export class MemNetwork {
 
 /**
  * The {@link Transport} of one node on a {@link MemNetwork}. It is also a `ClusterTransport`, so a `RaftNode` can use it.
+ * It never duplicates a message. An error that the handler's `receive` throws is an uncaught exception.
  *
  * @example
  * ```ts
@@ -298,15 +299,11 @@ export class MemTransport implements Transport, ClusterTransport {
     }
     const target = this.#network.find(message.to, this.#peers.get(message.to))
     if (target === undefined) return this.#report(message, false)
-    target.#receive(message)
-    this.#report(message, true)
-  }
-
-  #receive(message: TransportMessage): void {
     try {
-      this.#handler?.receive(message)
-    } catch {
-      // The receiver's exception must not reach the sender. Treat the message as lost.
+      target.#handler?.receive(message)
+    } finally {
+      // A snapshot needs its outcome even if the handler throws.
+      this.#report(message, true)
     }
   }
 

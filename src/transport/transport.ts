@@ -29,6 +29,9 @@ export interface TransportHandler {
  * Delivers messages between nodes on a best-effort basis. Raft tolerates lost, duplicated, delayed and
  * reordered messages (§5: "servers retry RPCs"), but not corrupted or misrouted ones.
  *
+ * - A MsgProp must be delivered at most once, because the leader appends every copy. If the transport can repeat
+ *   one, as a broker or a client that retries does, set `disableProposalForwarding` on every `RawNode`, or
+ *   deduplicate commands in the application. A `RaftNode` sends no MsgProp.
  * - `send` never blocks, and does not throw when a peer is down. It queues up to a limit and drops the rest.
  * - Messages share their payloads with the log, both when sent and when received. Never modify or transfer them, and do not reuse
  *   a buffer that a received message refers to. A payload may be a view of a larger `ArrayBuffer`, all of which a structured clone

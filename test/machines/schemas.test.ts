@@ -205,26 +205,32 @@ test('Zod 3 is refused at the definition', () => {
   }
 })
 
-clusterTest('issues are bounded, and so is the response to a batch of invalid calls', async (cluster) => {
-  const issue = { message: '語'.repeat(1000), path: Array.from({ length: 50 }, () => '語'.repeat(100)) }
-  const issues = Array.from({ length: 200 }, () => issue)
-  const validate = (value: unknown) => (value === true ? { value } : { issues })
-  cluster.maxMessageBytes = 2 * 2 ** 20
-  const { echo } = (await start(cluster, machinesWith({ '~standard': { validate } })))(2)
-  // The window of a follower must grow before it sends large batches.
-  await Promise.all(Array.from({ length: 1000 }, () => echo.touch()))
-  const sizes: number[] = []
-  cluster.intercept = async (_, send) => {
-    const response = await send()
-    sizes.push(response.length)
-    return response
-  }
-  const pairs = Array.from({ length: 60 }, () => Promise.all([failure(echo.write(false)), echo.write(true)]))
-  for (const [i, [error, { runs }]] of (await Promise.all(pairs)).entries())
-    expect([error.issues?.length, error.message.length, runs]).toEqual([20, 1000, i + 1])
-  expect(sizes.reduce((sum, size) => sum + size)).toBeGreaterThan(cluster.maxMessageBytes)
-  expect(Math.max(...sizes)).toBeLessThan(cluster.maxMessageBytes / 4)
-})
+for (const [limit, maxResponseBytes] of [
+  [2 * 2 ** 20, 2 ** 19],
+  [null, 1.1 * 2 ** 20],
+] as const)
+  clusterTest(`issues and the response to invalid calls are bounded (limit: ${limit})`, async (cluster) => {
+    const issue = { message: '語'.repeat(1000), path: Array.from({ length: 50 }, () => '語'.repeat(100)) }
+    const issues = Array.from({ length: 200 }, () => issue)
+    const validate = (value: unknown) => (value === true ? { value } : { issues })
+    cluster.maxMessageBytes = limit
+    const { echo } = (await start(cluster, machinesWith({ '~standard': { validate } })))(2)
+    // The window of a follower must grow before it sends large batches.
+    await Promise.all(Array.from({ length: 1000 }, () => echo.touch()))
+    const sizes: number[] = []
+    cluster.intercept = async (_, send) => {
+      const response = await send()
+      sizes.push(response.length)
+      return response
+    }
+    const pairs = Array.from({ length: 60 }, () =>
+      Promise.all([failure(echo.write(false)), echo.write(true)]),
+    )
+    for (const [i, [error, { runs }]] of (await Promise.all(pairs)).entries())
+      expect([error.issues?.length, error.message.length, runs]).toEqual([20, 1000, i + 1])
+    expect(sizes.reduce((sum, size) => sum + size)).toBeGreaterThan(2 * 2 ** 20)
+    expect(Math.max(...sizes)).toBeLessThan(maxResponseBytes)
+  })
 
 clusterTest('a schema and its handler share one time limit', async (cluster) => {
   const work = (ms: number): number => {

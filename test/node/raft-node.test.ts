@@ -213,3 +213,14 @@ describe('stop', () => {
     expect(node.status().state).toBe('stopped')
   })
 })
+
+clusterTest('forwards at most 1.1 MiB in a request if the transport declares no limit', async (cluster) => {
+  cluster.maxMessageBytes = null
+  await cluster.bootstrap(3)
+  // The window of a follower must grow before it sends large batches.
+  await Promise.all(Array.from({ length: 100 }, () => cluster.node(2).propose(1)))
+
+  await Promise.all(Array.from({ length: 6 }, () => cluster.node(2).propose('x'.repeat(500_000))))
+  expect(cluster.largestRequest).toBeGreaterThan(1_000_000)
+  expect(cluster.largestRequest).toBeLessThan(1.1 * 2 ** 20)
+})

@@ -163,7 +163,9 @@ export class TestCluster {
   ) => Promise<Uint8Array> = (_, send) => send()
 
   /** The limit that the transports declare. They do not enforce it. */
-  maxMessageBytes = 2 ** 30
+  maxMessageBytes: number | null = 2 ** 30
+  /** The size of the largest request so far, in bytes. */
+  largestRequest = 0
   /** The signals of the requests that the transports report as in transit. */
   readonly inTransit = new Set<AbortSignal | undefined>()
 
@@ -413,7 +415,7 @@ export class TestCluster {
     const { id: from, clock, transport } = host
     const turn = (): Promise<void> => new Promise((resolve) => clock.dispatch(resolve))
     return {
-      maxMessageBytes: this.maxMessageBytes,
+      ...(this.maxMessageBytes === null ? {} : { maxMessageBytes: this.maxMessageBytes }),
       advertisedAddress: transport.advertisedAddress,
       discover: (...args) => this.discover(() => transport.discover(...args)),
       resolve: (address) => this.resolve(address, from),
@@ -434,6 +436,7 @@ export class TestCluster {
         transport.send(messages.filter((message) => this.filter(message)))
       },
       request: async (to, bytes, signal) => {
+        this.largestRequest = Math.max(this.largestRequest, bytes.length)
         const request = { ...decodeRequest(bytes).request, from, to }
         try {
           return await this.intercept(request, () => transport.request(to, bytes, signal))

@@ -18,7 +18,8 @@ class UnreliableTransport extends FakeTransport {
   override send(messages: readonly PeerMessage[]): void {
     for (const message of messages.toReversed()) {
       const copies = message.type === 'MsgSnap' ? 1 : Math.floor(5 * this.#random())
-      for (let i = 0; i < Math.min(2, copies); i++) this.enqueue(message)
+      if (copies === 0) this.schedule(() => this.report(message, false))
+      for (let i = 0; i < Math.min(message.type === 'MsgProp' ? 1 : 2, copies); i++) this.enqueue(message)
     }
   }
 }

@@ -148,14 +148,18 @@ test('an endless exchange of messages does not starve timers', async () => {
   await Promise.all(transports.map((transport) => transport.stop()))
 })
 
-test('keeps delivering after a handler throws', async () => {
-  const { recorders, transports } = await startNodes(2)
+test('does not catch the error of a handler, and keeps delivering and reporting', async () => {
+  const scheduled: (() => void)[] = []
+  const { recorders, transports } = await startNodes(2, {
+    schedule: (callback) => void scheduled.push(callback),
+  })
   recorders[1]!.onReceive = () => {
     throw new Error('handler failed')
   }
-  transports[0]!.send([heartbeat(1, 2, 1), heartbeat(1, 2, 2)])
-  await turn()
-  expect(recorders[1]!.heartbeatTerms).toEqual([1, 2])
+  transports[0]!.send([snap(1, 2, new Uint8Array(5)), heartbeat(1, 2, 2)])
+  for (const deliver of scheduled) expect(deliver).toThrow('handler failed')
+  expect(recorders[1]!.heartbeatTerms).toEqual([2])
+  expect(recorders[0]!.snapshots).toEqual([{ peer: 2, outcome: 'finish' }])
 })
 
 const schedulers = [

@@ -335,6 +335,8 @@ export interface ResolvedNodeOptions extends Defined<
   readonly tickMs: number
   /** The transport's limit, or 1 GiB if it has none. */
   readonly maxMessageBytes: number
+  /** The size up to which commands share a request, and their refusals a response. */
+  readonly maxBatchBytes: number
   readonly maxEffectBytes: number
   /** The time limit of a command or a query of a machine. */
   readonly maxCommandMs: number
@@ -437,6 +439,8 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     codecs: resolveCodecs(options.codecs),
     snapshots: resolveSnapshotPolicy(options.snapshots),
     maxMessageBytes,
+    // A transport that declares no limit need only carry requests and responses of 1.1 MiB.
+    maxBatchBytes: transport.maxMessageBytes === undefined ? MIB : maxMessageBytes / 4,
     // An effect may hold a value of its command twice, as a row and in an event, and escapes each copy once more.
     maxEffectBytes: Math.min(4 * maxCommandBytes + messageOverhead, maxMessageBytes - messageOverhead),
     // A command that blocks the leader for an election timeout would depose one leader after another, and never commit.

@@ -1,9 +1,9 @@
 /** Tests that messages arrive intact and at the right node. */
 
 import type { PeerMessage } from '../../core/messages.ts'
-import { deepCopy, deepFreeze, assert, patternBytes, assertEqual } from '../assert.ts'
+import { deepCopy, deepFreeze, assert, assertEqual, difference } from '../assert.ts'
 import { pairCase, type Peer, transportCase, type TransportCase } from './fixture.ts'
-import { appendMessage, everyMessage, heartbeat, snapshotMessage } from './messages.ts'
+import { appendMessage, everyMessage, heartbeat, proposalMessage, snapshotMessage } from './messages.ts'
 
 const types = [...new Set(everyMessage(1, 2, 3).map(({ type }) => type))]
 
@@ -20,10 +20,21 @@ const variantCases: readonly TransportCase[] = types.map((type) =>
 
 const payloadCases: readonly TransportCase[] = [
   pairCase('delivers a 1 MiB MsgApp intact', async (fixture, node1, node2) => {
-    await fixture.deliver(node1, node2, [appendMessage(1, 2, 1, patternBytes(2 ** 20)), heartbeat(1, 2, 1)])
+    await fixture.deliver(node1, node2, [appendMessage(1, 2, 1, node1.payload(2 ** 20)), heartbeat(1, 2, 1)])
   }),
+  // An entry of a machine may be four times as large as its command. If it cannot be sent, it blocks all later ones.
+  pairCase(
+    'delivers a 4.1 MiB MsgApp, or declares a lower maxMessageBytes',
+    async (fixture, node1, node2) => {
+      node1.skipWithout('request')
+      await fixture.deliver(node1, node2, [appendMessage(1, 2, 1, node1.payload(4.1 * 2 ** 20))])
+    },
+  ),
   pairCase('delivers a 1 MiB snapshot intact', async (fixture, node1, node2) => {
-    await fixture.deliver(node1, node2, [snapshotMessage(1, 2, 1, patternBytes(2 ** 20)), heartbeat(1, 2, 1)])
+    await fixture.deliver(node1, node2, [
+      snapshotMessage(1, 2, 1, node1.payload(2 ** 20)),
+      heartbeat(1, 2, 1),
+    ])
   }),
   transportCase('preserves the original sender of a forwarded message', async (fixture) => {
     const peers = await fixture.peers([1, 2, 3])
@@ -37,6 +48,7 @@ const payloadCases: readonly TransportCase[] = [
   pairCase(
     'preserves the fingerprint and the incarnation of every message',
     async (fixture, node1, node2) => {
+      node1.skipWithout('request')
       for (const fingerprint of [0, 2 ** 52 - 1]) {
         const messages = everyMessage(1, 2, 3).map((message) =>
           Object.assign({ fingerprint, incarnation: fingerprint }, message),
@@ -109,10 +121,44 @@ const routingCases: readonly TransportCase[] = [
     await fixture.until('two messages to arrive at each of two nodes', allArrived, sendAll)
   }),
   pairCase('does nothing for an empty array of messages', async (fixture, node1, node2) => {
-    node1.send([])
     await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
     await fixture.waitQuiet()
-    assertEqual('the number of handler calls on the sender', node1.callCount, 0)
+
+    const { callCount } = node1
+    node1.send([])
+    await fixture.waitQuiet()
+    assertEqual('the number of handler calls on the sender', node1.callCount - callCount, 0)
+  }),
+  pairCase('delivers a MsgProp at most once', async (fixture, node1, node2) => {
+    let sequence = 0
+    const propose = (): void => {
+      for (let i = 0; i < 50; i++) node1.send([proposalMessage(1, 2, ++sequence)])
+    }
+    propose()
+    await fixture.until('a proposal to arrive', () => node2.received.length > 0, propose)
+    await fixture.waitQuiet()
+
+    // The receiver stops before it can acknowledge a proposal, so a transport that retries sends it again.
+    const stops: Promise<void>[] = []
+    node2.onReceive = () => {
+      if (stops.length === 0) stops.push(Promise.resolve().then(() => fixture.stop(node2)))
+    }
+    propose()
+    await fixture.until('another proposal to arrive', () => stops.length > 0, propose)
+    await Promise.all(stops)
+    const restarted = await fixture.start(2)
+    await fixture.deliver(node1, restarted, [heartbeat(1, 2, 1)])
+    await fixture.waitQuiet()
+
+    const proposals = [...node2.received, ...restarted.received].filter(({ type }) => type === 'MsgProp')
+    assert(
+      proposals.every((proposal, i) =>
+        proposals.slice(0, i).every((other) => difference(proposal, other) !== null),
+      ),
+      'each MsgProp to arrive at most once',
+      'a duplicate, which the leader would append again. If the transport cannot avoid that, skip this test, ' +
+        'and set `disableProposalForwarding` on every RawNode or deduplicate commands',
+    )
   }),
 ]
 

@@ -1,7 +1,7 @@
 /** Tests of the parts of `ClusterTransport` that named nodes require: `discover`, `advertisedAddress` and `setPeer`. */
 
+import type { ClusterTransport } from '../../transport/cluster-transport.ts'
 import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'
-import { AbsentPartError } from '../runner.ts'
 import {
   type Outcome,
   pairCase,
@@ -12,27 +12,20 @@ import {
 } from './fixture.ts'
 import { heartbeat } from './messages.ts'
 
-/** A transport that has only some of the parts is incomplete, and fails the test. */
-function missing(transport: Peer['transport'], what: string): Error {
-  if (transport.discover === undefined)
-    return new AbsentPartError('the transport has no `discover`, which named nodes need')
-  return new ConformanceError(`Expected a transport with \`discover\` to have ${what}`)
-}
-
-function addressOf({ transport }: Peer): string {
-  const { advertisedAddress } = transport
-  if (typeof advertisedAddress !== 'string') throw missing(transport, 'an `advertisedAddress` after `start`')
-  return advertisedAddress
+function addressOf(peer: Peer): string {
+  peer.skipWithout('advertisedAddress')
+  return peer.transport.advertisedAddress as string
 }
 
 function discover(
   fixture: TransportFixture,
-  transport: Peer['transport'],
+  peer: Peer,
   address: string,
   signal?: AbortSignal,
   isInvitation?: boolean,
 ): Promise<Outcome> {
-  if (transport.discover === undefined) throw missing(transport, 'a `discover` method')
+  peer.skipWithout('discover')
+  const transport = peer.transport as ClusterTransport
   return fixture.watch(`the discovery of ${address}`, transport.discover(address, signal, isInvitation))()
 }
 
@@ -46,10 +39,11 @@ function assertTransientFailure(situation: string, outcome: Outcome): void {
 export const discoveryCases: readonly TransportCase[] = [
   transportCase('discovers the current description of a node, before and after start', async (fixture) => {
     const [node1] = (await fixture.peers([1, 2], [1])) as readonly [Peer]
+    node1.skipWithout('discover', 'advertisedAddress')
     const node2 = await fixture.open(2)
     const expectDescription = async (description: Uint8Array): Promise<void> => {
       node1.describe = () => description
-      const outcome = await discover(fixture, node2.transport, addressOf(node1))
+      const outcome = await discover(fixture, node2, addressOf(node1))
       assertEqual('the outcome of the discovery', outcome, { response: description })
     }
     await expectDescription(patternBytes(64 * 1024 - 1))
@@ -60,29 +54,27 @@ export const discoveryCases: readonly TransportCase[] = [
     const inviters: (string | undefined)[] = []
     node1.describe = (inviter) => Uint8Array.of(inviters.push(inviter))
     for (const isInvitation of [false, true])
-      await discover(fixture, node2.transport, addressOf(node1), undefined, isInvitation)
+      await discover(fixture, node2, addressOf(node1), undefined, isInvitation)
     assertEqual('the arguments of `describe`', inviters, [undefined, addressOf(node2)])
   }),
   transportCase(
     'fails a discovery as transient if it is aborted, the handler throws or the node is down',
     async (fixture) => {
-      const [node1, { transport }] = (await fixture.peers([1, 2])) as readonly [Peer, Peer]
+      const [node1, node2] = (await fixture.peers([1, 2])) as readonly [Peer, Peer]
       const address = addressOf(node1)
-      assertTransientFailure(
-        'after an abort',
-        await discover(fixture, transport, address, AbortSignal.abort()),
-      )
+      assertTransientFailure('after an abort', await discover(fixture, node2, address, AbortSignal.abort()))
       node1.describe = () => {
         throw new Error('The handler failed')
       }
-      assertTransientFailure('if the handler throws', await discover(fixture, transport, address))
+      assertTransientFailure('if the handler throws', await discover(fixture, node2, address))
       await fixture.stop(node1)
-      assertTransientFailure('if the node is down', await discover(fixture, transport, address))
+      assertTransientFailure('if the node is down', await discover(fixture, node2, address))
     },
   ),
   transportCase('delivers to the advertised address of a node with an id of 48 bits', async (fixture) => {
     const id = 2 ** 48 - 1
     const [node1] = (await fixture.peers([1, id], [1])) as readonly [Peer]
+    node1.skipWithout('setPeer', 'advertisedAddress')
     const joiner = await fixture.open(id)
     joiner.transport.setPeer?.(1, addressOf(node1))
     await joiner.transport.start(id, joiner)
@@ -90,13 +82,13 @@ export const discoveryCases: readonly TransportCase[] = [
       [node1, joiner],
       [joiner, node1],
     ] as const) {
-      if (from.transport.setPeer === undefined) throw missing(from.transport, 'a `setPeer` method')
       from.transport.validateAddress?.(to.id, addressOf(to))
-      from.transport.setPeer(to.id, addressOf(to))
+      from.transport.setPeer?.(to.id, addressOf(to))
       await fixture.deliver(from, to, [heartbeat(from.id, to.id, 1)])
     }
   }),
   pairCase('changes its id if it is started again', async (fixture, node1, node2) => {
+    node2.skipWithout('request', 'discover', 'setPeer', 'advertisedAddress')
     await fixture.deliver(node2, node1, [heartbeat(2, 1, 1)])
     const node3 = new Peer(3, node2.transport, fixture)
     await node3.transport.start(3, node3)

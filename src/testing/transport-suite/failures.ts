@@ -1,6 +1,6 @@
 /** Tests of unreachable peers, full queues, snapshot reports and shutdown. */
 
-import { assert, patternBytes, assertEqual } from '../assert.ts'
+import { assert, assertEqual } from '../assert.ts'
 import { pairCase, type Peer, transportCase, type TransportCase, type TransportFixture } from './fixture.ts'
 import { appendMessage, everyMessage, heartbeat, snapshotMessage } from './messages.ts'
 
@@ -21,6 +21,32 @@ async function expectSnapshotReports(
   assertEqual('the number of snapshotSent calls', snapshots.length, count)
 }
 
+/** Sends more to node 2 than its queue may hold. Returns the number of messages. */
+function overload(fixture: TransportFixture, node1: Peer): number {
+  const data = node1.payload(2 ** 16)
+  const count = Math.ceil(fixture.overloadBytes / data.length)
+  for (let sequence = 1; sequence <= count; sequence++) node1.send([appendMessage(1, 2, sequence, data)])
+  return count
+}
+
+/** Checks that only node 2, which is down, is reported. A transport may report nothing until its queue is full. */
+async function expectUnreachable(fixture: TransportFixture, node1: Peer): Promise<void> {
+  const isReported = (): boolean => node1.unreachables.includes(2)
+  const send = (): void => node1.send([heartbeat(1, 2, 2)])
+  const isReportedEarly = await fixture.occurs(isReported, send)
+  if (!isReportedEarly) overload(fixture, node1)
+  await fixture.until('node 2 to be reported as unreachable', isReported, send)
+  assertEqual('the unreachable peers', [...new Set(node1.unreachables)], [2])
+}
+
+/** Checks the reports of `count` snapshots for node 2, which is down. A transport may queue some until it starts. */
+async function expectSnapshotFailures(fixture: TransportFixture, node1: Peer, count: number): Promise<void> {
+  const areAllReported = await fixture.occurs(() => node1.snapshots.length >= count)
+  for (const report of node1.snapshots) assertEqual('the report', report, { peer: 2, outcome: 'failure' })
+  if (!areAllReported) await fixture.start(2)
+  await expectSnapshotReports(fixture, node1, count)
+}
+
 const peerDownCases: readonly TransportCase[] = [
   transportCase('does not throw when sending to a peer that is down', async (fixture) => {
     const node1 = await startAlone(fixture)
@@ -30,39 +56,29 @@ const peerDownCases: readonly TransportCase[] = [
     }
   }),
   transportCase('reports a peer that is down as unreachable', async (fixture) => {
-    const node1 = await startAlone(fixture)
-    node1.send([heartbeat(1, 2, 1)])
-    await fixture.until(
-      'node 2 to be reported as unreachable',
-      () => node1.unreachables.length > 0,
-      () => node1.send([heartbeat(1, 2, 2)]),
-    )
-    assertEqual('the unreachable peers', [...new Set(node1.unreachables)], [2])
+    await expectUnreachable(fixture, await startAlone(fixture))
   }),
   transportCase('reports only the stopped peer as unreachable', async (fixture) => {
     const [node1, node2, node3] = (await fixture.peers([1, 2, 3])) as readonly [Peer, Peer, Peer]
     await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
     await fixture.deliver(node1, node3, [heartbeat(1, 3, 1)])
+    await fixture.waitQuiet()
+
+    // Earlier reports may be about lost messages, or about a node that had not started yet.
+    node1.unreachables.length = 0
     await fixture.stop(node2)
-    await fixture.until(
-      'node 2 to be reported as unreachable',
-      () => node1.unreachables.includes(2),
-      () => node1.send([heartbeat(1, 2, 2), heartbeat(1, 3, 2)]),
-    )
-    assert(!node1.unreachables.includes(3), 'node 3 not to be reported as unreachable', 'a report')
+    await expectUnreachable(fixture, node1)
   }),
   transportCase('delivers to other peers while one is down', async (fixture) => {
     const [node1, node3] = (await fixture.peers([1, 2, 3], [1, 3])) as readonly [Peer, Peer]
     for (let sequence = 1; sequence <= 20; sequence++) {
-      node1.send([heartbeat(1, 2, sequence), appendMessage(1, 2, sequence, patternBytes(10_000))])
+      node1.send([heartbeat(1, 2, sequence), appendMessage(1, 2, sequence, node1.payload(10_000))])
       await fixture.deliver(node1, node3, [heartbeat(1, 3, sequence)])
     }
   }),
   transportCase('bounds the queue for a peer that is down', async (fixture) => {
     const node1 = await startAlone(fixture)
-    const data = patternBytes(2 ** 16)
-    const count = Math.ceil(fixture.overloadBytes / data.length)
-    for (let sequence = 1; sequence <= count; sequence++) node1.send([appendMessage(1, 2, sequence, data)])
+    const count = overload(fixture, node1)
     const node2 = await fixture.start(2)
     // Wait for a later message, to give any queued ones time to arrive.
     await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
@@ -72,7 +88,7 @@ const peerDownCases: readonly TransportCase[] = [
     )
     assert(
       arrived.size - 1 < count,
-      `fewer than ${count} queued messages of ${data.length} bytes (see option \`overloadBytes\`)`,
+      `fewer than ${count} queued messages, which hold ${fixture.overloadBytes} bytes (see option \`overloadBytes\`)`,
       'all of them once the peer started',
     )
   }),
@@ -84,11 +100,7 @@ const snapshots: readonly TransportCase[] = [
     node1.send([snapshotMessage(1, 2, 1)])
     await expectSnapshotReports(fixture, node1, 1)
     assertEqual('the report', node1.snapshots, [{ peer: 2, outcome: 'finish' }])
-    assertEqual(
-      'whether the snapshot arrived',
-      node2.received.filter(({ type }) => type === 'MsgSnap').length > 0,
-      true,
-    )
+    await fixture.until('the snapshot to arrive', () => node2.received.some(({ type }) => type === 'MsgSnap'))
   }),
   transportCase('reports each of several snapshots once, with its peer', async (fixture) => {
     const [node1] = (await fixture.peers([1, 2, 3])) as readonly [Peer]
@@ -109,16 +121,14 @@ const snapshots: readonly TransportCase[] = [
   transportCase('reports a snapshot for a peer that is down once, as failed', async (fixture) => {
     const node1 = await startAlone(fixture)
     node1.send([snapshotMessage(1, 2, 1)])
-    await expectSnapshotReports(fixture, node1, 1)
-    assertEqual('the report', node1.snapshots, [{ peer: 2, outcome: 'failure' }])
+    await expectSnapshotFailures(fixture, node1, 1)
   }),
   transportCase('reports each snapshot dropped by a full queue', async (fixture) => {
     const node1 = await startAlone(fixture)
-    const data = patternBytes(2 ** 20)
+    const data = node1.payload(2 ** 20)
     const count = Math.min(200, Math.ceil(fixture.overloadBytes / data.length))
     for (let term = 1; term <= count; term++) node1.send([snapshotMessage(1, 2, term, data)])
-    await expectSnapshotReports(fixture, node1, count)
-    assertEqual('the outcomes', [...new Set(node1.snapshots.map(({ outcome }) => outcome))], ['failure'])
+    await expectSnapshotFailures(fixture, node1, count)
   }),
   pairCase('calls snapshotSent only for snapshots', async (fixture, node1, node2) => {
     const others = everyMessage(1, 2, 3).filter(({ type }) => type !== 'MsgSnap')
@@ -140,7 +150,7 @@ const lifecycleCases: readonly TransportCase[] = [
   }),
   transportCase('reports nothing after stop', async (fixture) => {
     const node1 = await startAlone(fixture)
-    node1.send([heartbeat(1, 2, 1), snapshotMessage(1, 2, 1), appendMessage(1, 2, 1, patternBytes(1000))])
+    node1.send([heartbeat(1, 2, 1), snapshotMessage(1, 2, 1), appendMessage(1, 2, 1, node1.payload(1000))])
     await fixture.stop(node1)
     const { callCount } = node1
     await fixture.waitQuiet()

@@ -1,8 +1,8 @@
 import type { NodeId } from '../../core/types.ts'
 import type { ClusterTransport, ClusterTransportHandler } from '../../transport/cluster-transport.ts'
 import type { Transport, TransportMessage } from '../../transport/transport.ts'
-import { ConformanceError, difference, show } from '../assert.ts'
-import type { TestCase } from '../runner.ts'
+import { ConformanceError, difference, patternBytes, show } from '../assert.ts'
+import { AbsentPartError, type TestCase } from '../runner.ts'
 
 /** Creates the transports for one test of {@link transportSuite}. */
 export interface TransportNetwork {
@@ -33,6 +33,9 @@ export interface Timeouts {
 
 export type Outcome = { readonly response: Uint8Array } | { readonly error: unknown }
 
+/** Room for the fields of a message other than its payload. */
+const messageOverhead = 256
+
 /** A node that records every call to its transport handler. */
 export class Peer implements ClusterTransportHandler {
   readonly id: NodeId
@@ -50,6 +53,7 @@ export class Peer implements ClusterTransportHandler {
   readonly unreachables: NodeId[] = []
   readonly snapshots: { readonly peer: NodeId; readonly outcome: string }[] = []
   readonly #fixture: TransportFixture
+  #exitHints = 0
 
   constructor(id: NodeId, transport: Transport, fixture: TransportFixture) {
     this.id = id
@@ -58,7 +62,23 @@ export class Peer implements ClusterTransportHandler {
   }
 
   get callCount(): number {
-    return this.received.length + this.unreachables.length + this.snapshots.length
+    const reports = this.unreachables.length + this.snapshots.length + this.#exitHints
+    return this.received.length + this.requests.length + reports
+  }
+
+  /** Skips the running test unless the transport has all of these optional members. */
+  skipWithout(...members: readonly (keyof ClusterTransport)[]): void {
+    for (const member of members) {
+      if ((this.transport[member] ?? null) !== null) continue
+      const user = member === 'request' ? 'RaftNode' : 'a named node'
+      throw new AbsentPartError(`the transport has no \`${member}\`, which ${user} needs`)
+    }
+  }
+
+  /** Returns a payload of `size` bytes, or fewer if the transport declares a lower limit. */
+  payload(size: number): Uint8Array {
+    const { maxMessageBytes = Infinity } = this.transport
+    return patternBytes(Math.ceil(Math.min(size, maxMessageBytes - messageOverhead)))
   }
 
   send(messages: readonly TransportMessage[]): void {
@@ -83,6 +103,7 @@ export class Peer implements ClusterTransportHandler {
   }
 
   exited(): void {
+    this.#exitHints++
     this.#fixture.checkNotSending(`exited of node ${this.id}`)
   }
 
@@ -148,11 +169,21 @@ export class TransportFixture {
       await this.#hooks.wait(pause)
       elapsed += pause
       sinceRetry += pause
-      if (sinceRetry < this.timeouts.timeoutMs / 8) continue
+      if (sinceRetry < this.timeouts.timeoutMs / 32) continue
       sinceRetry = 0
       if (!condition()) retry()
     }
     this.check()
+  }
+
+  /** Waits up to half the timeout for an event that the contract does not require. Returns whether it occurred. */
+  async occurs(condition: () => boolean, retry: () => void = () => {}): Promise<boolean> {
+    const pause = 4
+    for (let elapsed = 0; elapsed < this.timeouts.timeoutMs / 2 && !condition(); elapsed += pause) {
+      retry()
+      await this.#hooks.wait(pause)
+    }
+    return condition()
   }
 
   /** Returns a function that waits for `promise` to settle. The promise cannot be awaited directly, because time may be simulated. */

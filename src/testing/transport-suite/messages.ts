@@ -200,6 +200,12 @@ export function heartbeat(from: NodeId, to: NodeId, sequence: number): PeerMessa
   return { type: 'MsgHeartbeat', from, to, term: sequence, commit: 0, context: null }
 }
 
+/** Returns a MsgProp that has a sequence number below 65,536 as its data. */
+export function proposalMessage(from: NodeId, to: NodeId, sequence: number): PeerMessage {
+  const data = Uint8Array.of(sequence >>> 8, sequence)
+  return { type: 'MsgProp', from, to, entries: [{ type: 'EntryNormal', data }] }
+}
+
 /** Returns a MsgApp with one entry. */
 export function appendMessage(from: NodeId, to: NodeId, sequence: number, data: Uint8Array): PeerMessage {
   const entries: readonly Entry[] = [{ type: 'EntryNormal', index: sequence, term: 1, data }]

@@ -1,8 +1,8 @@
 /** Tests of `ClusterTransport.request`. */
 
 import type { NodeId } from '../../core/types.ts'
-import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'
-import { AbsentPartError } from '../runner.ts'
+import type { ClusterTransport } from '../../transport/cluster-transport.ts'
+import { assert, assertEqual, ConformanceError, show } from '../assert.ts'
 import {
   type Outcome,
   type Peer,
@@ -10,17 +10,18 @@ import {
   type TransportCase,
   type TransportFixture,
 } from './fixture.ts'
+import { heartbeat } from './messages.ts'
 
 /** Starts a request. The returned function waits for it to settle. */
 function startRequest(
   fixture: TransportFixture,
-  { transport }: Peer,
+  from: Peer,
   to: NodeId,
   request: Uint8Array,
   signal: AbortSignal = new AbortController().signal,
 ): () => Promise<Outcome> {
-  if (transport.request === undefined)
-    throw new AbsentPartError('the transport has no `request`, which RaftNode needs')
+  from.skipWithout('request')
+  const transport = from.transport as ClusterTransport
   return fixture.watch(`the request to node ${to}`, transport.request(to, request, signal))
 }
 
@@ -48,10 +49,44 @@ function assertUnknownOutcome(outcome: Outcome): void {
 
 const neverRespond = (): Promise<Uint8Array> => new Promise(() => {})
 
+/** Sends a request that the handler never answers, and waits until it has arrived. */
+async function startPendingRequest(
+  fixture: TransportFixture,
+  from: Peer,
+  to: Peer,
+  signal?: AbortSignal,
+): Promise<() => Promise<Outcome>> {
+  const { length } = to.requests
+  to.onRequest = neverRespond
+  const wait = startRequest(fixture, from, to.id, Uint8Array.of(3), signal)
+  await fixture.until('the request to arrive', () => to.requests.length > length)
+  return wait
+}
+
+/** Returns the set of listeners that are added to `signal` from now on, and have yet to be removed. */
+function trackListeners(signal: AbortSignal): ReadonlySet<unknown> {
+  const listeners = new Set<unknown>()
+  const add = signal.addEventListener.bind(signal)
+  const remove = signal.removeEventListener.bind(signal)
+  signal.addEventListener = (...args: Parameters<typeof add>): void => {
+    // The runtime removes a listener that has its own signal. The `fetch` of Node.js removes its listener during
+    // garbage collection, which a test cannot wait for.
+    const hasOwnSignal = typeof args[2] === 'object' && 'signal' in args[2]
+    const isFromFetch = new Error('stack trace').stack?.includes('undici') === true
+    if (!hasOwnSignal && !isFromFetch) listeners.add(args[1])
+    add(...args)
+  }
+  signal.removeEventListener = (...args: Parameters<typeof remove>): void => {
+    listeners.delete(args[1])
+    remove(...args)
+  }
+  return listeners
+}
+
 export const requestCases: readonly TransportCase[] = [
   transportCase('matches concurrent requests of up to 1.1 MiB with their responses', async (fixture) => {
     const [node1, node2] = await startPair(fixture)
-    const requests = [0, 1, 256, 1_153_434].map(patternBytes)
+    const requests = [0, 1, 256, 1_153_434].map((size) => node1.payload(size))
     const waiters = requests.map((request) => startRequest(fixture, node1, 2, request))
     for (const [i, wait] of waiters.entries())
       assertEqual('the outcome of an echoed request', await wait(), { response: requests[i] })
@@ -67,7 +102,9 @@ export const requestCases: readonly TransportCase[] = [
     }
     startRequest(fixture, node1, 2, Uint8Array.of(5))
     await fixture.until('the first request to arrive', () => received.length > 0)
-    await startRequest(fixture, node1, 2, Uint8Array.of(6))()
+    const outcome = await startRequest(fixture, node1, 2, Uint8Array.of(6))()
+    assertEqual('the outcome of the second request', outcome, { response: Uint8Array.of(6) })
+    await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
     assertEqual('the requests that the handler has kept', received, [Uint8Array.of(5), Uint8Array.of(6)])
   }),
   transportCase('fails a request whose handler throws, without retrying it', async (fixture) => {
@@ -83,25 +120,58 @@ export const requestCases: readonly TransportCase[] = [
     const outcome = await startRequest(fixture, node1, 2, Uint8Array.of(4), AbortSignal.abort())()
     assert('error' in outcome, 'the request to fail', 'a response')
   }),
-  transportCase('fails a pending request when it is aborted or either node stops', async (fixture) => {
-    const [node1, original] = await startPair(fixture)
-    const expectFailure = async (
-      from: Peer,
-      to: Peer,
-      cause: () => unknown,
-      signal?: AbortSignal,
-    ): Promise<void> => {
-      const { length } = to.requests
-      to.onRequest = neverRespond
-      const wait = startRequest(fixture, from, to.id, Uint8Array.of(3), signal)
-      await fixture.until('the request to arrive', () => to.requests.length > length)
-      await cause()
-      assertUnknownOutcome(await wait())
-    }
+  transportCase('fails a pending request when it is aborted or the sender stops', async (fixture) => {
+    const [node1, node2] = await startPair(fixture)
     const controller = new AbortController()
-    await expectFailure(node1, original, () => controller.abort(), controller.signal)
-    await expectFailure(node1, original, () => fixture.stop(original))
+    const aborted = await startPendingRequest(fixture, node1, node2, controller.signal)
+    controller.abort()
+    assertUnknownOutcome(await aborted())
+
+    const stopped = await startPendingRequest(fixture, node1, node2)
+    await fixture.stop(node1)
+    assertUnknownOutcome(await stopped())
+  }),
+  transportCase('does not repeat a pending request when its recipient restarts', async (fixture) => {
+    const [node1, node2] = await startPair(fixture)
+    const controller = new AbortController()
+    const wait = await startPendingRequest(fixture, node1, node2, controller.signal)
+    await fixture.stop(node2)
+    const restarted = await fixture.start(2)
+    await fixture.deliver(node1, restarted, [heartbeat(1, 2, 1)])
+    await fixture.waitQuiet()
+    assertEqual('the number of handler calls', node2.requests.length + restarted.requests.length, 1)
+
+    // A transport without connections does not notice that the response is lost.
+    controller.abort()
+    assertUnknownOutcome(await wait())
+  }),
+  transportCase('never delivers a request that has failed with `mayHaveArrived: false`', async (fixture) => {
+    const [node1] = (await fixture.peers([1, 2], [1])) as readonly [Peer]
+    const controller = new AbortController()
+    const wait = startRequest(fixture, node1, 2, Uint8Array.of(7), controller.signal)
+    await fixture.waitQuiet()
+    controller.abort()
+    const outcome = await wait()
+    assert('error' in outcome, 'the request to a node that is down to fail', 'a response')
+
     const node2 = await fixture.start(2)
-    await expectFailure(node2, node1, () => fixture.stop(node2))
+    await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
+    await fixture.waitQuiet()
+    if (node2.requests.length > 0) assertUnknownOutcome(outcome)
+  }),
+  transportCase('does not reuse the buffer of a response', async (fixture) => {
+    const [node1] = await startPair(fixture)
+    const first = await startRequest(fixture, node1, 2, Uint8Array.of(8))()
+    await startRequest(fixture, node1, 2, Uint8Array.of(9))()
+    assertEqual('the outcome of the first request', first, { response: Uint8Array.of(8) })
+  }),
+  transportCase('stops listening to the signal of a settled request', async (fixture) => {
+    const [node1, node2] = await startPair(fixture)
+    const { signal } = new AbortController()
+    const listeners = trackListeners(signal)
+    await startRequest(fixture, node1, 2, Uint8Array.of(1), signal)()
+    node2.onRequest = () => Promise.reject(new Error('The handler failed'))
+    await startRequest(fixture, node1, 2, Uint8Array.of(2), signal)()
+    await fixture.until('the listeners of the signal to be removed', () => listeners.size === 0)
   }),
 ]

@@ -11,7 +11,7 @@ export interface TransportSuiteOptions extends TransportHooks {
   /** Your test runner's `test` or `it` function. */
   readonly test: TestFunction
   /**
-   * Reasons for skipping tests, keyed by test name. The tests of an absent `request` or `discover` are skipped without an entry.
+   * Reasons for skipping tests, keyed by test name. The tests of absent optional members are skipped without an entry.
    */
   readonly skip?: Readonly<Record<string, string>> | undefined
   /**
@@ -41,7 +41,8 @@ const cases: readonly TransportCase[] = [
 /**
  * Registers tests of the `Transport` and `ClusterTransport` contracts. The tests tolerate lost,
  * duplicated and reordered messages, and fail on any that are altered or misrouted. Snapshots and requests
- * between running nodes must arrive.
+ * between running nodes must arrive. A transport that can repeat a MsgProp skips the test
+ * `delivers a MsgProp at most once`; see `Transport` for what its users must do.
  *
  * @example
  * ```ts

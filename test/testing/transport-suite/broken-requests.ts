@@ -46,8 +46,39 @@ class SerializesRequests extends FakeTransport {
   }
 }
 
+class LeaksListeners extends FakeTransport {
+  override request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    signal?.addEventListener('abort', () => {}, { once: true })
+    return super.request(to, request, signal)
+  }
+}
+
+class ReusesResponseBuffer extends FakeTransport {
+  readonly #buffer = new Uint8Array(2 ** 21)
+
+  override async request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    const response = await super.request(to, request, signal)
+    this.#buffer.set(response)
+    return this.#buffer.subarray(0, response.length)
+  }
+}
+
+class KeepsFailedRequests extends FakeTransport {
+  override request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    const retry = (): void => {
+      if (this.network.running.has(to)) super.request(to, request).catch(() => {})
+      else if (this.handler !== null) this.schedule(retry)
+    }
+    const mayHaveArrived = this.network.running.has(to)
+    return super.request(to, request, signal).catch(() => {
+      this.schedule(retry)
+      throw Object.assign(new Error('failed'), { mayHaveArrived })
+    })
+  }
+}
+
 const handlerThrows = 'fails a request whose handler throws, without retrying it'
-const pending = 'fails a pending request when it is aborted or either node stops'
+const pending = 'fails a pending request when it is aborted or the sender stops'
 
 export const brokenRequests: readonly BrokenTransport[] = [
   [
@@ -59,6 +90,18 @@ export const brokenRequests: readonly BrokenTransport[] = [
     'sends one request at a time',
     SerializesRequests,
     'completes a request while an earlier one is being handled',
+  ],
+  ['leaks abort listeners', LeaksListeners, 'stops listening to the signal of a settled request'],
+  ['reuses its response buffer', ReusesResponseBuffer, 'does not reuse the buffer of a response'],
+  [
+    'repeats a request after it reconnects',
+    KeepsFailedRequests,
+    'does not repeat a pending request when its recipient restarts',
+  ],
+  [
+    'leaves a failed request in its queue',
+    KeepsFailedRequests,
+    'never delivers a request that has failed with `mayHaveArrived: false`',
   ],
   ['retries requests', RetriesRequests, handlerThrows],
   ['claims that a handled request never arrived', ClaimsNoArrival, handlerThrows],

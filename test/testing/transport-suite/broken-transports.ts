@@ -178,7 +178,39 @@ class HintsFromSend extends FakeTransport {
   }
 }
 
+class RepeatsMessages extends FakeTransport {
+  override receive(message: PeerMessage): void {
+    super.receive(message)
+    super.receive(message)
+  }
+}
+
+class RepeatsAfterReconnect extends FakeTransport {
+  #last: { readonly target: FakeTransport; readonly message: PeerMessage } | null = null
+
+  protected override deliver(message: PeerMessage): void {
+    const target = this.network.running.get(message.to)
+    if (this.#last?.message.to === message.to && this.#last.target !== target)
+      target?.receive(this.#last.message)
+    if (target !== undefined) this.#last = { target, message }
+    super.deliver(message)
+  }
+}
+
+class HasUndeclaredLimit extends FakeTransport {
+  override receive(message: PeerMessage): void {
+    if (encodeMessage(message).length <= 4 * 2 ** 20) super.receive(message)
+  }
+}
+
 export const brokenTransports: readonly BrokenTransport[] = [
+  ['repeats every message', RepeatsMessages, 'delivers a MsgProp at most once'],
+  ['repeats a message after it reconnects', RepeatsAfterReconnect, 'delivers a MsgProp at most once'],
+  [
+    'has an undeclared limit of 4 MiB',
+    HasUndeclaredLimit,
+    'delivers a 4.1 MiB MsgApp, or declares a lower maxMessageBytes',
+  ],
   ['reuses its receive buffer', ReusesReceiveBuffer, 'does not reuse the buffer of a received message'],
   ['calls exited from send', HintsFromSend, 'never calls a handler synchronously from send'],
   ['clears the high bit of bytes', AltersBytes, 'delivers every variant of MsgReadIndex intact'],

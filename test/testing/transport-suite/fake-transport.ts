@@ -79,15 +79,16 @@ export class FakeTransport implements ClusterTransport {
   }
 
   request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
-    return new Promise((resolve, reject) => {
+    const settled = new AbortController()
+    return new Promise<Uint8Array>((resolve, reject) => {
       signal?.throwIfAborted()
-      signal?.addEventListener('abort', () => reject(new Error('aborted')))
+      signal?.addEventListener('abort', () => reject(new Error('aborted')), { signal: settled.signal })
       this.failOnStop.push(reject)
       const target = this.network.running.get(to)
       if (target === undefined || target.handler === null) return reject(new Error('not running'))
       target.failOnStop.push(reject)
       target.handler.handleRequest(this.self, request).then(resolve, reject)
-    })
+    }).finally(() => settled.abort())
   }
 
   /** The network routes by id. */
