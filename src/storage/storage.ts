@@ -28,6 +28,8 @@ export interface WriteBatch {
  * - **Ordered.** When a batch is durable, so are all earlier ones, whatever their `mustSync`.
  * - **Fail-stop.** If a write fails, throw and let the node stop. Do not retry: the data is unknown after a failed fsync.
  *   The error may be of any class.
+ * - **Validating.** An invalid batch, or an index that `createSnapshot` or `compact` does not allow, changes
+ *   nothing. It is not a failed write, so the storage remains usable.
  *
  * The payloads of entries and snapshots are shared with the node in both directions. A storage may keep them, but must never
  * modify, reuse or transfer them. Each may be a view of a larger `ArrayBuffer`, all of which a structured clone would copy, so

@@ -3,12 +3,14 @@
 import { storageSuite, type TestFunction, transportSuite } from 'quorate/testing'
 import { brokenContents } from './storage-suite/broken-contents.ts'
 import { brokenDisks } from './storage-suite/broken-disks.ts'
+import { brokenLoaders } from './storage-suite/broken-loaders.ts'
 import { brokenLogs } from './storage-suite/broken-logs.ts'
 import { brokenMetadata } from './storage-suite/broken-metadata.ts'
 import { brokenSnapshotStores } from './storage-suite/broken-snapshot-stores.ts'
 import { brokenSnapshots } from './storage-suite/broken-snapshots.ts'
 import { brokenWrites } from './storage-suite/broken-writes.ts'
 import { hooksFor } from './storage-suite/journal-storage.ts'
+import { plainHooks } from './storage-suite/plain-storage.ts'
 import { brokenDiscovery } from './transport-suite/broken-discovery.ts'
 import { brokenReports } from './transport-suite/broken-reports.ts'
 import { brokenRequests } from './transport-suite/broken-requests.ts'
@@ -35,6 +37,12 @@ const storages = [
   detectedBy,
 ])
 
+const loaders = brokenLoaders.map(([bug, load, detectedBy]): BrokenImplementation => [
+  `a storage that ${bug}`,
+  (test) => storageSuite({ test, ...plainHooks('Storage', load), seeds: [1] }),
+  detectedBy,
+])
+
 const transports = [...brokenTransports, ...brokenReports, ...brokenRequests, ...brokenDiscovery].map(
   ([bug, Broken, detectedBy]): BrokenImplementation => [
     `a transport that ${bug}`,
@@ -52,4 +60,4 @@ const transports = [...brokenTransports, ...brokenReports, ...brokenRequests, ..
   ],
 )
 
-export const brokenImplementations: readonly BrokenImplementation[] = [...storages, ...transports]
+export const brokenImplementations: readonly BrokenImplementation[] = [...storages, ...loaders, ...transports]

@@ -12,6 +12,7 @@ import {
   type MinimalStorage,
   synchronousStorage,
 } from './storage-suite/minimal-storage.ts'
+import { plainHooks } from './storage-suite/plain-storage.ts'
 
 type Open = (disk: Disk, wait: () => Promise<void>) => MinimalStorage
 
@@ -83,6 +84,10 @@ async function isolateFollower(cluster: TestCluster, storage: MinimalStorage): P
   await leader.propose('a')
   await leader.snapshot()
 }
+
+describe.each(['Storage', 'AsyncStorage'] as const)('the smallest %s', (kind) => {
+  storageSuite({ test, ...plainHooks(kind), seeds: [1] })
+})
 
 describe.each<[string, Open]>([
   ['synchronous writes', synchronousStorage],

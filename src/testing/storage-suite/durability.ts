@@ -9,6 +9,7 @@ import {
   bytes,
   contentsOf,
   entriesOf,
+  entry,
   entryVariants,
   fill,
   filledState,
@@ -32,11 +33,8 @@ function survivesRestart(
     async run(fixture) {
       let storage = await fixture.open()
       await prepare(storage)
-      const before = deepCopy(contentsOf(storage))
-      storage = await fixture.reopen(storage)
-      assertEqual('the storage after a restart', contentsOf(storage), before)
-      storage = await fixture.reopen(storage)
-      assertEqual('the storage after a second restart', contentsOf(storage), before)
+      storage = await fixture.reopenUnchanged(storage)
+      await fixture.reopenUnchanged(storage)
     },
   }
 }
@@ -67,6 +65,10 @@ const restartCases: readonly StorageCase[] = [
     storage.compact(6)
     await write(storage, syncBatch)
   }),
+  survivesRestart('keeps a created snapshot across a restart, without a later batch', async (storage) => {
+    await fill(storage)
+    await storage.writeSnapshot(8, joint, patternBytes(2 ** 20))
+  }),
   survivesRestart('keeps the position of a fully compacted log across a restart', async (storage) => {
     await fill(storage)
     await write(storage, { hardState: { term: 4, vote: 2, commit: 9 } })
@@ -89,6 +91,15 @@ const restartCases: readonly StorageCase[] = [
     ])
     assertEqual('the terms', contentsOf(storage).terms, [0, 1, 2, 3])
     assertEqual('snapshot()', storage.snapshot(), { ...snapshotAt(2, 2, joint), data: new Uint8Array() })
+  }),
+  survivesRestart('does not let a small write overtake a large one', async (storage) => {
+    // Each pair has its own index, so that a later pair cannot hide a wrong order.
+    const large = patternBytes(2 ** 16)
+    const batches = Array.from({ length: 30 }, (_, i) => [
+      { entries: [entry(i + 1, 2 * i + 1, large)] },
+      { entries: [entry(i + 1, 2 * i + 2)] },
+    ])
+    await Promise.all(batches.flat().map((batch) => write(storage, batch)))
   }),
   survivesRestart('compacts while a later snapshot is being written', async (storage) => {
     await fill(storage)

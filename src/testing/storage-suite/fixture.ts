@@ -1,7 +1,8 @@
 import { toAsyncStorage } from '../../node/api/options.ts'
 import type { AsyncStorage, Storage, WriteBatch } from '../../storage/storage.ts'
-import { ConformanceError } from '../assert.ts'
+import { assertEqual, ConformanceError, deepCopy } from '../assert.ts'
 import type { TestCase } from '../runner.ts'
+import { contentsOf, write } from './helpers.ts'
 
 /** The hooks through which {@link storageSuite} manages the storage under test. */
 export interface StorageHooks<S extends Storage | AsyncStorage> {
@@ -47,6 +48,25 @@ export class StorageFixture {
     return this.#track(await (reopen as NonNullable<typeof reopen>)(this.#untrack(storage)))
   }
 
+  /** Reopens a storage whose writes are all synced, and asserts that its contents are the same. */
+  async reopenUnchanged(storage: AsyncStorage): Promise<AsyncStorage> {
+    const before = deepCopy({ ...contentsOf(storage), metadata: storage.metadata() })
+    const reopened = await this.reopen(storage)
+    const after = { ...contentsOf(reopened), metadata: reopened.metadata() }
+    assertEqual('the storage after a restart', after, before)
+    return reopened
+  }
+
+  /**
+   * Syncs and reopens the storage, if there is a hook for that. Many storages serve their reads from memory,
+   * so only a restart shows what they have stored.
+   */
+  async verifyStored(storage: AsyncStorage): Promise<AsyncStorage> {
+    if (this.#hooks.reopen === undefined) return storage
+    await write(storage, {})
+    return this.reopenUnchanged(storage)
+  }
+
   async crash(storage: AsyncStorage): Promise<AsyncStorage> {
     const { crash } = this.#hooks
     return this.#track(await (crash as NonNullable<typeof crash>)(this.#untrack(storage)))
@@ -83,10 +103,17 @@ export class StorageFixture {
 
 export type StorageCase = TestCase<StorageFixture>
 
-/** Returns a test of one empty storage. */
+/** Returns a test of one empty storage. What `check` writes must also survive a restart. */
 export function storageCase(
   name: string,
   check: (storage: AsyncStorage) => Promise<void> | void,
 ): StorageCase {
-  return { name, run: async (fixture) => check(await fixture.open()) }
+  return {
+    name,
+    async run(fixture) {
+      const storage = await fixture.open()
+      await check(storage)
+      await fixture.verifyStored(storage)
+    },
+  }
 }

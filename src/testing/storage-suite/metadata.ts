@@ -46,6 +46,17 @@ export const metadataCases: readonly StorageCase[] = [
     },
   },
   {
+    name: 'keeps binary and empty metadata across a restart',
+    needs: 'reopen',
+    async run(fixture) {
+      let storage = await fixture.open()
+      for (const data of [patternBytes(32 * 1024), new Uint8Array()]) {
+        await storage.writeMetadata(data)
+        storage = await fixture.reopenUnchanged(storage)
+      }
+    },
+  },
+  {
     name: 'keeps the metadata after a power loss',
     needs: 'crash',
     async run(fixture) {

@@ -86,8 +86,10 @@ const dataCases: readonly StorageCase[] = [
 /** The limits of 31-, 32-, 48- and 53-bit integers. */
 const edges = [2 ** 31, 2 ** 32, 2 ** 48, Number.MAX_SAFE_INTEGER - 20]
 
-const integerCases: readonly StorageCase[] = edges.map((edge) =>
-  storageCase(`round-trips indexes and terms near ${edge}`, async (storage) => {
+const integerCases: readonly StorageCase[] = edges.map((edge) => ({
+  name: `round-trips indexes and terms near ${edge}`,
+  async run(fixture) {
+    let storage = await fixture.open()
     const before = edge - 3
     const entries: readonly Entry[] = entriesOf(
       [before, edge - 1, edge - 1, edge, edge, edge + 1],
@@ -100,6 +102,7 @@ const integerCases: readonly StorageCase[] = edges.map((edge) =>
     assertEqual('lastIndex()', storage.lastIndex(), before + 6)
     assertEqual('entries()', storage.entries(before + 1, before + 7, Infinity), entries)
     assertEqual(`term(${edge})`, storage.term(edge), edge - 1)
+    storage = await fixture.verifyStored(storage)
 
     const confState = members([edge, edge + 1])
     const created = await storage.writeSnapshot(edge, confState, bytes('own'))
@@ -110,7 +113,8 @@ const integerCases: readonly StorageCase[] = edges.map((edge) =>
     assertEqual(`term(${edge - 1}) after compaction`, storage.term(edge - 1), 'compacted')
     await write(storage, { entries: entriesOf([edge + 2], edge + 2) })
     assertEqual('lastIndex() after overwriting the tail', storage.lastIndex(), edge + 2)
-  }),
-)
+    await fixture.verifyStored(storage)
+  },
+}))
 
 export const payloadCases: readonly StorageCase[] = [...dataCases, ...integerCases]

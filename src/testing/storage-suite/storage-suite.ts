@@ -6,6 +6,7 @@ import { appendCases } from './append.ts'
 import { StorageFixture, type StorageCase, type StorageHooks } from './fixture.ts'
 import { durabilityCases } from './durability.ts'
 import { clusterCases } from './cluster.ts'
+import { largeLogCases } from './large-logs.ts'
 import { metadataCases } from './metadata.ts'
 import { payloadCases } from './payloads.ts'
 import { randomCases } from './model.ts'
@@ -41,12 +42,13 @@ const cases: readonly StorageCase[] = [
   ...snapshotStoreCases,
   ...randomCases,
   ...durabilityCases,
+  ...largeLogCases,
   ...clusterCases,
 ]
 
 /**
  * Registers tests of the `Storage` or `AsyncStorage` contract. They cannot make a write fail, or verify that a sync
- * reaches the physical disk.
+ * reaches the physical disk. Without the crash hooks, they cannot see a missing transaction, sync or `await`.
  *
  * @example
  * ```ts
