@@ -44,16 +44,15 @@ function resultOf<T>(request: IDBRequest): Promise<T> {
   })
 }
 
-/** Reads must be synchronous, so the base class serves them from memory. It gets each write once that is durable. */
-export class IndexedDbStorage extends MemStorage implements AsyncStorage {
+/** An `AsyncStorage` on IndexedDB. */
+export class IndexedDbStorage implements AsyncStorage {
   readonly #database: IDBDatabase
-  /** Gets each write at once, and so rejects an invalid one before it is stored. */
-  readonly #accepted = new MemStorage()
+  /** Serves the reads, which must be synchronous. It gets each write first, and so rejects an invalid one. */
+  readonly #log = new MemStorage()
   /** Orders the writes. After a failure, it rejects all later ones. */
   #lastWrite = Promise.resolve()
 
   private constructor(database: IDBDatabase) {
-    super()
     this.#database = database
   }
 
@@ -68,9 +67,18 @@ export class IndexedDbStorage extends MemStorage implements AsyncStorage {
     const [state] = await resultOf<State[]>(transaction.objectStore('state').getAll())
     const encoded = await resultOf<Uint8Array[]>(transaction.objectStore('entries').getAll())
     const entries = encoded.map(decodeEntry)
-    if (state !== undefined) for (const log of [storage, storage.#accepted]) load(log, state, entries)
+    if (state !== undefined) load(storage.#log, state, entries)
     return storage
   }
+
+  readonly hardState = () => this.#log.hardState()
+  readonly confState = () => this.#log.confState()
+  readonly firstIndex = () => this.#log.firstIndex()
+  readonly lastIndex = () => this.#log.lastIndex()
+  readonly term = (index: number) => this.#log.term(index)
+  readonly entries = (lo: number, hi: number, maxSize: number) => this.#log.entries(lo, hi, maxSize)
+  readonly snapshot = () => this.#log.snapshot()
+  readonly metadata = () => this.#log.metadata()
 
   write(batch: WriteBatch): Promise<void> {
     return this.#write((log) => log.append(batch), batch.entries)
@@ -85,14 +93,12 @@ export class IndexedDbStorage extends MemStorage implements AsyncStorage {
   }
 
   writeMetadata(data: Uint8Array): Promise<void> {
-    const copy = new Uint8Array(data)
-    return this.#write((log) => log.saveMetadata(copy))
+    return this.#write((log) => log.saveMetadata(data))
   }
 
   /** The next write deletes the entries from the database. */
-  override compact(index: number): void {
-    super.compact(index)
-    if (index >= this.#accepted.firstIndex()) this.#accepted.compact(index)
+  compact(index: number): void {
+    this.#log.compact(index)
   }
 
   close(): Promise<void> {
@@ -100,11 +106,11 @@ export class IndexedDbStorage extends MemStorage implements AsyncStorage {
   }
 
   async #write<T>(change: (log: MemStorage) => T, entries: readonly Entry[] = []): Promise<T> {
-    change(this.#accepted)
-    const state = stateOf(this.#accepted)
+    const result = change(this.#log)
+    const state = stateOf(this.#log)
     this.#lastWrite = this.#lastWrite.then(() => this.#commit(state, entries))
     await this.#lastWrite
-    return change(this)
+    return result
   }
 
   #commit(state: State, entries: readonly Entry[]): Promise<void> {

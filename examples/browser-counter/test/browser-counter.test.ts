@@ -35,6 +35,10 @@ test('the storage does not store the buffer around a payload', async () => {
   expect(await evaluate('storedSize()')).toBeLessThan(100)
 })
 
+test('the storage has no method that writes only to memory', async () => {
+  expect(await evaluate('synchronousWrites()')).toEqual([])
+})
+
 test('the transport reports a peer that has exited', async () => {
   expect(await evaluate('exitedPeer()')).toBe(1)
 })

@@ -45,6 +45,12 @@ export async function storedSize(): Promise<number | undefined> {
   return stored?.data.buffer.byteLength
 }
 
+/** Returns the synchronous write methods that the storage has. IndexedDB could not store what they get. */
+export async function synchronousWrites(): Promise<string[]> {
+  const storage = await open()
+  return ['append', 'createSnapshot', 'saveConfState', 'saveMetadata'].filter((name) => name in storage)
+}
+
 /** Stops node 1 once node 2 has heard from it, and resolves with the peer that node 2 reports as exited. */
 export function exitedPeer(): Promise<number> {
   const [first, second] = [new BroadcastTransport('hint'), new BroadcastTransport('hint')]
