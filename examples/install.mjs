@@ -1,7 +1,7 @@
 /**
  * Installs the native modules of the named examples, unless they already load:
  *
- *   node examples/install.mjs sqlite
+ *   node examples/install.mjs sqlite custom-storage
  *
  * A native module may download a binary or need a compiler, so the root `npm ci` leaves them out. Exits with 2 if an
  * example cannot be installed.
@@ -11,7 +11,10 @@ import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 
 /** For each example, a program that fails unless its module was built for this version of Node.js. */
-const probes = new Map([['sqlite', "new (require('better-sqlite3'))(':memory:')"]])
+const probes = new Map([
+  ['sqlite', "new (require('better-sqlite3'))(':memory:')"],
+  ['custom-storage', "require('classic-level')"],
+])
 
 for (const name of process.argv.slice(2)) {
   const probe = probes.get(name)

@@ -37,6 +37,7 @@ const steps = [
       'src/tsconfig.core.json',
       'test/support/browser/tsconfig.json',
       'examples/browser-counter/tsconfig.json',
+      'examples/custom-storage/tsconfig.json',
       'examples/apps/visualizer/tsconfig.json',
     ].map((config) => `${tsc} ${config}`),
   ],

@@ -21,7 +21,7 @@ test('the root install runs no script that compiles or downloads', () => {
   expect(scripted.filter((path) => !harmless.has(path))).toEqual([])
 })
 
-test.each(['.', 'examples/sqlite', 'tools/docs'])(
+test.each(['.', 'examples/custom-storage', 'examples/sqlite', 'tools/docs'])(
   'the lock file in %s records no download addresses, so that it works with any registry',
   (folder) => {
     expect(find(folder, ({ resolved, link }) => resolved !== undefined && link !== true)).toEqual([])

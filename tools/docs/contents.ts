@@ -34,7 +34,10 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
       'examples',
       'README raw-service/README shop/README sqlite/README apps/kv/README apps/kv/deploy/README',
     ),
-    Integrations: under('examples', 'metrics/README custom-transport/README many-groups/README'),
+    Integrations: under(
+      'examples',
+      'metrics/README custom-storage/README custom-transport/README many-groups/README',
+    ),
     Applications: under('examples', 'scenarios/README apps/console/README apps/visualizer/README'),
   },
 }
