@@ -71,14 +71,14 @@ export class IndexedDbStorage implements AsyncStorage {
     return storage
   }
 
-  readonly hardState = () => this.#log.hardState()
-  readonly confState = () => this.#log.confState()
-  readonly firstIndex = () => this.#log.firstIndex()
-  readonly lastIndex = () => this.#log.lastIndex()
-  readonly term = (index: number) => this.#log.term(index)
-  readonly entries = (lo: number, hi: number, maxSize: number) => this.#log.entries(lo, hi, maxSize)
-  readonly snapshot = () => this.#log.snapshot()
-  readonly metadata = () => this.#log.metadata()
+  readonly hardState = this.#log.hardState.bind(this.#log)
+  readonly confState = this.#log.confState.bind(this.#log)
+  readonly firstIndex = this.#log.firstIndex.bind(this.#log)
+  readonly lastIndex = this.#log.lastIndex.bind(this.#log)
+  readonly term = this.#log.term.bind(this.#log)
+  readonly entries = this.#log.entries.bind(this.#log)
+  readonly snapshot = this.#log.snapshot.bind(this.#log)
+  readonly metadata = this.#log.metadata.bind(this.#log)
 
   write(batch: WriteBatch): Promise<void> {
     return this.#write((log) => log.append(batch), batch.entries)

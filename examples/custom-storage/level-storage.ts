@@ -48,14 +48,14 @@ export class LevelStorage implements AsyncStorage {
     return storage
   }
 
-  readonly hardState = () => this.#log.hardState()
-  readonly confState = () => this.#log.confState()
-  readonly firstIndex = () => this.#log.firstIndex()
-  readonly lastIndex = () => this.#log.lastIndex()
-  readonly term = (index: number) => this.#log.term(index)
-  readonly entries = (lo: number, hi: number, maxSize: number) => this.#log.entries(lo, hi, maxSize)
-  readonly snapshot = () => this.#log.snapshot()
-  readonly metadata = () => this.#log.metadata()
+  readonly hardState = this.#log.hardState.bind(this.#log)
+  readonly confState = this.#log.confState.bind(this.#log)
+  readonly firstIndex = this.#log.firstIndex.bind(this.#log)
+  readonly lastIndex = this.#log.lastIndex.bind(this.#log)
+  readonly term = this.#log.term.bind(this.#log)
+  readonly entries = this.#log.entries.bind(this.#log)
+  readonly snapshot = this.#log.snapshot.bind(this.#log)
+  readonly metadata = this.#log.metadata.bind(this.#log)
 
   async write(batch: WriteBatch): Promise<void> {
     this.#log.append(batch)
@@ -85,8 +85,12 @@ export class LevelStorage implements AsyncStorage {
     this.#log.compact(index)
   }
 
-  close(): Promise<void> {
-    return this.#lastWrite.finally(() => this.#database.close())
+  async close(): Promise<void> {
+    try {
+      await this.#lastWrite
+    } finally {
+      await this.#database.close()
+    }
   }
 
   /** Atomically applies `operations`, stores the state, and deletes the entries that have left the log. */

@@ -95,8 +95,8 @@ test('awaits asynchronous hooks and propagates their errors', async () => {
         log.push('create')
         return new JournalStorage()
       },
-      reopen: () => Promise.reject(new Error('the disk is gone')),
-      crash: hooks.crash,
+      reopen: hooks.reopen,
+      crash: () => Promise.reject(new Error('the disk is gone')),
       crashDuring: hooks.crashDuring,
       destroy: async () => {
         await wait()
@@ -145,7 +145,7 @@ test('both suites report passes, failures and skips under node:test', () => {
   expect(output).toMatch(/^ *not ok \d+ - bad$/m)
   expect(output).toMatch(/ConformanceError|ERR_CONFORMANCE/)
   expect(count('pass')).toBeGreaterThan(150)
-  expect(count('skipped')).toBe(76)
+  expect(count('skipped')).toBe(90)
   expect(count('fail')).toBeGreaterThan(5)
 })
 

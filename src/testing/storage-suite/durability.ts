@@ -94,8 +94,8 @@ const restartCases: readonly StorageCase[] = [
   }),
   survivesRestart('does not let a small write overtake a large one', async (storage) => {
     // Each pair has its own index, so that a later pair cannot hide a wrong order.
-    const large = patternBytes(2 ** 16)
-    const batches = Array.from({ length: 30 }, (_, i) => [
+    const large = patternBytes(2 ** 14)
+    const batches = Array.from({ length: 150 }, (_, i) => [
       { entries: [entry(i + 1, 2 * i + 1, large)] },
       { entries: [entry(i + 1, 2 * i + 2)] },
     ])
