@@ -113,6 +113,7 @@ export const requiredCoverage = [
   // Recovery.
   'recovery of a bare quorum',
   'recovery from a partial configuration change',
+  'election with a stalled state machine',
   'shrunk to a single voter',
   'stable leader while other nodes flap',
 ] as const

@@ -5,6 +5,7 @@ import type { SimNode } from './env/node.ts'
 import type { Rng } from '../common/env/rng.ts'
 import { runPartialConfChange } from './faults/partial-conf-change.ts'
 import { runStaleLeaseRead } from './faults/stale-lease-read.ts'
+import { runStalledApply } from './faults/stalled-apply.ts'
 import type { Simulation } from './simulation.ts'
 
 /** The second phase of a run: stops fault injection and checks liveness in a series of scenarios. */
@@ -32,6 +33,9 @@ export class RecoveryPhase {
     this.#liveness.awaitRecovery(() => this.#liveness.reconcileNodes())
     const { bareQuorum, partialConfChanges, toOneVoter } = sim.config.recovery
     if (bareQuorum) this.#checkBareQuorum(this.#rng.fork('bare quorum'))
+    // A synchronous Ready loop sends nothing while it waits for its state machine, not even a vote.
+    if (bareQuorum && sim.config.raft.asyncStorageWrites)
+      runStalledApply(sim, this.#liveness, this.#rng.fork('stalled apply'))
     // The fork labels are arbitrary, but changing one changes the run that a seed produces.
     for (let i = 0; i < partialConfChanges; i++)
       runPartialConfChange(sim, this.#liveness, this.#rng.fork('hearsay', i))

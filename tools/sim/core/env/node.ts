@@ -39,6 +39,7 @@ export class SimNode {
   #isWorkScheduled = false
   #pausedUntil: Micros = -1
   #stalledUntil: Micros = -1
+  #isApplyStalled = false
   #missedTicks = 0
   /** Input received during a pause, handled on resume. */
   #inbox: (() => void)[] = []
@@ -136,6 +137,12 @@ export class SimNode {
   /** Delays the completion of syncs for `micros`. */
   stall(micros: Micros): void {
     this.#stalledUntil = Math.max(this.#stalledUntil, this.#world.scheduler.now + micros)
+  }
+
+  /** Suspends or resumes the apply queue of a node with asynchronous writes. */
+  setApplyStalled(isStalled: boolean): void {
+    this.#isApplyStalled = isStalled
+    this.#wake()
   }
 
   /** Ends a pause. With leases, missed ticks run first so that an expired lease cannot serve a read. */
@@ -318,6 +325,7 @@ export class SimNode {
       hasCrashed,
       maybeCrash,
       remainingStall: () => Math.max(0, this.#stalledUntil - world.scheduler.now),
+      isApplyStalled: () => this.#isApplyStalled,
       schedule: (micros, run) => {
         const slowed = Math.max(micros, Math.min(micros * this.slowdown, maxSlowedDelay))
         world.scheduler.after(slowed, () => {

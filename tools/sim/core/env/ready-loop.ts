@@ -39,6 +39,7 @@ export interface Process {
   maybeCrash(site: CrashSite): boolean
   /** Returns the remaining duration of a disk stall. */
   remainingStall(): Micros
+  isApplyStalled(): boolean
   hasCrashed(): boolean
   /** Sends messages in order. The process may crash between two of them. */
   send(messages: readonly PeerMessage[]): void
@@ -154,7 +155,8 @@ export class AsyncLoop implements Loop {
     while (
       !process.hasCrashed() &&
       this.#writes.length < maxPendingWrites &&
-      this.#applies.length < 8 &&
+      // A node that took no Readys during a stall could not vote.
+      (this.#applies.length < 8 || process.isApplyStalled()) &&
       process.raw.hasReady()
     ) {
       const ready = process.raw.ready()
@@ -205,7 +207,7 @@ export class AsyncLoop implements Loop {
   #startApply(): void {
     const process = this.#process
     const next = this.#applies[0]
-    if (this.#isApplying || next === undefined) return
+    if (this.#isApplying || next === undefined || process.isApplyStalled()) return
     this.#isApplying = true
     process.schedule(applyTime(process), () => {
       this.#applies.shift()
