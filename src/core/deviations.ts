@@ -55,6 +55,12 @@ export const allDeviations = {
    */
   keepElectionTimer: true,
   /**
+   * Liveness. A voter whose campaign is refused at its election timeout forgets its leader (ADR 0004).
+   * etcd/raft only restarts the timer, so the voter ignores vote requests as if the leader were active.
+   * Test: features/voter-that-cannot-campaign.test.ts
+   */
+  forgetLeaderOnTimeout: true,
+  /**
    * Liveness. Appends, heartbeats and vote requests with a stale term receive a response with the current term
    * (figure 2). etcd/raft ignores MsgVote, and also the others unless `preVote` or `checkQuorum` is set.
    * Test: raft/step.test.ts

@@ -110,7 +110,7 @@ export interface RaftOptions {
   readonly stepDownOnRemoval?: boolean | undefined
   /**
    * Election priority, a safe integer. A voter rejects a candidate of lower priority, unless the candidate's log is
-   * more up to date or the election is a leadership transfer (thesis §3.10).
+   * more up to date, the voter cannot campaign itself, or the election is a leadership transfer (thesis §3.10).
    * @defaultValue 0
    */
   readonly priority?: number | undefined

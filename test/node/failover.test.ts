@@ -1,5 +1,6 @@
 import type { TransportMessage } from 'quorate'
-import { expect } from 'vitest'
+import { startTestCluster } from 'quorate/testing'
+import { expect, test } from 'vitest'
 import { clusterTest, ListMachine, type TestCluster } from '../support/driver-cluster.ts'
 
 const timing = { heartbeatIntervalMs: 100, electionTimeoutMs: 1000 }
@@ -100,4 +101,58 @@ clusterTest('sequential writes wait for one sync each, on any member', async (cl
   }
   // A member also has writes of its own now and then.
   expect(syncs.join('')).toMatch(/^1*2?1*$/)
+})
+
+test.each([1, 2, 3, 4])(
+  'a voter whose apply is stalled before a membership change votes, with seed %d',
+  async (seed) => {
+    let stalledName: unknown = null
+    let resume!: () => void
+    const resumed = new Promise<void>((resolve) => (resume = resolve))
+    const cluster = await startTestCluster({
+      seed,
+      stateMachine: (name) => ({
+        apply: () => (name === stalledName ? resumed : undefined),
+        snapshot: () => new Uint8Array(),
+        restore() {},
+      }),
+    })
+    try {
+      await cluster.advance(2000)
+      const leader = await cluster.leader()
+      const [stalled, healthy] = cluster.nodes.filter((node) => node !== leader)
+      stalledName = stalled?.name
+      await leader.propose(1)
+      await cluster.addNode({ role: 'learner' })
+      await cluster.advance(300)
+
+      cluster.network.isolate(leader.name)
+      await cluster.advance(2500)
+
+      expect(healthy?.status().role).toBe('leader')
+    } finally {
+      resume()
+      await cluster.stop()
+    }
+  },
+)
+
+clusterTest('the priority of a voter that cannot campaign does not delay the election', async (cluster) => {
+  class StalledMachine extends ListMachine {
+    override apply(command: unknown): unknown {
+      return cluster.sleep(command === 'slow' ? 5000 : 0).then(() => super.apply(command))
+    }
+  }
+  const leader = await cluster.bootstrap(3, timing)
+  await cluster.restart(2, { machine: () => new StalledMachine(), raft: { priority: 1 } })
+  await cluster.sleep(300)
+  await leader.propose('slow')
+  await cluster.join(4, 'learner')
+  await cluster.sleep(1000)
+
+  cluster.crash(1, true)
+  await cluster.sleep(150)
+
+  expect(cluster.node(3).status().role).toBe('leader')
+  expect(await cluster.converged()).toEqual(['slow'])
 })

@@ -88,13 +88,16 @@ export function requestVotes(raft: Raft, self: Candidate | PreCandidate): void {
 /** Responds to a vote or pre-vote request. Neither node has to be in the other's configuration (thesis §4.2.2). */
 export function handleVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): void {
   const preVote = m.type === 'MsgPreVote'
+  const { priority } = raft.options
+  // A node that cannot campaign must not block an election with its priority. The priorities are compared
+  // first, because the second check reads all unapplied entries.
+  const usesPriority = priority > m.priority && campaignRefusal(raft, 'timeout') === null
   const refusal = decideVote(m, {
     ownTerm: raft.term,
     vote: raft.vote,
     leader: leaderOf(raft),
     ownLast: { term: raft.log.lastTerm, index: raft.log.lastIndex },
-    // A node that cannot become leader must not block an election with its priority.
-    ownPriority: isPromotable(raft) ? raft.options.priority : -Infinity,
+    ownPriority: usesPriority ? priority : -Infinity,
   })
   if (refusal !== null) return rejectVote(raft, m, refusal)
   // A grant carries the requested term. Otherwise a pre-candidate would discard it as stale.

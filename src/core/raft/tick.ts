@@ -31,7 +31,12 @@ function tickCandidate(raft: Raft, candidate: Candidate): void {
 function onElectionTimeout(raft: Raft): void {
   if (!isPromotable(raft)) return
   raft.electionElapsed = 0
-  hup(raft, 'timeout')
+  const refusal = hup(raft, 'timeout')
+
+  // A node ignores vote requests while it knows a leader and its timer has recently restarted (thesis
+  // §4.2.3). If a voter that cannot campaign remembered a crashed leader, it would ignore requests again
+  // after each timeout, and a quorum that needs its vote could stay without a leader.
+  if (refusal !== null && raft.options.deviations.forgetLeaderOnTimeout) becomeFollower(raft, raft.term, null)
 }
 
 function tickLeader(raft: Raft, leader: Leader): void {
