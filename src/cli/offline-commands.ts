@@ -51,10 +51,8 @@ export const offlineCommands: Commands = {
         throw usageError(
           `${directory} is the log of a member. Pass the member's \`directory\`, without a log`,
         )
-      if (existsSync(log)) {
-        assertUnlocked(log)
+      if ((await stateOfLog(log)) === 'used')
         throw usageError(`${directory} already has a log. Move ${log} away, or choose another directory`)
-      }
       if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
         throw usageError(`Expected a backup file and then a directory, but ${file} is not a file`)
       const info = await readBackup(file, 'Verifying', terminal, verifyBackup)
@@ -62,16 +60,14 @@ export const offlineCommands: Commands = {
         `${name} will be the only member of a new cluster named "${cluster}". Every write after ${new Date(info.createdAt).toISOString()} (index ${info.index}) will be lost. The old members must not be running.`,
         values.yes === true,
       )
+
+      await removeEmptyLog(log)
       try {
         await readBackup(file, 'Restoring', terminal, (backup) =>
           restoreBackup({ name, cluster, directory, backup }),
         )
       } catch (error) {
-        // The log did not exist before, and is incomplete, unless another process has created it in the meantime.
-        if (
-          ['ERR_BACKUP', 'ERR_WAL_FULL', 'ABORT_ERR'].includes(String((error as NodeJS.ErrnoException).code))
-        )
-          await rm(log, { recursive: true, force: true })
+        await removeEmptyLog(log).catch(() => {})
         throw error
       }
       return {
@@ -116,6 +112,19 @@ function inspectDirectory(path: string, options: InspectOptions): Promise<Inspec
   const log = existsSync(join(path, 'raft')) ? join(path, 'raft') : path
   assertUnlocked(log)
   return inspect(nodeFileSystem, log, options)
+}
+
+/** A damaged log counts as used. Throws if the log is in use. */
+async function stateOfLog(log: string): Promise<'absent' | 'empty' | 'used'> {
+  if (!existsSync(join(log, manifestFile))) return 'absent'
+  const { lastEntry } = await inspectDirectory(log, {})
+  return lastEntry?.index === 0 ? 'empty' : 'used'
+}
+
+/** A restore that fails or is killed leaves a log without entries, which must not block the next attempt. */
+async function removeEmptyLog(log: string): Promise<void> {
+  const state = await stateOfLog(log)
+  if (state === 'empty') await rm(log, { recursive: true })
 }
 
 function nextSteps(name: string): string[] {

@@ -13,6 +13,7 @@ import * as restore from '../node/operations/restore.ts'
 import { nodeFileSystem } from '../storage/fs/node-fs.ts'
 import { runAsync } from '../storage/fs/steps.ts'
 import type { AsyncStorage, Storage } from '../storage/storage.ts'
+import { verifySnapshot } from '../storage/verify-snapshot.ts'
 import type { WalStorage } from '../storage/wal/wal-storage.ts'
 import { type DirectoryOptions, directoryOptionNames, openStorage, toWalOptions } from './directory.ts'
 import { recordFile, writeRecord } from './member-record.ts'
@@ -73,7 +74,7 @@ export async function restoreBackup(
  *
  * @throws OptionsError if `acceptDataLoss` is not `true`, or the directory has no log
  * @throws UsageError if the member is not in the last configuration of its own log
- * @throws WalError if the directory is in use, or belongs to another member or cluster
+ * @throws WalError if the directory is in use, is damaged, or belongs to another member or cluster
  */
 export async function recoverCluster(
   options:
@@ -82,6 +83,7 @@ export async function recoverCluster(
 ): Promise<void> {
   if (hasStorage(options)) {
     const { storage, ...rest } = options
+    await assertIntact(storage)
     return recovery.recoverCluster(storage, rest)
   }
   assertKnownOptions('options', options, [...directoryOptionNames, 'acceptDataLoss'])
@@ -107,11 +109,12 @@ export async function recoverCluster(
  * ```
  *
  * @throws OptionsError if the directory has no log
- * @throws WalError if the directory is in use, or belongs to another member or cluster
+ * @throws WalError if the directory is in use, is damaged, or belongs to another member or cluster
  */
 export async function inspectLog(options: DirectoryOptions | StorageOptions): Promise<recovery.LogSummary> {
   if (hasStorage(options)) {
     assertKnownOptions('options', options, ['storage'])
+    await assertIntact(options.storage)
     return recovery.inspectLog(options.storage)
   }
   assertKnownOptions('options', options, directoryOptionNames)
@@ -142,10 +145,21 @@ async function withStorage<Value>(
   assertKeepsOwner(walOptions.directory)
   const storage = await openStorage(walOptions)
   try {
+    if (mode === 'existing') await assertIntact(storage)
     return await action(storage)
   } finally {
     await storage.close()
   }
+}
+
+/**
+ * A recovered member has no peer from which to repair itself. With a damaged snapshot it could not start, and
+ * the operator may by then have emptied the directories of the others.
+ */
+async function assertIntact(storage: AsyncStorage | Storage): Promise<void> {
+  const snapshot = storage.snapshot()
+  if (storage.snapshotStore !== undefined && isObject(snapshot))
+    await verifySnapshot(storage.snapshotStore, snapshot)
 }
 
 /** The service could not open the files that root has created in its directory. */

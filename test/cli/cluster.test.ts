@@ -4,7 +4,10 @@ import { readdirSync, statSync, truncateSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { stripVTControlCharacters } from 'node:util'
+import { writeFile } from 'node:fs/promises'
+import { restoreBackup } from 'quorate/node'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { decodeBackup, encodeBackup } from '../../src/node/snapshots/backup-format.ts'
 import { commands } from '../../src/cli/run.ts'
 import { bootstrapCluster, counter, freeAddress, Member, type Node, untilMembers } from '../server/nodes.ts'
 import { type CommandOptions, quorate, runCommand } from '../support/command.ts'
@@ -291,4 +294,27 @@ test('has help with an example for each command, in 80 columns', async () => {
     ])
     expect(widest(out)).toBeLessThanOrEqual(80)
   }
+})
+
+test('a refused or interrupted restore does not block the next one', async () => {
+  const node = await (await Member.create('a')).open()
+  await node.propose(7)
+  const [file, later] = ['backup', 'later'].map((name) => join(temporaryDirectory(), name)) as [
+    string,
+    string,
+  ]
+  await writeFile(file, node.backup())
+  const { info, data } = await decodeBackup(node.backup())
+  await writeFile(later, encodeBackup({ ...info, formatLevel: 99 }, data))
+  const member = await Member.create('z')
+  const { directory } = member
+  const run = at(member)
+
+  expect((await run(`restore ${later} ${directory} --name z -y`)).error).toContain('99')
+  expect(readdirSync(directory)).toEqual([])
+
+  // This leaves the same files as a command that is killed.
+  await expect(restoreBackup({ name: 'misspelled', directory, backup: [] })).rejects.toThrow('it is empty')
+  expect(await run(`restore ${file} ${directory} --name z -y`)).toMatchObject({ code: 0 })
+  expect(await (await member.open()).read(null)).toBe(7)
 })

@@ -212,3 +212,24 @@ clusterTest('a timer is refused if the effect of its retry might not fit', async
   await cluster.sleep(100)
   expect(failing(cluster, 2)?.count).toBe(1)
 })
+
+for (const when of ['before', 'during'])
+  clusterTest(
+    `a timer that is set ${when} a stop fires while the leader waits for a task`,
+    async (cluster) => {
+      const on = await start(cluster, { alarms })
+      const set = () => on(2).alarms.set('lease', { afterMs: 2000 })
+      cluster.node(1).whileLeader(() => cluster.sleep(60_000))
+      await cluster.sleep(100)
+
+      let setAt = when === 'before' ? await set() : null
+      const stopped = cluster.node(1).stop({ timeoutMs: 20_000 })
+      await cluster.sleep(500)
+      setAt ??= await set()
+
+      const [fired] = await take(on(2).alarms.watch(), 1)
+      expect(fired!.event.elapsed - setAt).toBeLessThan(2100)
+      expect(cluster.node(1).status().role).toBe('leader')
+      await stopped
+    },
+  )

@@ -1,9 +1,12 @@
 /** Backup, restore and recovery on real directories. */
 
-import { createReadStream, createWriteStream, readdirSync } from 'node:fs'
+import { createReadStream, createWriteStream, readdirSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
+import { WalStorage } from 'quorate/wal'
+import { crc32 } from '../../src/codec/crc32.ts'
+import { encodeUint32 } from '../../src/common/chunks.ts'
 import { MemStorage } from 'quorate'
 import { inspectLog, recoverCluster, restoreBackup, verifyBackup } from 'quorate/node'
 import { expect, test } from 'vitest'
@@ -94,4 +97,38 @@ test('the same functions work on a storage in place of a directory', async () =>
 
   await expect(inspectLog({ storage, directory: 'data' })).rejects.toMatchObject({ option: 'directory' })
   await expect(inspectLog({ storage: 'data' as never })).rejects.toMatchObject({ option: 'storage' })
+})
+
+test('inspection and recovery refuse a damaged snapshot, and change nothing', async () => {
+  const a = await Member.create('a')
+  const node = await a.open()
+  await node.propose(5)
+  await node.snapshot()
+  await node.stop()
+  const snapshots = join(a.directory, 'raft', 'snapshots')
+  for (const file of readdirSync(snapshots)) truncateSync(join(snapshots, file), 10)
+  const corrupt = { code: 'ERR_WAL_CORRUPT' }
+
+  await expect(inspectLog(locate(a))).rejects.toMatchObject(corrupt)
+  await expect(recoverCluster({ ...locate(a), acceptDataLoss: true })).rejects.toMatchObject(corrupt)
+
+  const storage = await WalStorage.open({
+    directory: join(a.directory, 'raft'),
+    cluster: 'quorate',
+    node: 'a',
+  })
+  await expect(inspectLog({ storage })).rejects.toMatchObject(corrupt)
+  await expect(recoverCluster({ storage, acceptDataLoss: true })).rejects.toMatchObject(corrupt)
+  expect(storage.hardState()?.term).toBe(node.status().term)
+  await storage.close()
+})
+
+test.each(['{', '\xff', 'null', '{}', '{"index":"1"}'])('refuses the backup header %j', async (text) => {
+  const header = Buffer.from(text, 'latin1')
+  const crc = encodeUint32(crc32(header))
+  const backup = [Buffer.from('QRTB\x03'), encodeUint32(header.length), header, crc, encodeUint32(0), crc]
+  const error = { code: 'ERR_BACKUP', message: expect.stringContaining('its header') }
+
+  await expect(verifyBackup(backup)).rejects.toMatchObject(error)
+  await expect(restoreBackup({ storage: new MemStorage(), backup })).rejects.toMatchObject(error)
 })

@@ -59,7 +59,7 @@ export class LeaderWork {
 
   #start(): () => void {
     const removeTask = this.#environment.leaderTasks.add(({ signal }) => this.#run(signal), {
-      ignoresSplit: true,
+      isInternal: true,
     })
     // After a restart of all members, elapsed time continues from the last command. Without one at each stop, a timer on an
     // idle node would never fire if the node is restarted more often. Followers send it too, because the leader may stop last.

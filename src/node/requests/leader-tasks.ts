@@ -24,7 +24,11 @@ export type LeaderTask = (leadership: Leadership) => unknown
 
 interface Registration {
   readonly task: LeaderTask
-  readonly ignoresSplit: boolean
+  /**
+   * Whether the task is the library's own, which fires timers and runs migrations. It continues during a split
+   * and while a stopping leader waits for the application, or no lease would expire in that time.
+   */
+  readonly isInternal: boolean
   /** The latest run, until it is aborted. */
   run: { readonly term: Term; readonly controller: AbortController } | null
   /** Whether the promise of the latest run has yet to settle. */
@@ -46,25 +50,22 @@ export class LeaderTasks {
   readonly #options: Options
   readonly #parts: Parts
   readonly #registrations = new Set<Registration>()
-  /** The runs whose promises have not settled. */
+  /** The runs of the application's tasks whose promises have not settled. */
   #running = 0
-  #isClosed = false
+  #isStopping = false
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
-    parts.lifecycle.onStopped(() => this.#close())
+    parts.lifecycle.onStopped(() => this.#registrations.forEach((registration) => this.#remove(registration)))
   }
 
   /** Returns a function that aborts the task and removes it. */
-  add(task: LeaderTask, { ignoresSplit = false }: { ignoresSplit?: boolean } = {}): () => void {
-    const registration: Registration = { task, ignoresSplit, run: null, isRunning: false, startAt: -Infinity }
+  add(task: LeaderTask, { isInternal = false }: { isInternal?: boolean } = {}): () => void {
+    const registration: Registration = { task, isInternal, run: null, isRunning: false, startAt: -Infinity }
     this.#parts.tasks.wake()
-    if (!this.#isClosed) this.#registrations.add(registration)
-    return () => {
-      this.#registrations.delete(registration)
-      abort(registration)
-    }
+    if (isInternal || !this.#isStopping) this.#registrations.add(registration)
+    return () => this.#remove(registration)
   }
 
   /** Starts and aborts tasks. Part of each pass. */
@@ -72,7 +73,7 @@ export class LeaderTasks {
     if (this.#registrations.size === 0) return
     const establishedTerm = this.#establishedTerm()
     for (const registration of this.#registrations) {
-      const term = this.#parts.split.cause === null || registration.ignoresSplit ? establishedTerm : null
+      const term = this.#parts.split.cause === null || registration.isInternal ? establishedTerm : null
       if (registration.run?.term === term) continue
       abort(registration)
       // Runs of one task never overlap, and an abort listener may have removed it.
@@ -81,16 +82,16 @@ export class LeaderTasks {
     }
   }
 
-  /** Aborts all tasks, starts no more, and waits up to `timeoutMs` for their runs to end. */
+  /** Aborts the application's tasks, starts no more, and waits up to `timeoutMs` for their runs to end. */
   async stop(timeoutMs: number): Promise<void> {
-    this.#close()
+    this.#isStopping = true
+    for (const registration of this.#registrations) if (!registration.isInternal) this.#remove(registration)
     await this.#parts.tasks.waitUpTo(timeoutMs, () => this.#running === 0)
   }
 
-  #close(): void {
-    this.#isClosed = true
-    for (const registration of this.#registrations) abort(registration)
-    this.#registrations.clear()
+  #remove(registration: Registration): void {
+    this.#registrations.delete(registration)
+    abort(registration)
   }
 
   /**
@@ -112,7 +113,7 @@ export class LeaderTasks {
     const { signal } = controller
     registration.run = { term, controller }
     registration.isRunning = true
-    this.#running++
+    if (!registration.isInternal) this.#running++
     try {
       await promiseTry(() => registration.task({ signal, term }))
     } catch (error) {
@@ -124,7 +125,7 @@ export class LeaderTasks {
       abort(registration)
     } finally {
       registration.isRunning = false
-      this.#running--
+      if (!registration.isInternal) this.#running--
       this.#parts.tasks.wake()
     }
   }

@@ -78,7 +78,21 @@ export async function decodeBackup(
   const data = readFrames(reader, prefix.length)
   const first = await data.next()
   if (first.done === true) throw new BackupError('it has no contents')
-  return { info: JSON.parse(decodeText(first.value)) as BackupInfo, data }
+  return { info: decodeInfo(first.value), data }
+}
+
+/** Ignores unknown fields, which a later version may add. */
+function decodeInfo(payload: Uint8Array): BackupInfo {
+  let info: BackupInfo | null
+  try {
+    info = JSON.parse(decodeText(payload)) as BackupInfo | null
+  } catch {
+    throw new BackupError('its header is not valid JSON')
+  }
+
+  for (const field of ['index', 'term', 'version', 'formatLevel', 'bytes', 'createdAt'] as const)
+    if (!Number.isFinite(info?.[field])) throw new BackupError(`its header has no valid \`${field}\``)
+  return info as BackupInfo
 }
 
 async function* readFrames(reader: ChunkReader, start: number): AsyncGenerator<Uint8Array> {

@@ -1,11 +1,12 @@
 /** A read-only report on a log, for operators. It covers everything readable, even in a damaged log. */
 
-import { describeCause, UsageError } from '../../core/errors.ts'
-import type { EntryId, Snapshot } from '../../core/types.ts'
+import { describeCause } from '../../core/errors.ts'
+import type { EntryId } from '../../core/types.ts'
 import { defaultChunkSize, FileSnapshotStore } from '../file-snapshot-store.ts'
 import type { FileSystem } from '../fs/file-system.ts'
 import { secureRandom } from '../fs/random-id.ts'
 import { listDirectory, readFile, runSync, type FileSteps, withFile } from '../fs/steps.ts'
+import { verifySnapshot } from '../verify-snapshot.ts'
 import { decodeManifest, segmentFileName, type Manifest, manifestFile, parseSequence } from './format.ts'
 import { type LogState, type WalOperation, readOperations } from './operations.ts'
 import { recover } from './recovery.ts'
@@ -182,7 +183,8 @@ async function tryRecovery(
       lines.push(
         `torn write at byte ${torn.offset} of ${torn.file}; it was never acknowledged and will be ignored`,
       )
-    if (snapshot !== null) await verifySnapshot(fileSystem, `${directory}/snapshots`, snapshot)
+    if (snapshot !== null)
+      await verifySnapshot(openSnapshotStore(fileSystem, `${directory}/snapshots`), snapshot)
     lines.push('INTACT: the log can be opened')
     return { index: lastIndex, term }
   } catch (error) {
@@ -191,13 +193,7 @@ async function tryRecovery(
   }
 }
 
-/** Opening a log does not read the file of its snapshot, but starting the member does. */
-async function verifySnapshot(fileSystem: FileSystem, directory: string, { data }: Snapshot): Promise<void> {
+function openSnapshotStore(fileSystem: FileSystem, directory: string): FileSnapshotStore {
   const options = { directory, fileSystem, chunkSize: defaultChunkSize, random: secureRandom }
-  try {
-    for await (const _ of FileSnapshotStore.forWal(options, []).read(data));
-  } catch (error) {
-    // The snapshot of a RawNode or of an on-disk state machine need not refer to a file.
-    if (!(error instanceof UsageError)) throw error
-  }
+  return FileSnapshotStore.forWal(options, [])
 }
