@@ -297,7 +297,7 @@ async function handOver(
   const [{ leader, members }] = views
   // With a voter down, the removal may be refused, and must then have changed nothing.
   const areAllUp = members.every(
-    (member) => member.role === 'learner' || views.some((view) => view.name === member.name),
+    (member) => member.role !== 'voter' || views.some((view) => view.name === member.name),
   )
   if (leader === name && areAllUp) await client.call(endpoint, { type: 'transferLeadership' }).catch(() => {})
   return endpoint

@@ -274,11 +274,14 @@ function ofMember(
   }
   const findings: Finding[] = []
   if (health !== 'ready' && health !== 'removed' && health !== 'shut-out') {
-    const { problem, nextStep } = healthFindings[health]
+    // A later release may have more values.
+    const { problem, nextStep } = Object.hasOwn(healthFindings, health)
+      ? healthFindings[health]
+      : { problem: `has the health ${health}`, nextStep: 'Check its log, or upgrade this command.' }
     findings.push({ problem: `${name} ${problem}.`, nextStep })
   }
   if (isLeaving) {
-    const isLast = best.members.every((other) => other.role === 'learner' || other.isLeaving)
+    const isLast = best.members.every((other) => other.role !== 'voter' || other.isLeaving)
     findings.push(
       isLast && role === 'voter'
         ? {

@@ -68,6 +68,22 @@ const leader: Reached = {
 const format = (survey: Survey): string =>
   formatStatus(survey, diagnose(survey, [])).join(' ').replaceAll(/\s+/g, ' ')
 
+test('a member with an unknown health is not ready', () => {
+  const members = [voter, { ...silent, isAlive: true, health: 'disk-full' as never }]
+  const text = format({ views: [{ ...leader, members }], failures: [] })
+  expect(text).toMatch(/DEGRADED.*b has the health disk-full/)
+})
+
+test('a member with an unknown role has no vote', () => {
+  const members = [
+    { ...voter, isLeaving: true },
+    { ...voter, id: 2, name: 'b', role: 'witness' as never },
+  ]
+  expect(format({ views: [{ ...leader, members }], failures: [] })).toContain(
+    'no member that stays has a vote',
+  )
+})
+
 test.each(['x', null])('a joiner with the cluster id %s that responds is not down', (clusterId) => {
   const joiner: Reached = {
     ...leader,

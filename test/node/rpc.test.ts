@@ -74,7 +74,7 @@ describe('errors', () => {
         value: {
           index: 0,
           entrySizes: [],
-          refusals: [['undecodable-command', expect.stringContaining('JSON'), [1]]],
+          refusals: [['undecodable-command', expect.stringContaining('JSON'), [1], 'ERR_REFUSED']],
           evaluationMs: 0,
         },
       })

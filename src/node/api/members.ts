@@ -32,6 +32,11 @@ export function isVoterCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 1
 }
 
+/** A role that a later release has added counts as a learner. */
+export function withKnownRole<T extends Pick<Member, 'role'>>(member: T): T {
+  return member.role === 'voter' ? member : { ...member, role: 'learner' }
+}
+
 /** Validates members from the network. */
 export function isMemberList(value: unknown): boolean {
   const isValid = (member: unknown): boolean => {

@@ -6,8 +6,17 @@ import { HandlerError, type RefusalReason, RefusedError, withoutFix } from '../.
 
 type Issues = UsageError['issues']
 
-/** The operations of a submission that were refused with the same error. */
-export type CommandRefusal = readonly [reason: string, message: string, positions: number[], issues?: Issues]
+/**
+ * The operations of a submission that were refused with the same error. Its `code` gives the class, because a later release
+ * may have more reasons.
+ */
+export type CommandRefusal = readonly [
+  reason: string,
+  message: string,
+  positions: number[],
+  code: string,
+  issues?: Issues,
+]
 
 /** Keeps the response small if every command of a batch is refused. */
 const maxRefusalLength = 300
@@ -18,25 +27,25 @@ const maxRefusalLength = 300
  */
 export function addRefusal(refusals: CommandRefusal[], position: number, error: unknown): number {
   if (error instanceof UsageError && error.issues !== undefined) {
-    refusals.push(['invalid-argument', error.message, [position], error.issues])
+    refusals.push(['invalid-argument', error.message, [position], error.code, error.issues])
     return JSON.stringify(refusals.at(-1)).length
   }
   if (!(error instanceof RefusedError || error instanceof HandlerError)) throw error
   const message = withoutFix(error).slice(0, maxRefusalLength)
   const known = refusals.find((refusal) => refusal[1] === message)
-  if (known === undefined) refusals.push([error.reason, message, [position]])
+  if (known === undefined) refusals.push([error.reason, message, [position], error.code])
   else known[2].push(position)
   return known === undefined ? message.length : 0
 }
 
-export function errorOfRefusal([reason, message, , issues]: CommandRefusal, leader: string): Error {
+export function errorOfRefusal([reason, message, , code, issues]: CommandRefusal, leader: string): Error {
   if (reason === 'invalid-argument') return Object.assign(argumentError(message, '', undefined), { issues })
-  if (reason === 'exception' || reason === 'too-slow') return new HandlerError(reason, message)
+  if (code === 'ERR_HANDLER_FAILED') return new HandlerError(reason as HandlerError['reason'], message)
   return new RefusedError(reason as RefusalReason, message, { leader })
 }
 
 export function isRefusal(item: unknown): boolean {
-  const [reason, message, positions, issues = []] = Array.isArray(item) ? (item as unknown[]) : []
+  const [reason, message, positions, , issues = []] = Array.isArray(item) ? (item as unknown[]) : []
   const hasError = typeof reason === 'string' && typeof message === 'string' && Array.isArray(issues)
   return hasError && Array.isArray(positions) && positions.every(isUint)
 }

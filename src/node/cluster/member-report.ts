@@ -3,7 +3,7 @@
 import type { LogIndex, NodeId } from '../../core/types.ts'
 import { isNodeId, isObject, isUint } from '../../core/validate.ts'
 import type { Health } from '../../common/health.ts'
-import { isMemberList, isMemberName, type Member } from '../api/members.ts'
+import { isMemberList, isMemberName, type Member, withKnownRole } from '../api/members.ts'
 import type { Departure } from '../runtime/lifecycle.ts'
 import { type Incarnation, isIncarnation } from './incarnation.ts'
 import type { Fields } from '../../common/fields.ts'
@@ -49,7 +49,7 @@ export interface MemberReport {
 }
 
 const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolean>> = {
-  // A later release may have more values.
+  // A later release may have more values of `health`, `role` and `departure`.
   health: (value) => typeof value === 'string',
   hasFoundSplit: (value) => value === undefined || value === true,
   incarnation: isIncarnation,
@@ -59,9 +59,9 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
   lag: isUint,
   diskLatencyMs: Number.isFinite,
   isOverloaded: (value) => typeof value === 'boolean',
-  role: (value) => value === 'voter' || value === 'learner',
+  role: (value) => typeof value === 'string',
   zone: (value) => value === null || isMemberName(value),
-  departure: (value) => value === null || value === 'stopping' || value === 'leaving',
+  departure: (value) => value === null || typeof value === 'string',
   isAwaitingVote: (value) => typeof value === 'boolean',
   version: isUint,
   allowedVersion: isUint,
@@ -85,6 +85,16 @@ export function isMemberReport(value: unknown): boolean {
   return (
     isObject(value) && Object.entries(validators).every(([name, isValid]) => isValid((value as Fields)[name]))
   )
+}
+
+/**
+ * Gives the values of a later release their cautious meaning, so that the member is neither promoted nor evicted because
+ * of them. An unknown health is kept for the operator. Like any other except `ready`, it means that the member cannot serve.
+ */
+export function withKnownValues(report: MemberReport): MemberReport {
+  const departure =
+    report.departure === null || report.departure === 'leaving' ? report.departure : 'stopping'
+  return { ...withKnownRole(report), departure }
 }
 
 export function isReportResponse(value: unknown): boolean {
