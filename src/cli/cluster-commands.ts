@@ -220,9 +220,10 @@ export const clusterCommands: Commands = {
     async run(invocation) {
       const isLocal = invocation.values.local === true
       const { client, views } = await connect(invocation)
+      const intact = views.filter(({ name, withoutDirectory }) => !withoutDirectory.includes(name))
       // Some state machines pause their commands during a snapshot, which matters least on a follower.
-      const follower = views.find(({ name, leader, health }) => health === 'ready' && name !== leader)
-      const endpoint = isLocal ? firstEndpoint(client) : (follower ?? views[0]).endpoint
+      const follower = intact.find(({ name, leader, health }) => health === 'ready' && name !== leader)
+      const endpoint = isLocal ? firstEndpoint(client) : (follower ?? intact[0] ?? views[0]).endpoint
       if (!isLocal && views[0].leader === null && views[0].health === 'no-quorum')
         throw new CommandError(
           'ERR_REFUSED',

@@ -18,7 +18,7 @@ export interface Finding {
 export interface Diagnosis {
   /**
    * `degraded`: the cluster serves requests, but has a problem. `unavailable`: no member that responded has a leader.
-   * `split`: those that responded belong to different clusters, or have different histories.
+   * `split`: those that responded belong to different clusters, or have different histories, or a member is `split`.
    */
   readonly verdict: 'healthy' | 'degraded' | 'unavailable' | 'split'
   /** The members according to the most reliable view. A member that has responded has its own health. */
@@ -35,7 +35,7 @@ const maxJobFindings = 10
 const startEmpty = 'with an empty directory, and with a running member in `join`'
 const addAgain = `Stop it. To add it again, start it ${startEmpty}.`
 
-const healthFindings: Readonly<Record<Exclude<Health, 'ready' | 'removed' | 'shut-out'>, Finding>> = {
+const healthFindings: Readonly<Record<Exclude<Health, 'ready'>, Finding>> = {
   starting: {
     problem: 'is starting or catching up',
     nextStep: 'Wait until it is ready. If that takes long, check its log.',
@@ -59,6 +59,8 @@ const healthFindings: Readonly<Record<Exclude<Health, 'ready' | 'removed' | 'shu
     problem: 'refuses all calls, because another cluster has a leader after a restore or recovery',
     nextStep: `${splitAdvice}. The log of the restored or recovered member has the addresses of the old ones.`,
   },
+  removed: { problem: 'has been removed, but is still running', nextStep: addAgain },
+  'shut-out': { problem: 'is shut out', nextStep: 'Check its log.' },
   stopped: { problem: 'has been stopped', nextStep: 'Start it again.' },
 }
 
@@ -91,9 +93,21 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
   // Other advice would rest on the view of one side, and could remove a member that has the only copy of the data.
   const conflicts = [...otherClusters(views), ...ofRolledBackLeader(best, own)]
   if (conflicts.length > 0) return { verdict: 'split', members, findings: conflicts, warnings }
+  const split = members.filter(({ health }) => health === 'split').map(({ name }) => ofHealth(name, 'split'))
+  if (split.length > 0) return { verdict: 'split', members, findings: split, warnings }
+  if (knowsOnlyLeader(best)) {
+    const problem = `${best.name} is still joining, and does not know the state of the other members.`
+    const nextStep = 'Ask another member, with --endpoints.'
+    return { verdict: 'degraded', members, findings: [{ problem, nextStep }], warnings }
+  }
   const rollback = best.leader === null ? ofRollback(ofCluster, members) : []
   if (rollback.length > 0) return { verdict: 'unavailable', members, findings: rollback, warnings }
+  const withoutDirectory = new Set(own.flatMap((view) => view.withoutDirectory))
   const findings = [
+    ...Array.from(withoutDirectory, (name) => ({
+      problem: `The directory of ${name} was deleted or moved, so its backups fail and a restart loses its data.`,
+      nextStep: `If it was moved, move it back. Otherwise run \`quorate backup FILE\`, and then restart ${name} ${startEmpty}. If that backup fails, stop all writes and export the data through the application first.`,
+    })),
     ...copies.map((copy) => ofCopy(copy, members)),
     ...unconfirmed.map((name) => ({
       problem: `${name} does not respond, and the others have not heard from it recently.`,
@@ -101,7 +115,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     })),
     ...(best.leader === null
       ? withoutLeader(best, members)
-      : members.flatMap((member) => ofMember(best, member))),
+      : members.flatMap((member) => ofMember(best, member, ofCluster))),
     ...ofVersions(best),
     ...(best.leader === null ? [] : [...ofVoterCount(best), ...ofJobs(best)]),
   ]
@@ -127,14 +141,18 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
       nextStep:
         'Send fewer requests, or make `apply` or the disks faster. More members do not add capacity for writes.',
     })
-  for (const { name, health } of own)
-    if (health === 'removed')
-      findings.push({
-        problem: `${name} has been removed, but is still running.`,
-        nextStep: addAgain,
-      })
+  for (const { name, health } of own) if (health === 'removed') findings.push(ofHealth(name, health))
   if (best.leader === null) return { verdict: 'unavailable', members, findings, warnings }
   return { verdict: findings.length === 0 ? 'healthy' : 'degraded', members, findings, warnings }
+}
+
+/** A joining member follows its leader before it has received a membership that includes itself. */
+export function knowsOnlyLeader({ name, health, leader, members }: Reached): boolean {
+  return leader !== null && !isExcluded(health) && !members.some((member) => member.name === name)
+}
+
+function isExcluded(health: Health): boolean {
+  return health === 'removed' || health === 'shut-out'
 }
 
 /** Returns a finding if the members that responded do not all belong to one cluster. */
@@ -258,9 +276,18 @@ function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding
   ]
 }
 
+function ofHealth(name: string, health: Exclude<Health, 'ready'>): Finding {
+  // A later release may have more values.
+  const { problem, nextStep } = Object.hasOwn(healthFindings, health)
+    ? healthFindings[health]
+    : { problem: `has the health ${health}`, nextStep: 'Check its log, or upgrade this command.' }
+  return { problem: `${name} ${problem}.`, nextStep }
+}
+
 function ofMember(
   best: Reached,
   { name, role, health, silenceMs, clockOffsetMs, isLeaving }: MemberStatus,
+  views: readonly Reached[],
 ): Finding[] {
   if (health === null) {
     const replace = role === 'voter' ? 'start a member with another name, and then run' : 'run'
@@ -273,13 +300,9 @@ function ofMember(
     ]
   }
   const findings: Finding[] = []
-  if (health !== 'ready' && health !== 'removed' && health !== 'shut-out') {
-    // A later release may have more values.
-    const { problem, nextStep } = Object.hasOwn(healthFindings, health)
-      ? healthFindings[health]
-      : { problem: `has the health ${health}`, nextStep: 'Check its log, or upgrade this command.' }
-    findings.push({ problem: `${name} ${problem}.`, nextStep })
-  }
+  // An excluded process that has responded gets its finding from its own view.
+  const isReported = isExcluded(health) && views.some((view) => view.name === name && view.health === health)
+  if (health !== 'ready' && !isReported) findings.push(ofHealth(name, health))
   if (isLeaving) {
     const isLast = best.members.every((other) => other.role !== 'voter' || other.isLeaving)
     findings.push(

@@ -2,7 +2,7 @@
 
 import type { MemberStatus } from '../node/operations/cluster-status.ts'
 import { isDown, type Reached, type Survey } from './client.ts'
-import type { Diagnosis } from './diagnosis.ts'
+import { type Diagnosis, knowsOnlyLeader } from './diagnosis.ts'
 import { formatBytes, formatDuration, formatTime, plural, style, table, wrap } from './terminal.ts'
 
 const colors = { healthy: 'green', degraded: 'yellow', unavailable: 'red', split: 'red' } as const
@@ -18,7 +18,7 @@ export function formatStatus(
   const tolerance = describeTolerance(views[0], members)
   const summary = {
     healthy: tolerance,
-    degraded: tolerance,
+    degraded: knowsOnlyLeader(views[0]) ? 'The cluster has a leader.' : tolerance,
     unavailable: 'The cluster has no leader, so it cannot serve requests.',
     split: 'The members form separate groups. The view of one of them follows.',
   }[verdict]

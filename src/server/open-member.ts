@@ -34,6 +34,7 @@ import { readRecord, recordFile } from './member-record.ts'
 import { type NetworkOptions, tcpOptionNames, resolveAddresses } from './network.ts'
 import { MemberDirectory } from './repair.ts'
 import { serveClients } from './serve-clients.ts'
+import { watchDirectory } from './watch-directory.ts'
 import { TlsLoader } from '../transport/tcp/tls-files.ts'
 
 type NodeOptions = RaftNodeOptions<never, unknown, never, unknown>
@@ -80,6 +81,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
       await onStopped?.()
     }
   }
+  let isLost = (): boolean => false
   const data = new MemberDirectory({
     path: walOptions.directory,
     name,
@@ -88,6 +90,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     async open() {
       const onWarning = (err: Error): void => void log('warn', err.message, { err })
       const storage = await openStorage({ ...walOptions, onWarning })
+      isLost = () => storage.hasLostDirectory()
       const volatile =
         walOptions.fileSystem === undefined ? volatileFileSystem(walOptions.directory) : undefined
       if (volatile !== undefined) {
@@ -115,6 +118,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
       rejoin,
       onStarted(node) {
         admin.node = node
+        watchDirectory(node, walOptions.directory, () => isLost())
         onStarted(node)
       },
     }

@@ -156,3 +156,17 @@ test('two rolling restarts change the secret, while members join and the command
   await vi.waitFor(async () => expect(await health(next)).toMatchObject({ code: 0 }), 30_000)
   expect((await health(secret)).error).toContain('a different `secret`')
 })
+
+test.each(['\n', '\r\n'])('a final %j in a secret is ignored', async (end) => {
+  const a = await Member.create('a', { secret: secret + end })
+  await a.open()
+  for (const QUORATE_SECRET of [secret, secret + end]) {
+    const result = await runCommand(['member', 'list', '--endpoints', a.address], { env: { QUORATE_SECRET } })
+    expect(result).toMatchObject({ code: 0 })
+  }
+})
+
+test.each([`${'x'.repeat(15)}\n`, `${secret}\n${secret}`])('the secret %j is refused', async (text) => {
+  const a = await Member.create('a', { secret: text })
+  await expect(a.open()).rejects.toThrow('at least 16 characters on one line')
+})

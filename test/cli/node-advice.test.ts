@@ -1,6 +1,6 @@
 /** Brings nodes into each situation that `quorate status` has advice for, and follows that advice. */
 
-import { chownSync, cpSync, mkdtempSync, rmSync } from 'node:fs'
+import { chownSync, cpSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { WalStorage } from 'quorate/wal'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -295,6 +295,37 @@ test.each(['older', 'newer'])(
     expect(await c.instance.read(null)).toBe(kept === 'newer' ? 30 : 100)
   },
 )
+
+test('a member without its directory keeps serving, and the advice restores it', async () => {
+  const cluster = new Deployment()
+  const [a, c] = await cluster.bootstrap('a', 'c', 'd')
+  await a.instance.transferLeadership('a')
+  const problem = 'The directory of c was deleted or moved'
+  const advice = 'If it was moved, move it back. Otherwise run `quorate backup FILE`, and then restart c'
+  const moved = join(temporaryDirectory(), 'moved')
+  renameSync(c.member.directory, moved)
+  await cluster.untilAdvice(problem, advice)
+  expect(c.member.logs.error.join()).toContain('was deleted or moved')
+  // The command would otherwise choose c, as the first follower.
+  await cluster.follow('backup', { FILE: join(temporaryDirectory(), 'backup') })
+  renameSync(moved, c.member.directory)
+  await cluster.untilHealthy()
+
+  // The command now learns of the loss only from the other members.
+  await c.restart({ admin: false })
+  await cluster.untilHealthy()
+  c.emptyDirectory()
+  await cluster.untilAdvice(problem, advice)
+  expect(await cluster.run('status')).toMatch(/^DEGRADED/)
+  await expect(c.instance.backup()[Symbol.asyncIterator]().next()).rejects.toThrow('directory')
+  expect(await c.instance.propose(1)).toMatchObject({ result: 1 })
+  expect(c.instance.health()).toBe('ready')
+
+  await cluster.follow('backup', { FILE: join(temporaryDirectory(), 'backup') })
+  await c.restart({ join: [a.member.address] })
+  await cluster.untilHealthy()
+  expect(await c.instance.read(null)).toBe(1)
+})
 
 test('the advice for a split after a restore leads to one cluster', async () => {
   const cluster = new Deployment()

@@ -5,6 +5,7 @@ import type { Reached, Survey } from '../../src/cli/client.ts'
 import { diagnose } from '../../src/cli/diagnosis.ts'
 import { fromFailure } from '../../src/cli/errors.ts'
 import { formatStatus } from '../../src/cli/status.ts'
+import type { Health } from '../../src/common/health.ts'
 import type { MemberStatus } from '../../src/node/operations/cluster-status.ts'
 
 const voter: MemberStatus = {
@@ -51,6 +52,7 @@ const leader: Reached = {
   lastTerm: 1,
   lastWriteAt: 0,
   rolledBack: [],
+  withoutDirectory: [],
   warnings: [],
   clients: 0,
   toleratesZoneLoss: null,
@@ -111,4 +113,40 @@ test('an overloaded member degrades the cluster', () => {
     format({ views: [{ ...leader, voterCount: 1, members: [{ ...voter, isOverloaded }] }], failures: [] })
   expect(statusOf(false)).toContain('HEALTHY')
   expect(statusOf(true)).toMatch(/DEGRADED.* a leader 1 \S*overloaded/)
+})
+
+const verdicts: Record<Health, string> = {
+  ready: 'healthy',
+  split: 'split',
+  starting: 'degraded',
+  electing: 'degraded',
+  'no-quorum': 'degraded',
+  'disk-stalled': 'degraded',
+  'apply-stalled': 'degraded',
+  'network-stalled': 'degraded',
+  lagging: 'degraded',
+  removed: 'degraded',
+  'shut-out': 'degraded',
+  stopped: 'degraded',
+}
+
+test.each(Object.entries(verdicts) as [Health, string][])(
+  'the health %s gives the verdict %s',
+  (health, verdict) => {
+    const verdictOf = (...views: [Reached, ...Reached[]]) => diagnose({ views, failures: [] }, []).verdict
+    const b = { ...voter, id: 2, name: 'b', address: 'b:7100' }
+    const members = [voter, { ...b, health }]
+    const own = { ...leader, name: 'b', endpoint: b.address, health, members }
+
+    expect(verdictOf({ ...leader, members }), 'only the leader responds').toBe(verdict)
+    expect(verdictOf(own), 'only the member responds').toBe(verdict)
+    expect(verdictOf({ ...leader, members: [voter, b] }, own), 'the leader has an old report').toBe(verdict)
+    expect(verdictOf({ ...own, leader: null })).toBe(health === 'split' ? 'split' : 'unavailable')
+  },
+)
+
+test.each([[[]], [[voter]]])('a joiner that alone responds refers to another member (%#)', (members) => {
+  const out = format({ views: [{ ...leader, name: 'b', health: 'starting', members }], failures: [] })
+  expect(out).toMatch(/DEGRADED.*b is still joining.*Ask another member/)
+  expect(out).not.toContain('tolerates')
 })

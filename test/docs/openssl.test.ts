@@ -1,6 +1,7 @@
 /** Runs the documented commands with the `openssl` on the PATH. */
 
 import { execFileSync } from 'node:child_process'
+import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { NodeId } from 'quorate'
@@ -52,4 +53,14 @@ test('the openssl commands in docs/reference/client.md produce a working certifi
   const client = await connect({ endpoints: [member.address], ...optionsOf('reports') })
   expect(await client.machines.flags.delete('a')).toBe(false)
   await client.close()
+})
+
+// OpenSSL 1.1.1 adds no key identifiers, so only the subject tells the CAs apart during a rotation.
+test('each run of the commands in docs/reference/transport.md gives the CA another subject', () => {
+  const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource('docs/reference/transport.md')) ?? []
+  const [first, second] = [temporaryDirectory(), temporaryDirectory()].map((cwd) => {
+    execFileSync('sh', ['-e'], { cwd, input: commands, stdio: 'pipe' })
+    return new X509Certificate(readFileSync(join(cwd, 'ca.crt'))).subject
+  })
+  expect(first).not.toBe(second)
 })

@@ -252,3 +252,42 @@ describe('reloading', () => {
     expect(a.logs.warn.join()).not.toContain('PRIVATE KEY')
   })
 })
+
+describe('the usages of a certificate', () => {
+  const uri = 'URI:quorate://quorate/a'
+  const serverOnly = { name: 'extKeyUsage', serverAuth: true } as const
+
+  test.each([
+    ['a certificate that allows clientAuth', () => authority.issue(uri, 2, [serverOnly])],
+    [
+      'a certificate that allows serverAuth',
+      () => authority.issue(uri, 2, [{ name: 'extKeyUsage', clientAuth: true }]),
+    ],
+    [
+      'a certificate that allows digitalSignature',
+      () => authority.issue(uri, 2, [{ name: 'keyUsage', keyEncipherment: true, critical: true }]),
+    ],
+    ['a CA that allows clientAuth', async () => (await TestCa.create('servers', [serverOnly])).issue(uri)],
+  ])('a start and a reload require %s', async (message, create) => {
+    const tls = await create()
+    const options = { cluster: 'quorate', listen: { port: 0 } }
+    expect(() => new TcpTransport({ ...options, tls })).toThrow(message)
+    expect(() => new TcpTransport({ ...options, tls: forA }).setTls(tls)).toThrow(message)
+
+    const directory = temporaryDirectory()
+    const a = await Member.create('a', { tls: writeFiles(tls, directory) })
+    await expect(a.open()).rejects.toThrow(message)
+
+    writeFiles(forA, directory)
+    await a.open()
+    writeFiles(tls, directory)
+    await vi.waitFor(() => expect(a.logs.warn.join()).toContain(message), 30_000)
+    const b = await Member.create('b', { tls: writeFiles(forB), join: [a.address] })
+    expect(await (await b.open()).propose(1)).toMatchObject({ result: 1 })
+  })
+
+  test('a certificate without an extended key usage allows all', async () => {
+    const tls = await authority.issue(uri, 2, [{ name: 'keyUsage', digitalSignature: true }])
+    expect(() => new TcpTransport({ cluster: 'quorate', listen: { port: 0 }, tls })).not.toThrow()
+  })
+})

@@ -6,6 +6,8 @@ const algorithms = { keyType: 'ec', curve: 'P-256', algorithm: 'sha256' } as con
 /** The tags of GeneralName (RFC 5280, section 4.2.1.6). */
 const nameTags = { DNS: 2, URI: 6 } as const
 
+type Extensions = NonNullable<NonNullable<Parameters<typeof generate>[1]>['extensions']>
+
 /** A certificate authority in memory. Its own certificate is valid for two days. */
 export class TestCa {
   readonly #ca: { cert: string; key: string }
@@ -15,11 +17,11 @@ export class TestCa {
     this.#ca = { cert, key }
   }
 
-  static async create(name = 'quorate test'): Promise<TestCa> {
+  static async create(name = 'quorate test', usages: Extensions = []): Promise<TestCa> {
     const { cert, private: key } = await generate([{ name: 'commonName', value: name }], {
       ...algorithms,
       ...validity(2),
-      extensions: [{ name: 'basicConstraints', cA: true, critical: true }],
+      extensions: [{ name: 'basicConstraints', cA: true, critical: true }, ...usages],
     })
     return new TestCa(cert, key)
   }
@@ -28,7 +30,11 @@ export class TestCa {
    * Issues credentials for comma-separated subject alternative names, such as `URI:quorate://orders/1, DNS:localhost`.
    * Pass -1 days for an expired certificate.
    */
-  async issue(names: string, days = 2): Promise<TcpTlsOptions> {
+  async issue(
+    names: string,
+    days = 2,
+    usages: Extensions = [{ name: 'extKeyUsage', serverAuth: true, clientAuth: true }],
+  ): Promise<TcpTlsOptions> {
     const altNames = names.split(', ').map((name) => {
       const [, kind, value] = /^(DNS|URI):(.+)$/.exec(name) ?? []
       if (value === undefined) throw new Error(`Expected a name that starts with DNS: or URI:, got '${name}'`)
@@ -38,10 +44,7 @@ export class TestCa {
       ...algorithms,
       ...validity(days),
       ca: this.#ca,
-      extensions: [
-        { name: 'subjectAltName', altNames },
-        { name: 'extKeyUsage', serverAuth: true, clientAuth: true },
-      ],
+      extensions: [{ name: 'subjectAltName', altNames }, ...usages],
     })
     return { ca: this.#ca.cert, cert, key }
   }

@@ -13,6 +13,8 @@ export interface MemberReport {
   readonly health: Health
   /** Present while the member itself finds another cluster with a leader. See `split.ts`. */
   readonly hasFoundSplit?: true | undefined
+  /** Present while the member's data directory is missing. See `server/watch-directory.ts`. */
+  readonly hasLostDirectory?: true | undefined
   readonly incarnation: Incarnation
   /** The wall time at which the cluster was created, as far as the member knows. */
   readonly createdAt: number
@@ -52,6 +54,7 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
   // A later release may have more values of `health`, `role` and `departure`.
   health: (value) => typeof value === 'string',
   hasFoundSplit: (value) => value === undefined || value === true,
+  hasLostDirectory: (value) => value === undefined || value === true,
   incarnation: isIncarnation,
   createdAt: isUint,
   applied: isUint,

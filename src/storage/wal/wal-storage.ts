@@ -78,6 +78,11 @@ export class WalStorage implements AsyncStorage {
     return new WalStorage(await runAsync(resolved.fileSystem, openWal(resolved)))
   }
 
+  /** @internal Returns whether the log is open, and its directory or lock file was deleted or moved. */
+  hasLostDirectory(): boolean {
+    return this.#closing === null && !this.#wal.lock.isHeld()
+  }
+
   metadata(): Uint8Array | null {
     return this.#log.state.metadata
   }

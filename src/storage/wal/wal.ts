@@ -18,6 +18,7 @@ export interface Wal {
   readonly committer: GroupCommitter
   readonly snapshots: FileSnapshotStore
   readonly torn: TornTail | null
+  readonly lock: Pick<DirectoryLock, 'isHeld'>
   /** Closes the segments and releases the lock. */
   readonly release: () => void
 }
@@ -67,7 +68,7 @@ export function* openWal(options: ResolvedWalOptions): FileSteps<Wal> {
       read: new ReadCache(cacheSize / 2, fileSystem, reader, index),
     })
     const committer = new GroupCommitter({ fileSystem, segments, log, directory })
-    return { log, committer, snapshots, torn, release }
+    return { log, committer, snapshots, torn, lock, release }
   } catch (error) {
     release()
     throw toWalError('Cannot open the log', error, directory)

@@ -62,7 +62,7 @@ export class ExpiryMonitor {
 }
 
 /** Returns the certificate and its issuers. Other CAs, such as an old one that remains after a rotation, do not matter. */
-function chainOf({ ca, cert }: TcpTlsOptions): readonly X509Certificate[] {
+export function chainOf({ ca, cert }: TcpTlsOptions): readonly X509Certificate[] {
   const [own, ...others] = [cert, ca]
     .flat()
     .flatMap(splitPem)

@@ -25,6 +25,7 @@ import { TransportContext } from './context.ts'
 import type { Source } from './sources.ts'
 import { PeerStats, type TcpPeerStatus } from './status.ts'
 import { checkName, checkSecure, resolveTcpOptions, type TcpOptions } from './options.ts'
+import { checkUsages } from './certificate-usage.ts'
 import { checkTls, type TcpTlsOptions } from './tls.ts'
 import { connectionError, requestError, notRunningError } from './errors.ts'
 
@@ -65,6 +66,7 @@ export class TcpTransport implements Transport, ClusterTransport {
    */
   constructor(options: TcpOptions) {
     this.#context = new TransportContext(resolveTcpOptions(options))
+    if (options.tls !== undefined) checkUsages(options.tls, 'member')
     this.#inbound = new InboundConnections(this.#context, (id) => this.#statsFor(id))
     this.#context.addresses.onMoved = (id) => this.#peers.get(id)?.redial()
     setMaxListeners(0, this.#stopping.signal)
@@ -272,6 +274,7 @@ export class TcpTransport implements Transport, ClusterTransport {
         'Create the transport with `tls`',
       )
     checkTls(tls)
+    checkUsages(tls, 'member')
     this.#listener?.setTls(tls)
     this.#context.credentials = { ...tls }
   }

@@ -7,6 +7,7 @@ import { setTimeout } from 'node:timers/promises'
 import { describeCause, OptionsError, redacted, unknownOptionError } from '../../core/errors.ts'
 import { assertInteger, isObject } from '../../core/validate.ts'
 import { checkTls, type TcpTlsOptions, validateCertificateName } from './tls.ts'
+import { checkUsages } from './certificate-usage.ts'
 import { ExpiryMonitor, type Log } from './certificate-expiry.ts'
 
 /** The credentials for mutual TLS, each as the path of a PEM file or as PEM text. See docs/reference/transport.md for how to create them. */
@@ -19,7 +20,7 @@ export interface TlsFiles {
   readonly key: string
   /**
    * How often to check the files for changes, in milliseconds. New credentials apply to new connections. Files that are
-   * malformed, or have the wrong key or name, cause a warning, and the previous ones stay in use. A certificate that has
+   * malformed, or have the wrong key, name or usage, cause a warning, and the previous ones stay in use. A certificate that has
    * expired or is from another CA is loaded.
    * @defaultValue 5000
    */
@@ -72,6 +73,7 @@ export class TlsLoader {
     const current = this.#current
     if (current !== null && fileOptions.every((option) => next[option] === current[option])) return current
     checkTls(next)
+    checkUsages(next, this.#name === null ? 'client' : 'member')
     const { subjectAltName = '' } = new X509Certificate(next.cert)
     const error =
       this.#name === null ? null : validateCertificateName(subjectAltName, this.#cluster, this.#name)

@@ -48,7 +48,7 @@ export const sameCredentialsFix = 'Pass the same `secret` on all nodes, or `tls`
 
 /**
  * Derives the pre-shared keys. A recorded handshake allows offline guessing, which scrypt makes expensive.
- * @throws OptionsError if a secret is too short, or the runtime lacks pre-shared keys; the error does not contain it
+ * @throws OptionsError if a secret is too short or has several lines, or the runtime lacks pre-shared keys; the error does not contain it
  */
 export function deriveKeys(option: unknown): Credentials {
   // These runtimes ignore `pskCallback`, so every handshake would fail with a misleading error.
@@ -63,11 +63,14 @@ export function deriveKeys(option: unknown): Credentials {
   const secrets: readonly unknown[] = Array.isArray(option) ? option : [option]
   if (secrets.length === 0 || secrets.length > maxSecrets)
     throw new OptionsError('secret', `a string, or a list of 1 to ${maxSecrets} strings`, redacted)
-  const keys = Array.from(secrets, (secret, index): PresharedKey => {
-    if (typeof secret !== 'string' || secret.length < 16)
+  const keys = Array.from(secrets, (text, index): PresharedKey => {
+    // A secret from a file usually ends with a line break. One with several lines would lock out the
+    // `quorate` command, which reads one secret per line.
+    const secret = typeof text === 'string' ? text.replace(/[\r\n]+$/, '') : ''
+    if (secret.length < 16 || secret.includes('\n'))
       throw new OptionsError(
         secrets === option ? `secret[${index}]` : 'secret',
-        'a string of at least 16 characters',
+        'a string of at least 16 characters on one line',
         redacted,
         'Generate one with `openssl rand -base64 32`',
       )

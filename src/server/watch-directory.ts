@@ -1,0 +1,25 @@
+/**
+ * Reports a data directory that is deleted or moved while its member runs. Writes to the open files still
+ * succeed, so the loss would otherwise show only at the next rotation or restart. The member is not stopped,
+ * because its memory may hold the last copy of the data.
+ */
+
+import type { StartedNode } from '../node/operations/start.ts'
+
+const intervalMs = 2000
+
+/** Polls `isLost` until the node stops. The other members learn the result from this one's reports. */
+export function watchDirectory(node: StartedNode, path: string, isLost: () => boolean): void {
+  if (node.lifecycle.hasStopped()) return
+  const { clock, log } = node.config
+  const message = `the directory ${path} or its lock file was deleted or moved, so a restart may lose this node's data; run \`quorate status\` for advice`
+  const check = (): void => {
+    const hasLostDirectory = isLost()
+    node.reports.provide('hasLostDirectory', () => hasLostDirectory || undefined)
+    if (hasLostDirectory) log('error', message, { path })
+    cancel = clock.setTimer(intervalMs, check)
+  }
+
+  let cancel = clock.setTimer(intervalMs, check)
+  node.lifecycle.onStopped(() => cancel())
+}
