@@ -1,6 +1,12 @@
 import { describe, expect } from 'vitest'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
-import { clusterTest, type NodeOptions, numericIdTest, type TestCluster } from '../support/driver-cluster.ts'
+import {
+  clusterTest,
+  type NodeOptions,
+  numericIdTest,
+  type TestCluster,
+  type TestNode,
+} from '../support/driver-cluster.ts'
 import { VersionedMachine } from '../support/versioned-machine.ts'
 import { inNewSession } from './sessions.ts'
 
@@ -115,6 +121,89 @@ describe('an upgrade', () => {
     await expect(cluster.node(2).activateVersion()).rejects.toMatchObject({ reason: 'version-blocked' })
     expect(await cluster.converged()).toEqual([])
   })
+})
+
+describe('a member that rejoins', () => {
+  const waitMs = 60 * 150
+
+  /** Wipes a member, and crashes it when its old id is removed. The leader restarts before it adds the new one. */
+  async function interruptRejoin(cluster: TestCluster, host: number): Promise<void> {
+    const leader = await cluster.elect(1)
+    const { id, name } = cluster.node(host)
+    cluster.wipe(host)
+    cluster.start(host).catch(() => {})
+    await cluster.until(() => leader.members().every((member) => member.id !== id))
+    cluster.crash(host)
+    await upgrade(cluster, [1])
+    expect((await cluster.elect(2)).members().map((member) => member.name)).not.toContain(name)
+  }
+
+  async function pauseRollout(cluster: TestCluster): Promise<void> {
+    await cluster.bootstrap(3, at(1))
+    await upgrade(cluster, [1, 2])
+  }
+
+  for (const [title, host, size] of [
+    ['a voter', 3, 3],
+    ['a voter whose vote a learner takes', 3, 4],
+    ['a learner', 4, 4],
+  ] as const)
+    clusterTest(`blocks activation as ${title}, under a new leader and after a snapshot`, async (cluster) => {
+      await cluster.bootstrap(3, at(1))
+      if (size === 4) await cluster.start(4)
+      const others = cluster.ids.filter((id) => id !== host)
+      await upgrade(cluster, others)
+      await cluster.sleep(3000)
+      await interruptRejoin(cluster, host)
+      for (const id of others) await cluster.node(id).snapshot()
+      await upgrade(cluster, others)
+
+      for (const id of others) {
+        const node = cluster.node(id)
+        await expect(node.activateVersion({ timeoutMs: 1000 })).rejects.toMatchObject({
+          reason: 'version-blocked',
+        })
+        expect(node.clusterStatus()).toMatchObject({ version: 1, blockedBy: [`n${host}`] })
+      }
+
+      await cluster.start(host)
+      expect(await cluster.converged()).toEqual([])
+      await upgrade(cluster, [host])
+      expect(await cluster.node(1).activateVersion({ timeoutMs: 1000 })).toBe(2)
+    })
+
+  clusterTest('blocks activation by the only other member', async (cluster) => {
+    await cluster.bootstrap(1, at(1))
+    await cluster.join(2, 'learner')
+    await upgrade(cluster, [1])
+    cluster.wipe(2)
+    await cluster.start(2)
+    expect(await cluster.converged()).toEqual([])
+  })
+
+  clusterTest('blocks activation for 60 election timeouts at each rejoin', async (cluster) => {
+    await pauseRollout(cluster)
+    await interruptRejoin(cluster, 3)
+    await cluster.start(3)
+    await cluster.sleep(waitMs)
+
+    await interruptRejoin(cluster, 3)
+    await cluster.sleep(waitMs - 1500)
+    expect(cluster.node(2).status().version).toBe(1)
+    await cluster.sleep(2000)
+    expect(cluster.node(2).status().version).toBe(2)
+  })
+
+  for (const [title, end] of [
+    ['is removed', (node: TestNode) => node.changeMembership({ remove: 'n3' })],
+    ['is revoked', (node: TestNode) => node.revoke('n3')],
+  ] as const)
+    clusterTest(`no longer blocks activation once it ${title}`, async (cluster) => {
+      await pauseRollout(cluster)
+      await interruptRejoin(cluster, 3)
+      await end(cluster.node(1))
+      await cluster.until(() => cluster.node(1).status().version === 2, 1000)
+    })
 })
 
 describe('a new cluster', () => {

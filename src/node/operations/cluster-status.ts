@@ -59,7 +59,7 @@ export interface ClusterStatus {
   readonly formatLevel: number
   /**
    * While a member supports a later version or format level, the names of those that prevent its activation because they are
-   * down or run an earlier one. A member that only has `holdVersion` is not listed.
+   * down, are rejoining or run an earlier one. A member that only has `holdVersion` is not listed.
    */
   readonly blockedBy: readonly string[]
   /** The names that have been revoked. */

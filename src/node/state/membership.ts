@@ -81,6 +81,8 @@ interface ChangeContext {
 
 /** Beyond this number, the oldest evicted member is removed for good. Every node must use the same value. */
 const maxEvicted = 1000
+/** Beyond this number, the oldest incomplete rejoin is forgotten. Every node must use the same value. */
+const maxRejoining = 1000
 
 /** The membership as of an applied index. It is immutable. */
 export interface Membership {
@@ -93,6 +95,8 @@ export interface Membership {
   readonly mostVoters?: number
   /** The names of the voters that have lost their storage, until a member with that name votes again. */
   readonly vacancies: ReadonlySet<string>
+  /** The old ids and the names of the voters and learners whose new id has yet to be added, oldest first. */
+  readonly rejoining: ReadonlyMap<NodeId, string>
   /** The addresses of the members, including evicted ones. */
   readonly addresses: ReadonlyMap<NodeId, string>
   readonly names: ReadonlyMap<NodeId, string>
@@ -111,6 +115,7 @@ export const emptyMembership: Membership = {
   confIndex: 0,
   voterCount: defaultVoterCount,
   vacancies: new Set(),
+  rejoining: new Map(),
   addresses: new Map(),
   names: new Map(),
   storageIds: new Map(),
@@ -157,10 +162,11 @@ export function encodeMembership(membership: Membership): string {
 
 export function decodeMembership(json: string): Membership {
   const parsed = JSON.parse(json) as Membership
-  const { vacancies, addresses, names, storageIds, evicted, removed, revoked } = parsed
+  const { vacancies, rejoining, addresses, names, storageIds, evicted, removed, revoked } = parsed
   return {
     ...parsed,
     vacancies: new Set(vacancies),
+    rejoining: new Map(rejoining),
     addresses: new Map(addresses),
     names: new Map(names),
     storageIds: new Map(storageIds),
@@ -188,6 +194,7 @@ export function applyConfChange(before: Membership, { index, change }: ConfChang
     voterCount,
     mostVoters: Math.max(before.mostVoters ?? 0, before.confState.voters.length),
     vacancies: vacanciesAfter(before, stepsOf(change), context),
+    rejoining: rejoiningAfter(before, stepsOf(change), context),
     addresses: new Map([...before.addresses, ...addressEntries(addresses)].filter(([id]) => isKept(id))),
     names: new Map([...before.names, ...addressEntries(names)].filter(ofMember)),
     storageIds: new Map([...before.storageIds].filter(([id]) => isKept(id))),
@@ -218,18 +225,36 @@ function vacanciesAfter(
   return vacancies
 }
 
+/** A rejoin ends when the name is added or revoked, or when an operator removes the member. */
+function rejoiningAfter(
+  before: Membership,
+  changes: readonly ConfChangeSingle[],
+  context: ChangeContext,
+): Membership['rejoining'] {
+  const replaced = [...before.names].filter(([id]) => id === context.replaced)
+  return new Map([...unaffected(before.rejoining, changes, context), ...replaced].slice(-maxRejoining))
+}
+
 /** An eviction ends when the id is added or removed, or when another node takes the name, or the name is revoked. */
 function evictedAfter(
   before: Membership,
   changes: readonly ConfChangeSingle[],
-  { names = {}, evicted: ids = [], revoked = [] }: ChangeContext,
+  context: ChangeContext,
 ): Membership['evicted'] {
+  const evicted = [...before.names].filter(([id]) => context.evicted?.includes(id) === true)
+  return new Map([...unaffected(before.evicted, changes, context), ...evicted].slice(-maxEvicted))
+}
+
+/** Returns the former members of which a change mentions neither the id nor the name. */
+function unaffected(
+  former: ReadonlyMap<NodeId, string>,
+  changes: readonly ConfChangeSingle[],
+  { names = {}, revoked = [] }: ChangeContext,
+): readonly (readonly [NodeId, string])[] {
   const taken = new Set([...Object.values(names), ...revoked])
-  const evicted = [...before.evicted].filter(
+  return [...former].filter(
     ([other, name]) => !changes.some(({ nodeId }) => nodeId === other) && !taken.has(name),
   )
-  evicted.push(...[...before.names].filter(([id]) => ids.includes(id)))
-  return new Map(evicted.slice(-maxEvicted))
 }
 
 /** Returns the membership after a committed admission. Only the first admission of a member counts. */
@@ -322,9 +347,9 @@ export function resolveChange(change: MembershipChange, membership: Membership):
   if ('promote' in change) return { promote: resolve(change.promote) }
   if ('update' in change) return { ...change, update: resolve(change.update) }
   if (!('remove' in change)) return change
-  // Removing an evicted member keeps it from rejoining.
-  const evicted = [...membership.evicted].find(([, name]) => name === change.remove)
-  return { remove: evicted?.[0] ?? resolve(change.remove) }
+  // Removing an evicted member keeps it from rejoining. Removing a rejoining one ends the wait for it.
+  const former = [...membership.evicted, ...membership.rejoining].find(([, name]) => name === change.remove)
+  return { remove: former?.[0] ?? resolve(change.remove) }
 }
 
 /** Returns the addresses that a change sets. */
@@ -393,7 +418,9 @@ function stepsFor(change: ResolvedChange, membership: Membership): readonly Step
     return evicted.length === 0 ? [] : [step(changesOf('RemoveNode', evicted), { evicted })]
   }
   const isKnown = isMember(confState, change.remove) || membership.evicted.has(change.remove)
-  if (!isKnown) return []
+  // A repeated request to join must not end the rejoin that the first one began.
+  const endsRejoin = membership.rejoining.has(change.remove) && !('isReplaced' in change)
+  if (!isKnown && !endsRejoin) return []
   const removal = changesOf('RemoveNode', [change.remove])
   return ['isReplaced' in change ? step(removal, { replaced: change.remove }) : step(removal)]
 }

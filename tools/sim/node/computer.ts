@@ -156,6 +156,15 @@ export class Computer {
     this.#world.after(isQuick ? 5 : this.#rng.exponential(500), () => this.start())
   }
 
+  /** Ends the process and empties the disk. The node restarts with the same options. */
+  wipe(): void {
+    this.#world.note(`the operator wipes the disk of node ${this.number}`)
+    this.kill('crash')
+    this.leaveHistory()
+    this.disk.wipe()
+    this.wasWiped = true
+  }
+
   /** Follows the advice for a member with old data: stops it, empties its disk, and starts it with `join`. */
   replaceOldData(): void {
     this.#world.note(`the operator empties the disk of node ${this.number}, whose data is old`)

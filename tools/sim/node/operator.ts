@@ -278,13 +278,7 @@ export class Operator {
     const first = rng.below(peers.length)
     const victims = Array.from({ length: count }, (_, i) => peers[(first + i) % peers.length] as Computer)
     this.#deployment.hasOperatorMistake = true
-    for (const computer of victims) {
-      this.#world.note(`the operator wipes the disk of node ${computer.number}`)
-      computer.kill('crash')
-      computer.leaveHistory()
-      computer.disk.wipe()
-      computer.wasWiped = true
-    }
+    for (const computer of victims) computer.wipe()
     if (rng.below(3) === 0) return
     // Without the survivors, a wiped majority must not create a cluster.
     const { network } = this.#deployment.wire

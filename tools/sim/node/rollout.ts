@@ -9,6 +9,7 @@ import type { SystemState } from '../../../src/node/state/system-state.ts'
 import { type Application, codec, type Machine } from './application.ts'
 import { Database } from './database.ts'
 import { MigrationChecks, migrationCoverage } from './machines/migration-checks.ts'
+import { RejoinChecks } from './rejoin-checks.ts'
 import type { World } from './world.ts'
 
 /** Situations that a large batch of runs must reach. */
@@ -16,6 +17,7 @@ export const rolloutCoverage: readonly string[] = [
   ...migrationCoverage,
   'command refused before its version',
   'fatal: VersionError ERR_APP_VERSION',
+  'last member of the previous release wiped',
   'rolled back before activation',
   'snapshot of another release restored',
   'version activated during faults',
@@ -31,6 +33,7 @@ export class Rollout {
   readonly migrations: MigrationChecks
   readonly #world: World
   readonly #next: Application
+  readonly #rejoins: RejoinChecks
   /** `null` if the run has no upgrade, or once it is finished. */
   #previous: Application | null = null
   readonly #periods = new Map<number, Period>()
@@ -45,6 +48,7 @@ export class Rollout {
   constructor(world: World, next: Application) {
     this.#world = world
     this.#next = next
+    this.#rejoins = new RejoinChecks(world)
     this.migrations = new MigrationChecks(world)
     if (world.config.faults.upgrade === 0) return
     const previous: Application = {
@@ -100,6 +104,7 @@ export class Rollout {
   ): StateObserver<SystemState, Envelope> {
     let version = 1
     let revertedAt = 0
+    const rejoins = this.#rejoins.observe()
     return {
       executed: (envelope, state) => {
         this.migrations.executed(envelope, state, this.versionOf(release))
@@ -107,6 +112,7 @@ export class Rollout {
       },
       loaded(state) {
         version = state.version
+        rejoins.loaded(state)
         observer.loaded(state)
       },
       applied: (entry, state) => {
@@ -118,6 +124,7 @@ export class Rollout {
           this.#reverts.set(position, revertedAt)
         }
         version = state.version
+        rejoins.applied(entry, state)
         observer.applied(entry, state)
       },
     }

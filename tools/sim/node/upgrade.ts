@@ -6,15 +6,28 @@ import type { Deployment } from './deployment.ts'
 import { injectRepeatedly } from './nemesis.ts'
 
 /** Starts the upgrade, at a pace that usually completes it before the faults end. Clients call after each step. */
-export function startUpgrade({ world, app, all, rollout }: Deployment, clients: Clients): void {
-  const { faults, faultPhaseMs, voters } = world.config
+export function startUpgrade(deployment: Deployment, clients: Clients): void {
+  const { world, app, all, rollout } = deployment
+  const { faults, faultPhaseMs, voters, isNamed } = world.config
   if (faults.upgrade === 0) return
   const rng = world.rng.fork('rollout')
   const meanMs = faultPhaseMs / faults.upgrade / voters
   let isRollingBack = false
+  let isWipeDue = isNamed && faults.wipe > 0
   const step = (): void => {
     if (!world.faults.isActive) return
     const old = all.filter(({ number }) => rollout.releaseOf(number) !== app)
+    const [last, ...others] = old.filter(({ history, id }) => history?.members.includes(id ?? 0))
+    if (isWipeDue && last !== undefined && others.length === 0 && canRejoin(last)) {
+      isWipeDue = false
+      world.cover('last member of the previous release wiped')
+      deployment.hasOperatorMistake = true
+      last.wipe()
+      // The rollout pauses, so that the member rejoins with the previous release.
+      world.after(15 * world.config.node.electionTimeoutMs, step)
+      return
+    }
+
     if (old.length > 0 && !isRollingBack) {
       const computer = rng.pick(old)
       rollout.upgrade(computer.number)
@@ -51,6 +64,12 @@ export function startUpgrade({ world, app, all, rollout }: Deployment, clients: 
     isRollingBack = true
     world.after(rng.exponential(progress === 'failed' ? 500 : 1), () => rollBackNext([...all]))
   }
+}
+
+/** Without a quorum of the other voters, a wipe would only end the rollout. */
+function canRejoin({ history, id }: Computer): boolean {
+  const voters = history?.members.filter((member) => history.isVoter(member)) ?? []
+  return voters.length > 2 || !voters.includes(id ?? 0)
 }
 
 /** Restarts the computers that still run the previous release. */
