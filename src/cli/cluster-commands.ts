@@ -11,7 +11,8 @@ import { diagnose } from './diagnosis.ts'
 import { CommandError, toCommandError, usageError } from './errors.ts'
 import { formatStatus } from './status.ts'
 import { plural, style, table, wrap } from './terminal.ts'
-import { pendingUpgrade } from './upgrade.ts'
+import { nextActivationOf } from './upgrade.ts'
+import { describeUpgrade } from '../node/api/cluster-version.ts'
 
 export const clusterCommands: Commands = {
   status: {
@@ -237,13 +238,14 @@ export const clusterCommands: Commands = {
     args: [],
     options: ['yes', ...connectionOptions],
     summary: 'Activate the upgrade that all members run',
-    details: 'This is needed only if the members have the option `holdVersion`.',
+    details:
+      'This raises the format level, and a version that the option `holdVersion` holds back. It cannot be undone.',
     example: 'activate',
     async run(invocation) {
       const { client, views } = await connect(invocation)
       const [{ endpoint, version: current, blockedBy }] = views
-      const upgrade = pendingUpgrade(views[0])
-      if (upgrade === null)
+      const upgrade = describeUpgrade(nextActivationOf(views[0]), views[0])
+      if (upgrade === '')
         return {
           json: { version: current },
           lines: [`There is nothing to activate. Version ${current} is in effect.`],

@@ -8,7 +8,7 @@ import { maxClockErrorMs } from '../node/cluster/agreed-clock.ts'
 import type { MemberStatus } from '../node/operations/cluster-status.ts'
 import type { Reached, Survey } from './client.ts'
 import { formatDuration, formatTime, plural } from './terminal.ts'
-import { pendingUpgrade } from './upgrade.ts'
+import { nextActivationOf } from './upgrade.ts'
 
 export interface Finding {
   readonly problem: string
@@ -374,12 +374,12 @@ function ofJobs({ failingJobs }: Reached): Finding[] {
 
 function ofVersions(view: Reached): Finding[] {
   const { blockedBy } = view
-  const upgrade = pendingUpgrade(view)
-  if (upgrade === null) return []
+  const { version } = nextActivationOf(view)
+  if (version === view.version) return []
   if (blockedBy.length === 0)
     return [
       {
-        problem: `All members run ${upgrade}, but that upgrade is not in effect.`,
+        problem: `All members run version ${version}, but that upgrade is not in effect.`,
         nextStep: 'If `holdVersion` is set, run `quorate activate` once you no longer need to roll back.',
       },
     ]
@@ -390,7 +390,7 @@ function ofVersions(view: Reached): Finding[] {
     : 'Upgrade them one at a time.'
   return [
     {
-      problem: `The upgrade to ${upgrade} cannot be activated until these members run it: ${blockedBy.join(', ')}.`,
+      problem: `The upgrade to version ${version} cannot be activated until these members run it: ${blockedBy.join(', ')}.`,
       nextStep: `${restart} If one is gone for good, run \`quorate member remove NAME\`.`,
     },
   ]

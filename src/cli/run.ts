@@ -1,7 +1,7 @@
 /** Parses the arguments of the `quorate` command, runs a subcommand, and prints its outcome. */
 
-import { createRequire } from 'node:module'
 import { parseArgs } from 'node:util'
+import { packageVersion } from '../common/package-version.ts'
 import { clusterCommands } from './cluster-commands.ts'
 import { type Commands, type Invocation, type OptionName, options, type Values } from './command.ts'
 import { CommandError, exitCodes, toCommandError, usageError } from './errors.ts'
@@ -53,7 +53,7 @@ async function dispatch(argv: readonly string[], terminal: Terminal): Promise<nu
   const name = findIn(commands)
   const command = commands[name ?? '']
   if (version) {
-    terminal.print([(createRequire(import.meta.url)('quorate/package.json') as { version: string }).version])
+    terminal.print([packageVersion])
     return exitCodes.success
   }
   if (name === undefined || command === undefined) {

@@ -4,6 +4,7 @@ import type { MemberStatus } from '../node/operations/cluster-status.ts'
 import { isDown, type Reached, type Survey } from './client.ts'
 import { type Diagnosis, knowsOnlyLeader } from './diagnosis.ts'
 import { formatBytes, formatDuration, formatTime, plural, style, table, wrap } from './terminal.ts'
+import { nextActivationOf } from './upgrade.ts'
 
 const colors = { healthy: 'green', degraded: 'yellow', unavailable: 'red', split: 'red' } as const
 
@@ -53,6 +54,7 @@ export function formatStatus(
     const counts = views.map(({ name, clients }) => `${name} ${clients}`)
     lines.push('', ...wrap(counts.sort().join(', '), 'Clients: '))
   }
+  lines.push(...describePackages(views[0], members))
   if (views.some((view) => view.leader !== leader || view.clusterId !== clusterId) || leader === null) {
     lines.push('', style('bold', 'What each member that responded believes'))
     for (const view of views) {
@@ -78,6 +80,23 @@ export function formatStatus(
         ? '. No member has this address. To let its node join, move any old directory aside, and start it with an empty one, and with a running member in `join`. Otherwise delete it from --endpoints.'
         : ''
     lines.push('', ...wrap(error.message + advice).map((line) => style('dim', line)))
+  }
+  return lines
+}
+
+/** Neither different versions of quorate nor a pending format level affect the verdict. */
+function describePackages(view: Reached, members: readonly MemberStatus[]): string[] {
+  const lines: string[] = []
+  const known = members.filter(({ packageVersion }) => packageVersion !== null)
+  if (new Set(known.map(({ packageVersion }) => packageVersion)).size > 1) {
+    const versions = known.map(({ name, packageVersion }) => `${name} ${packageVersion}`)
+    lines.push('', ...wrap(versions.join(', '), 'Package versions: '))
+  }
+
+  const { formatLevel } = nextActivationOf(view)
+  if (formatLevel > view.formatLevel && view.blockedBy.length === 0) {
+    const advice = 'Run `quorate activate` once you no longer need to roll back the package.'
+    lines.push('', ...wrap(`All members support format level ${formatLevel}. ${advice}`))
   }
   return lines
 }

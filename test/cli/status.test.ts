@@ -23,6 +23,7 @@ const voter: MemberStatus = {
   diskLatencyMs: 1,
   version: 1,
   formatLevel: 1,
+  packageVersion: '1.0.0',
   clockOffsetMs: 0,
 }
 const silent: MemberStatus = {
@@ -149,4 +150,17 @@ test.each([[[]], [[voter]]])('a joiner that alone responds refers to another mem
   const out = format({ views: [{ ...leader, name: 'b', health: 'starting', members }], failures: [] })
   expect(out).toMatch(/DEGRADED.*b is still joining.*Ask another member/)
   expect(out).not.toContain('tolerates')
+})
+
+test('an upgrade of the package is shown, and leaves the cluster healthy', () => {
+  const upgraded = { ...voter, formatLevel: 2, packageVersion: '1.1.0' }
+  const statusWith = (other: MemberStatus, blockedBy: string[]): string =>
+    format({
+      views: [{ ...leader, blockedBy, members: [upgraded, { ...other, id: 2, name: 'b' }] }],
+      failures: [],
+    })
+
+  expect(statusWith(voter, ['b'])).toMatch(/HEALTHY.*Package versions: a 1.1.0, b 1.0.0$/)
+  expect(statusWith(upgraded, [])).toMatch(/HEALTHY.*support format level 2. Run `quorate activate`/)
+  expect(statusWith(upgraded, [])).not.toContain('Package versions')
 })

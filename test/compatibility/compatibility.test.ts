@@ -149,11 +149,7 @@ describe.each(['node', 'host'])(
     test.each([
       ['inspect', [], { code, message }],
       ['recover', [], { code, message }],
-      [
-        'restore',
-        [backup, '--name', 'a'],
-        { message: expect.stringContaining('already has a log') as string },
-      ],
+      ['restore', [backup, '--name', 'a'], { code, message }],
     ])('by `quorate %s`', async (command, args, error) => {
       const directory = copyFixture('unsupported', kind)
       const before = filesIn(directory)

@@ -7,12 +7,14 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import type { RaftNode } from 'quorate/cluster'
-import type { openNode } from 'quorate/node'
+import type { openNode, recoverCluster, restoreBackup } from 'quorate/node'
 import { supportedFormatLevel } from '../../src/node/api/cluster-version.ts'
 
 export interface Release {
   readonly RaftNode: typeof RaftNode
   readonly openNode: typeof openNode
+  readonly recoverCluster: typeof recoverCluster
+  readonly restoreBackup: typeof restoreBackup
 }
 
 export const nextLevel = supportedFormatLevel + 1
@@ -51,7 +53,7 @@ export async function buildNextRelease(usedFrom = nextLevel): Promise<Release> {
   try {
     const contents = `
       export { RaftNode } from './node/index.ts'
-      export { openNode } from './server/index.ts'`
+      export { openNode, recoverCluster, restoreBackup } from './server/index.ts'`
     await build({
       stdin: { contents, resolveDir: source },
       outfile,

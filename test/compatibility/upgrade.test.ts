@@ -1,8 +1,10 @@
 /** Runs this release of quorate together with an artificial next one. */
 
+import { buffer } from 'node:stream/consumers'
 import { MemStorage } from 'quorate'
 import { openNode, verifyBackup } from 'quorate/node'
 import { describe, expect, test } from 'vitest'
+import manifest from '../../package.json' with { type: 'json' }
 import { supportedFormatLevel } from '../../src/node/api/cluster-version.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { DiskMachine } from '../support/disk-machine.ts'
@@ -34,17 +36,23 @@ async function deploy(cluster: TestCluster, ids: readonly number[], options: Nod
 }
 
 describe('an upgrade of quorate', () => {
-  clusterTest('can be rolled back until the last member has it, and then takes effect', async (cluster) => {
+  clusterTest('can be rolled back until an operator activates it', async (cluster) => {
     await cluster.bootstrap(3)
     await deploy(cluster, [1, 2], next)
     expect(cluster.node(3).clusterStatus()).toMatchObject({
       formatLevel: supportedFormatLevel,
       blockedBy: ['n3'],
-      members: [nextLevel, nextLevel, supportedFormatLevel].map((formatLevel) => ({ formatLevel })),
+      members: [nextLevel, nextLevel, supportedFormatLevel].map((formatLevel) => ({
+        formatLevel,
+        packageVersion: manifest.version,
+      })),
     })
+    await deploy(cluster, [3], next)
+    await cluster.sleep(10_000)
     await deploy(cluster, [2, 1], {})
-    await deploy(cluster, [1, 2, 3], next)
-    expect(cluster.node(1).clusterStatus()).toMatchObject({
+    await deploy(cluster, [1, 2], next)
+    await cluster.node(3).activateVersion()
+    expect(cluster.node(3).clusterStatus()).toMatchObject({
       version: 1,
       formatLevel: nextLevel,
       blockedBy: [],
@@ -52,7 +60,7 @@ describe('an upgrade of quorate', () => {
 
     await expect(cluster.restart(3, {})).rejects.toMatchObject(tooOld)
     expect((await cluster.start(3, next)).status().formatLevel).toBe(nextLevel)
-    expect(await cluster.converged()).toEqual([1, 2, 2, 1, 1, 2, 3])
+    expect(await cluster.converged()).toEqual([1, 2, 3, 2, 1, 1, 2])
   })
 
   clusterTest('waits for a member that was stopped for a rollback', async (cluster) => {
@@ -60,25 +68,49 @@ describe('an upgrade of quorate', () => {
     await deploy(cluster, [1, 2, 3, 4], next)
     await cluster.stop(1)
     await deploy(cluster, [5], next)
+    await expect(cluster.node(5).activateVersion()).rejects.toMatchObject({ reason: 'version-blocked' })
     await cluster.start(1)
     expect(await cluster.converged()).toEqual([1, 2, 3, 4, 5])
   })
 
-  clusterTest('can be rolled back on all members with `holdVersion`', async (cluster) => {
-    await cluster.bootstrap(3)
-    const held = { ...next, holdVersion: 1 }
-    for (const options of [held, {}, held]) await deploy(cluster, [1, 2, 3], options)
-    await cluster.node(1).activateVersion()
-    expect(cluster.node(1).status().formatLevel).toBe(nextLevel)
-  })
+  for (const [title, first, holdVersion, formatLevel] of [
+    ['is not activated by an automatic version', next, undefined, supportedFormatLevel],
+    ['is activated together with a held version', next, 1, nextLevel],
+    ['on some members does not delay an automatic version', {}, undefined, supportedFormatLevel],
+    ['on some members does not delay the activation of a held version', {}, 1, supportedFormatLevel],
+  ] as const)
+    clusterTest(title, async (cluster) => {
+      await cluster.bootstrap(3, { machine: () => new VersionedMachine(1) })
+      const options = { holdVersion, machine: () => new VersionedMachine(2) }
+      await deploy(cluster, [1], { ...first, ...options })
+      await deploy(cluster, [2, 3], { ...next, ...options })
+      if (holdVersion !== undefined) await cluster.node(1).activateVersion()
+      expect(cluster.node(1).status()).toMatchObject({ version: 2, formatLevel })
+    })
 
-  clusterTest('does not delay a version of the application that all members run', async (cluster) => {
-    await cluster.bootstrap(3, { machine: () => new VersionedMachine(1) })
-    const machine = () => new VersionedMachine(2)
-    await deploy(cluster, [1], { machine })
-    await deploy(cluster, [2, 3], { ...next, machine })
-    expect(cluster.node(1).status()).toMatchObject({ version: 2, formatLevel: supportedFormatLevel })
-  })
+  test.each(['restart', 'restore', 'recovery'])(
+    'is not activated by the %s of a sole member',
+    async (kind) => {
+      const member = { name: 'a', directory: temporaryDirectory() }
+      const options = () => ({ ...commonOptions, ...member, stateMachine: list() })
+      const node = await openNode(options())
+      await node.propose('first')
+      const backup = await buffer(node.backup())
+      await node.stop()
+
+      if (kind === 'recovery') await next.release.recoverCluster({ ...member, acceptDataLoss: true })
+      if (kind === 'restore') {
+        member.directory = temporaryDirectory()
+        await next.release.restoreBackup({ ...member, backup })
+      }
+      const upgraded = await next.release.openNode(options())
+      await upgraded.propose('second')
+      await upgraded.stop()
+
+      await using rolledBack = await openNode(options())
+      expect(await rolledBack.read()).toEqual(['first', 'second'])
+    },
+  )
 
   clusterTest('is stored by an on-disk state machine', async (cluster) => {
     const disk = { synced: { items: [], records: new Map<string, Uint8Array>() } }

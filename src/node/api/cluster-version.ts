@@ -44,8 +44,20 @@ export function lowestOf(...all: readonly ClusterVersion[]): ClusterVersion {
 }
 
 /**
- * Returns what a member lets its cluster activate without an operator. `holdVersion` promises that the previous release of the
- * application can be deployed again. That release may contain an earlier quorate, so the option holds the format level too.
+ * Returns what an operator's activation aims at: the highest numbers that any member supports. While a version
+ * of the application is pending, the format level is the one that all members share, so that it cannot delay
+ * that version.
+ */
+export function nextActivation(current: ClusterVersion, members: readonly ClusterVersion[]): ClusterVersion {
+  const newest = highestOf(current, ...members)
+  if (newest.version === current.version) return newest
+  return { ...highestOf(current, lowestOf(...members)), version: newest.version }
+}
+
+/**
+ * Returns the highest numbers with which a member creates a cluster. `holdVersion` promises that the previous
+ * release of the application can be deployed again. That release may contain an earlier quorate, so the option
+ * holds the format level too.
  */
 export function allowedBy({
   version,

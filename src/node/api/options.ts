@@ -244,7 +244,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   readonly checksumIntervalMs?: number | undefined
   /**
    * Keeps the cluster from activating a version of the application after this one, so that an upgrade can still be rolled back
-   * when all members run it. While it is set, the format level of quorate does not rise either.
+   * when all members run it. A cluster that is created with it starts at format level 1.
    * `activateVersion()` overrides it. See {@link StateMachine.version}.
    * @defaultValue Infinity
    */

@@ -38,8 +38,8 @@ export interface MemberReport {
   readonly allowedVersion: number
   /** The highest format level that the member's version of quorate supports. */
   readonly formatLevel: number
-  /** The same, or 1 if the member has `holdVersion`. */
-  readonly allowedFormatLevel: number
+  /** The member's version of quorate. It is only displayed. */
+  readonly packageVersion: string
   /** The voters in its applied configuration, from which a lagging member learns of a new leader. */
   readonly voters: readonly Member[]
   /** The member's own wall clock. */
@@ -69,7 +69,7 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
   version: isUint,
   allowedVersion: isUint,
   formatLevel: isUint,
-  allowedFormatLevel: isUint,
+  packageVersion: (value) => typeof value === 'string',
   voters: isMemberList,
   wallTime: Number.isFinite,
   clockOffsetMs: (value) => value === null || Number.isFinite(value),

@@ -30,6 +30,8 @@ export interface MemberStatus extends Member {
   readonly version: number | null
   /** The highest format level that its version of quorate supported then, or `null` if that is unknown. */
   readonly formatLevel: number | null
+  /** Its version of quorate then, such as `'1.0.0'`, or `null` if that is unknown. */
+  readonly packageVersion: string | null
   /** How far its wall clock is ahead of a majority of the voters, or `null` if it is not alive or no majority agrees. */
   readonly clockOffsetMs: number | null
 }
@@ -55,7 +57,7 @@ export interface ClusterStatus {
   readonly toleratesZoneLoss: boolean | null
   /** The version of the application in effect. */
   readonly version: number
-  /** The level of quorate's own formats in effect. It rises once all members run a version of quorate with a higher one. */
+  /** The level of quorate's own formats in effect. Only {@link RaftNode.activateVersion} raises it. */
   readonly formatLevel: number
   /**
    * While a member supports a later version or format level, the names of those that prevent its activation because they are
@@ -99,6 +101,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
       clockOffsetMs,
       version: report?.version ?? null,
       formatLevel: report?.formatLevel ?? null,
+      packageVersion: report?.packageVersion ?? null,
     }
   })
   // Reports also arrive from a member that nobody can connect to. If the others have a leader and it has none, it is cut off.
