@@ -19,7 +19,7 @@ export type Health =
   /** The member has yet to apply entries that another member applied five election timeouts ago. */
   | 'lagging'
   /**
-   * The cluster was restored or recovered, and a peer belongs to another cluster that has a leader. The member refuses the
+   * The cluster was restored or recovered, and a peer belongs to an old cluster that has a leader. The member refuses the
    * application's calls, locks and jobs until that ends.
    */
   | 'split'

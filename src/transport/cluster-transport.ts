@@ -15,8 +15,10 @@ export interface ClusterTransportHandler extends TransportHandler {
    * @experimental
    */
   describe(inviter?: string): Uint8Array
-  /** @internal Returns the id of the node's cluster, once it has one. TCP verifies source addresses with it. */
+  /** @internal Returns the id of the node's cluster, once it has one. TCP verifies its peers with it. */
   clusterId?(): string | null
+  /** @internal Reports a connection that was refused because the peer has another cluster id. */
+  otherCluster?(peer: NodeId, problem: string): void
 }
 
 /**

@@ -69,6 +69,45 @@ describe.each(['restore', 'recovery'])('after a %s', (how) => {
     expect(await on(1).values.get('refused')).toBeUndefined()
   })
 
+  clusterTest(
+    'an unrelated cluster at a listed address causes a warning, and stops nothing',
+    async (cluster) => {
+      const on = await renew(cluster, how)
+      const lock = await on(1).locks.acquire('a')
+      await cluster.start(5, { name: 'n5' })
+      await cluster.start(6, { name: 'n6', join: ['host-5'] })
+      await cluster.restart(6, { name: 'n6', join: ['host-5'], address: 'host-2' })
+      await cluster.sleep(10_000)
+      expect(cluster.host(1).warnings.join()).toMatch(
+        /host-2 belongs to another cluster, which has unrelated/,
+      )
+      expect(lock.signal.aborted).toBe(false)
+      await on(1).values.set('written', 1)
+    },
+  )
+
+  clusterTest('a cluster with unrelated data and two listed members causes a split', async (cluster) => {
+    await renew(cluster, how)
+    await cluster.stop(1)
+    await cluster.start(5, { name: 'n2', address: 'host-2' })
+    await cluster.start(6, { name: 'n3', address: 'host-3', join: ['host-2'] })
+    await cluster.start(1)
+    await untilHealth(cluster, 'split')
+  })
+
+  clusterTest('one member whose data has the same origin causes a split', async (cluster) => {
+    await renew(cluster, how)
+    const backup = await concatChunks(cluster.node(4).backup())
+    cluster.wipe(2)
+    const clock = cluster.time.createClock()
+    cluster.host(2).clock = clock
+    const storage = await cluster.openStorage(2)
+    await restoreBackup(storage, { name: 'n2', backup, clock })
+    await storage.close()
+    await cluster.start(2, { name: 'n2' })
+    await untilHealth(cluster, 'split')
+  })
+
   clusterTest('one old member causes a warning, and stops nothing', async (cluster) => {
     const on = await renew(cluster, how)
     const lock = await on(1).locks.acquire('a')

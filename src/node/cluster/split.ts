@@ -8,14 +8,16 @@
 
 import { type Cancellation, refusalError } from '../../common/waiters.ts'
 import { memberIds } from '../../core/conf-state.ts'
+import type { Member } from '../api/members.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Applier } from '../state/applier.ts'
+import { type Cluster, originOf } from './cluster-record.ts'
 import type { Liveness } from './liveness.ts'
 import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
-type Options = Config<'id' | 'log' | 'tickMs'>
+type Options = Config<'id' | 'log' | 'tickMs' | 'seeds' | 'initialMembers'>
 
 interface Parts {
   readonly tasks: Pick<Tasks, 'wake' | 'sleep'>
@@ -40,6 +42,19 @@ export class Split {
     this.#parts = parts
     parts.reports.provide('hasFoundSplit', () => this.#isFound || undefined)
     parts.reports.onReceived(() => this.#update())
+  }
+
+  /**
+   * Returns whether another cluster may be one that this cluster replaces. Its data need not be related: a
+   * backup may have been restored over an empty cluster that was created by accident. One listed address is no
+   * evidence of that, because an unrelated cluster can be given the address of a member that is down.
+   */
+  isOldCluster(ours: Cluster, theirs: Cluster, members: readonly Member[]): boolean {
+    if (originOf(ours) === originOf(theirs)) return true
+
+    const { seeds, initialMembers } = this.#options
+    const listed = new Set([...seeds, ...(initialMembers ?? []).flatMap(({ address }) => address ?? [])])
+    return [...listed].filter((address) => members.some((member) => member.address === address)).length >= 2
   }
 
   /** Records the result of this member's own search, and tells the other members of a change. */

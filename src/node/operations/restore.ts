@@ -76,6 +76,8 @@ export async function restoreBackup(
   await renewIdentity(writer, { node: id, name, isFromBackup: true }, random, clock)
   const { info, data } = await decodeBackup(chunks)
   assertFormatLevel('The backup', info.formatLevel)
+  const origin = info.origin ?? info.clusterId ?? undefined
+  await renewIdentity(writer, { node: id, name, isFromBackup: true }, random, clock, origin)
   const membership = initialMembership([{ id, name: name ?? undefined, address: null }])
   const position = { ...(await skipAhead(info, clock)), confState: membership.confState }
   const reader = new ChunkReader(data)

@@ -21,7 +21,7 @@ export async function watchPeers(parts: MemberParts): Promise<void> {
   for (let isFirst = true; lifecycle.isServing; isFirst = false) {
     const discovery = await discover(config, addressesToAsk(parts, isFirst)).catch(() => null)
     if (!(lifecycle.isServing as boolean)) return
-    const hasOtherCluster = identity.isRenewed && checkSplit(parts, discovery?.responses ?? [])
+    const hasOldCluster = identity.isRenewed && checkSplit(parts, discovery?.responses ?? [])
     if (discovery !== null && lifecycle.state === 'bootstrapping')
       checkBootstrap(parts, discovery, clock.now() >= warnAt)
     else if (discovery !== null && identity.cluster !== null) {
@@ -30,23 +30,26 @@ export async function watchPeers(parts: MemberParts): Promise<void> {
     }
     // A peer may be invited, or join a running cluster, while this node waits for it.
     const isWaiting = lifecycle.state === 'bootstrapping' || identity.invitees !== null
-    await tasks.sleep(isWaiting || hasOtherCluster ? electionTimeoutMs / 2 : intervalMs)
+    await tasks.sleep(isWaiting || hasOldCluster ? electionTimeoutMs / 2 : intervalMs)
   }
 }
 
 /**
- * Returns whether any peer belongs to another cluster. That is a split only while the peer reports a leader. Without one it
- * does no work, and a single old member that returns must not stop this cluster.
+ * Returns whether any peer belongs to an old cluster. That is a split only while the peer reports a leader.
+ * Without one it does no work, and a single old member that returns must not stop this cluster.
  */
 function checkSplit({ config, identity, split }: MemberParts, responses: Discovery['responses']): boolean {
-  const others = responses.filter(({ cluster }) => !isSameCluster(identity.cluster as Cluster, cluster))
-  for (const { address } of others)
-    config.log(
-      'warn',
-      `${address} belongs to another cluster, so this one is split whenever that has a leader. ${splitAdvice}`,
-    )
-  split.record(others.some(({ leader }) => leader !== null))
-  return others.length > 0
+  const own = identity.cluster as Cluster
+  const others = responses.filter(({ cluster }) => !isSameCluster(own, cluster))
+  const old = others.filter(({ cluster, members }) => split.isOldCluster(own, cluster, members))
+  for (const other of others) {
+    const consequence = old.includes(other)
+      ? `so this one is split whenever that has a leader. ${splitAdvice}`
+      : 'which has unrelated data and does not stop this one. Check the address if this persists'
+    config.log('warn', `${other.address} belongs to another cluster, ${consequence}`)
+  }
+  split.record(old.some(({ leader }) => leader !== null))
+  return old.length > 0
 }
 
 function addressesToAsk(

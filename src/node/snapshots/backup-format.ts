@@ -19,6 +19,8 @@ import { ChunkReader, type Chunks, encodeUint32 } from '../../common/chunks.ts'
 export interface BackupInfo {
   /** The id of the cluster that the backup was taken from. */
   readonly clusterId: string | null
+  /** If that cluster was restored or recovered, the id of the one in which its data began. */
+  readonly origin?: string | undefined
   /** The position of the last entry that the backup includes. */
   readonly index: LogIndex
   readonly term: Term

@@ -86,6 +86,10 @@ export class TransportContext {
     })
   }
 
+  otherCluster(peer: NodeId, problem: string): void {
+    this.#callHandler('otherCluster', peer, () => this.handler?.otherCluster?.(peer, problem))
+  }
+
   snapshotSent(peer: NodeId, outcome: 'finish' | 'failure'): void {
     this.#defer(() => {
       const { handler } = this

@@ -168,10 +168,11 @@ function clientHandshake(
     const { id, stream, expected } = target
     const own = stream === 'invitation' || options.name !== null ? (advertise ?? listenAddress) : advertise
     const { host, port } = own ?? { host: '', port: listenAddress?.port ?? 0 }
+    const clusterId = context.clusterId ?? undefined
     const route =
       id === null
         ? { from: 0, to: 0, toName: '', expected }
-        : { from: context.self, to: id, toName: context.addresses.nameOf(id) ?? '', expected }
+        : { from: context.self, to: id, toName: context.addresses.nameOf(id) ?? '', expected, clusterId }
     socket.write(encodeHello({ ...versions, ...route, stream, incarnation, cluster, host, port, name }))
   })
 }
@@ -186,7 +187,9 @@ function checkReply(
   const reply = decodeReply(handshake)
   if (reply.status !== 'accepted') {
     const problem = `Cannot connect to ${label}: it rejected the handshake (${reply.status}): ${reply.text}`
-    if (reply.status === 'busy' || reply.status === 'replaced') throw connectionError(problem, 'Retry later')
+    if (reply.status === 'other-cluster' && id !== null) context.otherCluster(id, reply.text)
+    if (['busy', 'replaced', 'other-cluster'].includes(reply.status))
+      throw connectionError(problem, 'Retry later')
     if (reply.status === 'revoked')
       throw Object.assign(handshakeError(problem, 'Use a certificate for another name'), {
         isRevocation: true,

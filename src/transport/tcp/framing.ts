@@ -33,6 +33,8 @@ export const FrameType = {
   sources: 9,
   /** u32 size of the ordinary results since the previous one. Sent by the listener of a client stream, and echoed. */
   receipt: 10,
+  /** The dialer's cluster id in UTF-8. Sent by it once, if it had none when it dialed. */
+  clusterId: 11,
 } as const
 
 export type FrameType = (typeof FrameType)[keyof typeof FrameType]
@@ -53,6 +55,7 @@ export function messageLimits(maxMessageBytes: number): FrameLimits {
     [FrameType.message]: maxMessageBytes,
     [FrameType.request]: maxMessageBytes + 4,
     [FrameType.ping]: 4,
+    [FrameType.clusterId]: 255,
   }
 }
 

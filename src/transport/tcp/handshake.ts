@@ -9,7 +9,7 @@
  * The bodies in version 1 are:
  *
  *     hello     stream:u8 from:u64 to:u64 incarnation:u64 port:u16 host:text cluster:text name:text toName:text
- *               and at a source address, the expected process as JSON
+ *               and optionally a JSON object, whose unknown fields are ignored
  *     accepted  from:u64 incarnation:u64 cluster:text name:text
  *     rejected  the reason in UTF-8
  *
@@ -81,6 +81,8 @@ export interface Hello extends VersionRange {
   readonly toName: string
   /** Set if the dialer has only guessed the address. */
   readonly expected?: MemberProcess | undefined
+  /** Set if the dialer has a cluster, and dials a peer by its id. */
+  readonly clusterId?: string | undefined
 }
 
 export type Reply =
@@ -107,6 +109,7 @@ const statuses = [
   'replaced',
   'unsupported',
   'revoked',
+  'other-cluster',
 ] as const
 
 export type RejectReason = Exclude<(typeof statuses)[number], 'accepted'>
@@ -119,7 +122,8 @@ export function encodeHello(hello: Hello): Buffer {
   body.writeBigUInt64LE(BigInt(hello.incarnation), 17)
   body.writeUInt16LE(hello.port, 25)
   const parts = [body, ...[hello.host, hello.cluster, hello.name, hello.toName].map(encodeText)]
-  if (hello.expected !== undefined) parts.push(Buffer.from(JSON.stringify(hello.expected)))
+  const fields = JSON.stringify({ expected: hello.expected, clusterId: hello.clusterId })
+  if (fields !== '{}') parts.push(Buffer.from(fields))
   return encodeEnvelope(hello.min, hello.max, Buffer.concat(parts))
 }
 
@@ -167,6 +171,7 @@ export function decodeHello(bytes: Buffer): Hello | VersionRange {
     const readText = textReader(body, 27)
     const [host, cluster, name, toName] = [readText(), readText(), readText(), readText()]
     const rest = body.toString('utf8', 27 + 4 + Buffer.byteLength(host + cluster + name + toName))
+    const { expected, clusterId } = JSON.parse(rest === '' ? '{}' : rest) as Partial<Hello>
     const stream = streamTypes[body[0] ?? 255]
     if (stream === undefined) throw new RangeError('unknown stream type')
     const [from, to, incarnation] = [readU64(body, 1), readU64(body, 9), readU64(body, 17)]
@@ -182,7 +187,8 @@ export function decodeHello(bytes: Buffer): Hello | VersionRange {
       cluster,
       name,
       toName,
-      expected: rest === '' ? undefined : { ...(JSON.parse(rest) as MemberProcess) },
+      expected: expected === undefined ? undefined : { ...expected },
+      clusterId: typeof clusterId === 'string' ? clusterId : undefined,
     }
   })
 }
@@ -356,6 +362,20 @@ export function validateHello(
     return validateCaller(context, hello.stream, altNames) ?? { status: 'accepted', hello, version }
   const error = validateIdentity(context, hasNoId ? null : hello.from, hello.name, altNames)
   return error === null ? { status: 'accepted', hello, version } : { status: 'identity', error }
+}
+
+/**
+ * Returns an error if this node and the dialer both have a cluster, and not the same one. Clusters that are
+ * deployed from one configuration share names, ids and credentials. Their nodes ignore each other's messages,
+ * but the dialer would keep the working connection, and never look for its own peer again.
+ */
+export function validateClusterId(
+  { name, clusterId }: TransportContext,
+  hello: Hello,
+): TransportError | null {
+  if (clusterId === null || hello.clusterId === undefined || hello.clusterId === clusterId) return null
+  const problem = `Nodes ${hello.name} (cluster ${hello.clusterId}) and ${name} (cluster ${clusterId}) belong to different clusters`
+  return connectionError(problem, 'Check the addresses if this persists')
 }
 
 /** Checks that the dialer has reached the node that it meant to, and that this is another node. */

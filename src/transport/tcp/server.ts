@@ -23,6 +23,7 @@ import {
   decodeHello,
   encodeReply,
   type Hello,
+  validateClusterId,
   validateHello,
   type StreamType,
   readHandshake,
@@ -275,6 +276,12 @@ export class Listener {
     if (hello.stream === 'discovery') return this.#describe(socket, reply)
     if (hello.stream === 'invitation')
       return this.#describe(socket, reply, isAddress(hello, false) ? formatAddress(hello) : undefined)
+
+    const error = validateClusterId(context, hello)
+    if (error !== null) {
+      context.otherCluster(hello.from, error.problem)
+      return this.#reject(socket, { status: 'other-cluster', error })
+    }
     socket.write(reply)
     this.#onAccept(hello, socket)
     this.#inbound.add(hello, socket, head)
@@ -427,9 +434,20 @@ export class InboundConnections {
       pingIntervalMs,
       frameTimeoutMs,
     }
+    // Either node may get its cluster only after the handshake. The ids are compared once both are known.
+    let unverified = hello.clusterId
     const callbacks = {
-      onFrame: (type: number, payload: Buffer) =>
-        isSnapshot ? receiver.onSnapshot(payload) : receiver.onFrame(type, payload),
+      onFrame: (type: number, payload: Buffer) => {
+        if (type === FrameType.clusterId) unverified = payload.toString()
+        if (unverified !== undefined && this.#context.clusterId !== null) {
+          const error = validateClusterId(this.#context, { ...hello, clusterId: unverified })
+          if (error !== null) return this.#remove(inbound)
+          unverified = undefined
+        }
+
+        if (isSnapshot) receiver.onSnapshot(payload)
+        else if (type !== FrameType.clusterId) receiver.onFrame(type, payload)
+      },
       onProtocolError: (error: TransportError) => this.#context.report(error, peer),
       onClose: () => this.#remove(inbound),
     }

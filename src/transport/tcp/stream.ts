@@ -42,6 +42,7 @@ export class Stream {
   #usedSinceDial = false
   #reportedUnreachable = false
   #brokeAt = -Infinity
+  #mustSendClusterId = false
 
   /** @param onError - Called when a connection or a dial fails. */
   constructor(
@@ -116,6 +117,7 @@ export class Stream {
       this.reportDrop()
       return false
     }
+    if (state.name === 'open' && this.#mustSendClusterId) this.#sendClusterId(state.connection)
     if (state.name === 'open') state.connection.send(type, payload)
     else if (state.name === 'dialing') state.batch.add(type, payload)
     this.#usedSinceDial = true
@@ -170,6 +172,13 @@ export class Stream {
     return closing
   }
 
+  #sendClusterId(connection: Connection): void {
+    const { clusterId } = this.#context
+    if (clusterId === null) return
+    connection.send(FrameType.clusterId, [Buffer.from(clusterId)])
+    this.#mustSendClusterId = false
+  }
+
   /** If `wasOpen`, some frames may have been delivered. */
   #onFailure(error: TransportError, wasOpen: boolean): void {
     this.#onError(error)
@@ -194,6 +203,7 @@ export class Stream {
     })
     this.#state = { name: 'dialing', batch, cancel }
     this.#usedSinceDial = false
+    this.#mustSendClusterId = this.#type !== 'snapshot' && this.#context.clusterId === null
   }
 
   #onOpen({ socket, head, incarnation, name }: DialResult, batch: FrameBatch): void {

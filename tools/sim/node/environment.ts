@@ -3,7 +3,7 @@
 import type { Cluster } from '../../../src/node/cluster/cluster-record.ts'
 import type { Application } from './application.ts'
 import { CommandLog } from './command-log.ts'
-import { haveSameOrigin, History } from './history.ts'
+import { haveSameIdentity, History } from './history.ts'
 import { Rollout } from './rollout.ts'
 import { Wire } from './transport.ts'
 import type { World } from './world.ts'
@@ -28,7 +28,7 @@ export class Environment {
 
   /** Returns the history that a stored identity belongs to, which is a new one if it conflicts with all others. */
   historyOf(cluster: Cluster, computer: number): History {
-    let history = this.histories.findLast((known) => haveSameOrigin(known.cluster, cluster))
+    let history = this.histories.findLast((known) => haveSameIdentity(known.cluster, cluster))
     if (history === undefined) {
       this.#checkBootstrap(cluster, computer)
       history = new History(this.world, this.app, cluster)

@@ -8,7 +8,7 @@ import type { Clients } from './clients.ts'
 import type { Computer, RunningProcess } from './computer.ts'
 import { Copies } from './copies.ts'
 import type { Deployment } from './deployment.ts'
-import { haveSameOrigin, type History } from './history.ts'
+import { haveSameIdentity, type History } from './history.ts'
 import { endFaults } from './nemesis.ts'
 import type { Operator } from './operator.ts'
 import type { Orchestrator } from './orchestrator.ts'
@@ -175,7 +175,8 @@ export class Healing {
     return (
       computer.history !== history ||
       this.#deployment.all.some(
-        ({ history: other, disk }) => other === history && !haveSameOrigin(cluster, disk.cluster ?? cluster),
+        ({ history: other, disk }) =>
+          other === history && !haveSameIdentity(cluster, disk.cluster ?? cluster),
       )
     )
   }
@@ -204,8 +205,8 @@ export class Healing {
   }
 
   /**
-   * Stops each other cluster that has a leader while the working one is split. The later checks then need the working one to
-   * resume by itself, also beside old members without a leader.
+   * Stops each old cluster that has a leader while the working one is split. The later checks then need the working one to
+   * resume by itself, also beside unrelated clusters and old members without a leader.
    */
   async #endSplits(history: History): Promise<void> {
     const deployment = this.#deployment
@@ -214,7 +215,9 @@ export class Healing {
       await this.#world.sleep(100)
       if (!deployment.running.some(isSplit)) continue
       const others = new Set(
-        deployment.leaders.map((leader) => leader.history).filter((one) => one !== history),
+        deployment.leaders
+          .map((leader) => leader.history)
+          .filter((one) => one !== null && history.mayBeSplitBy(one)),
       )
       for (const computer of deployment.all.filter((one) => others.has(one.history))) {
         this.#world.exempt('mistake: split ended by the operator')

@@ -3,7 +3,7 @@
 import { isMember, memberIds } from '../../../src/core/conf-state.ts'
 import type { TraceEvent } from '../../../src/core/trace.ts'
 import type { ConfState, EntryId, LogIndex, NodeId, Term } from '../../../src/core/types.ts'
-import type { Cluster } from '../../../src/node/cluster/cluster-record.ts'
+import { type Cluster, formatClusterId } from '../../../src/node/cluster/cluster-record.ts'
 import type { ClusterContext, LogImage } from '../common/checkers/context.ts'
 import { DurabilityChecker } from '../common/checkers/durability.ts'
 import { Ledger } from '../common/checkers/ledger.ts'
@@ -17,6 +17,8 @@ import type { World } from './world.ts'
 export class History {
   /** The identity as the first member stored it. */
   readonly cluster: Cluster
+  /** The id of the cluster in which the data began. A recovery keeps it. */
+  origin: string
   readonly commands: CommandLog
   readonly system: SystemLog
   readonly logs: LogChecker
@@ -46,11 +48,24 @@ export class History {
       violated: (invariant, message) => world.violated(invariant, message),
     }
     this.cluster = cluster
+    this.origin = formatClusterId(cluster)
     this.commands = new CommandLog(world, app)
     this.system = new SystemLog(world, this.commands)
     this.logs = new LogChecker(context, this.#ledger)
     this.durability = new DurabilityChecker(context, this.logs, world.config.node.leases === true)
     this.#world = world
+  }
+
+  /**
+   * Returns whether a leader of `other` may make this cluster split. Addresses change during a run, so any two
+   * members are assumed to have listed ones.
+   */
+  mayBeSplitBy(other: History): boolean {
+    const isRecovered = this.origin !== formatClusterId(this.cluster)
+    const hadTwoMembers =
+      other.cluster.initialMembers.length > 1 ||
+      [...other.configurations.values()].some((confState) => memberIds(confState).length > 1)
+    return isRecovered && other !== this && (other.origin === this.origin || hadTwoMembers)
   }
 
   /** The latest configuration that any member has applied. */
@@ -96,6 +111,9 @@ export class History {
    * @param target - the index to which the node skips when it starts
    */
   inherit(parent: History, log: LogImage, lastIndex: LogIndex, target: LogIndex): void {
+    this.origin = parent.origin
+    if (this.cluster.origin !== this.origin)
+      this.#world.violated('ClusterIsolation', 'a recovery changed the origin of the data')
     this.#ledger.skipTo(target, log.last.term)
     const contains = ({ index, term }: EntryId): boolean => index <= lastIndex && log.holds(index, term)
     this.commands.inherit(parent.commands, contains)
@@ -136,7 +154,7 @@ export class History {
 }
 
 /** Returns whether two identities have the same initial members, and no initial member has different storages in them. */
-export function haveSameOrigin(a: Cluster, b: Cluster): boolean {
+export function haveSameIdentity(a: Cluster, b: Cluster): boolean {
   return (
     a.initialMembers.length === b.initialMembers.length &&
     a.initialMembers.every(({ id, storageId }, i) => {

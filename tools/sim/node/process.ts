@@ -437,8 +437,8 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
       ),
     )
     node.on('healthChanged', ({ to }) => {
-      if (to === 'split' && !this.#environment.hasOperatorMistake)
-        world.violated('UnexpectedError', `node ${this.number} is split without an operator mistake`)
+      if (to === 'split' && !this.#environment.histories.some((one) => this.history?.mayBeSplitBy(one)))
+        world.violated('ClusterIsolation', `node ${this.number} is split without an old cluster`)
     })
     node.on('snapshotInstalled', () => world.cover('snapshot installed'))
     node.on('removed', () => {
