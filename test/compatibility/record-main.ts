@@ -157,12 +157,18 @@ const transports = [receiver]
 for (const from of [2, 3]) {
   const transport = new TcpTransport({ ...tcp, peers: new Map([[1, target]]) })
   transports.push(transport)
-  await transport.start(from, handler)
+  let clusterId: string | null = null
+  const withCluster = { ...handler, clusterId: () => clusterId }
+  await transport.start(from, withCluster)
   const { snapshot } = bootstrapBatch({ voters: [1, 2, 3] })
   transport.send([{ type: 'MsgSnap', from, to: 1, term: 1, snapshot, session: 1 }])
   await transport.discover(`127.0.0.1:${proxyPort}`, undefined, true)
   // This waits for a ping and its pong.
   while (transport.status().some(({ rttMs }) => rttMs === null)) await sleep(50)
+  // A cluster id that the hello lacked precedes the next message.
+  clusterId = '0123456789abc'
+  transport.send([{ type: 'MsgTimeoutNow', from, to: 1, term: 1 }])
+  await sleep(50)
 }
 // The listener rejects a dialer that expects another process at a source address.
 await new Promise((onClose) => {
