@@ -316,6 +316,8 @@ export interface ResolvedNodeOptions extends Defined<
   readonly name: string | null
   /** The addresses in `join` and `members`, except this node's. */
   readonly seeds: readonly string[]
+  /** The same, including this node's. */
+  readonly listedAddresses: readonly string[]
   readonly zone: string | null
   /** `null` if it is turned off, or the node was started with an `id`. */
   readonly autopilot: Defined<AutopilotOptions> | null
@@ -480,7 +482,7 @@ function assertStateMachine(machine: AnyStateMachine): void {
     )
 }
 
-type Placement = Pick<ResolvedNodeOptions, 'id' | 'initialMembers' | 'seeds'>
+type Placement = Pick<ResolvedNodeOptions, 'id' | 'initialMembers' | 'seeds' | 'listedAddresses'>
 
 function resolveId(input: AnyOptions): Placement {
   const { id, bootstrap, transport } = input
@@ -493,6 +495,7 @@ function resolveId(input: AnyOptions): Placement {
   return {
     id,
     seeds: [],
+    listedAddresses: [],
     initialMembers: bootstrap === undefined ? null : resolveInitialMembers(bootstrap, id, transport),
   }
 }
@@ -523,8 +526,8 @@ function resolveName(name: string, input: AnyOptions): Placement {
   const addresses = new Set([...join, ...Object.values(members)])
   for (const address of addresses) transport.validateAddress?.(1, address)
   if (addresses.size === 0) initialMembers.push({ id: 1, name, address: null })
-  if (Object.hasOwn(members, name)) addresses.delete(members[name] as string)
-  if (addresses.size > 0) assertMethods('transport', transport, ['discover', 'setPeer'])
+  const seeds = [...addresses].filter((address) => address !== members[name])
+  if (seeds.length > 0) assertMethods('transport', transport, ['discover', 'setPeer'])
   if (role === 'learner' && initialMembers.some((initial) => initial.name === name))
     throw new OptionsError(
       'role',
@@ -535,7 +538,8 @@ function resolveName(name: string, input: AnyOptions): Placement {
   return {
     id: null,
     initialMembers: initialMembers.length > 0 ? initialMembers : null,
-    seeds: [...addresses],
+    seeds,
+    listedAddresses: [...addresses],
   }
 }
 

@@ -17,7 +17,7 @@ import type { Liveness } from './liveness.ts'
 import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
-type Options = Config<'id' | 'log' | 'tickMs' | 'seeds' | 'initialMembers'>
+type Options = Config<'id' | 'log' | 'tickMs' | 'listedAddresses'>
 
 interface Parts {
   readonly tasks: Pick<Tasks, 'wake' | 'sleep'>
@@ -52,9 +52,8 @@ export class Split {
   isOldCluster(ours: Cluster, theirs: Cluster, members: readonly Member[]): boolean {
     if (originOf(ours) === originOf(theirs)) return true
 
-    const { seeds, initialMembers } = this.#options
-    const listed = new Set([...seeds, ...(initialMembers ?? []).flatMap(({ address }) => address ?? [])])
-    return [...listed].filter((address) => members.some((member) => member.address === address)).length >= 2
+    const recorded = new Set(members.map(({ address }) => address))
+    return this.#options.listedAddresses.filter((address) => recorded.has(address)).length >= 2
   }
 
   /** Records the result of this member's own search, and tells the other members of a change. */
