@@ -131,7 +131,10 @@ export const clusterCommands: Commands = {
     async run(invocation) {
       const [name] = invocation.args
       const { client, views } = await connect(invocation)
-      const { role, health } = findMember(views[0], name)
+      // A member whose rejoin was interrupted is not listed, but blocks an activation.
+      const [{ blockedBy, members }] = views
+      const isRejoining = blockedBy.includes(name) && !members.some((one) => one.name === name)
+      const { role, health } = isRejoining ? { role: null, health: null } : findMember(views[0], name)
       const isDown = health === null || health === 'stopped'
       const voters = votersOf(views[0]).length - 1
       const mayPromote =

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { WalStorage } from 'quorate/wal'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { readMetadata } from '../../src/node/cluster/metadata.ts'
+import { Admin } from '../../src/node/operations/admin.ts'
 import { counter } from '../server/nodes.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { Deployment } from './deployment.ts'
@@ -534,6 +535,31 @@ test('an upgrade is completed and activated', async () => {
   await cluster.follow('activate')
   await cluster.untilHealthy()
   expect(a.instance.status().version).toBe(2)
+})
+
+test('a member whose rejoin was interrupted is removed, so that an upgrade is activated', async () => {
+  const cluster = new Deployment()
+  const [a] = await cluster.bootstrap('a')
+  const b = await cluster.join('b', { role: 'learner' })
+  await b.stop()
+  await a.restart({ stateMachine: { ...counter(), version: 2 } })
+
+  // Turns the next change into the first half of a rejoin.
+  const change = vi.spyOn(Admin.prototype, 'changeMembership')
+  onTestFinished(() => change.mockRestore())
+  change.mockImplementationOnce(async function (this: Admin, removal, confIndex, context) {
+    return (await this.changeAsLeader({ ...removal, isReplaced: true }, confIndex, context)).members
+  })
+  await a.instance.barrier()
+  await a.instance.changeMembership({ remove: 'b' })
+
+  await cluster.untilAdvice(
+    'until these members run it: b',
+    'Upgrade them one at a time. If one is gone for good, run `quorate member remove NAME`.',
+  )
+  await cluster.follow('member remove', { NAME: 'b' })
+  expect(a.instance.clusterStatus().blockedBy).toEqual([])
+  await cluster.untilHealthy()
 })
 
 test('a voter leaves once another member has taken over', async () => {

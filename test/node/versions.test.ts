@@ -201,6 +201,7 @@ describe('a member that rejoins', () => {
     clusterTest(`no longer blocks activation once it ${title}`, async (cluster) => {
       await pauseRollout(cluster)
       await interruptRejoin(cluster, 3)
+      expect(cluster.node(1).clusterStatus().blockedBy).toContain('n3')
       await end(cluster.node(1))
       await cluster.until(() => cluster.node(1).status().version === 2, 1000)
     })

@@ -501,6 +501,15 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     needs: ({ load }) => load !== null,
   },
   {
+    id: 'N870',
+    invariant: 'Versions',
+    description: 'a rejoining member does not block an activation',
+    find: 'const rejoinTimeouts = 60',
+    replace: 'const rejoinTimeouts = 0',
+    faults: ['upgrade', 'wipe'],
+    needs: ({ isNamed }) => isNamed,
+  },
+  {
     id: 'W43',
     invariant: 'UnexpectedError',
     description: 'a short write is treated as complete',

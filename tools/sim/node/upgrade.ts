@@ -20,9 +20,7 @@ export function startUpgrade(deployment: Deployment, clients: Clients): void {
     const [last, ...others] = old.filter(({ history, id }) => history?.members.includes(id ?? 0))
     if (isWipeDue && last !== undefined && others.length === 0 && canRejoin(last)) {
       isWipeDue = false
-      world.cover('last member of the previous release wiped')
-      deployment.hasOperatorMistake = true
-      last.wipe()
+      wipeLastOldMember(deployment, last)
       // The rollout pauses, so that the member rejoins with the previous release.
       world.after(15 * world.config.node.electionTimeoutMs, step)
       return
@@ -64,6 +62,29 @@ export function startUpgrade(deployment: Deployment, clients: Clients): void {
     isRollingBack = true
     world.after(rng.exponential(progress === 'failed' ? 500 : 1), () => rollBackNext([...all]))
   }
+}
+
+/**
+ * Wipes a member. Once its old id is removed, isolates it and crashes the leader. The addition of the new id
+ * would otherwise follow too quickly for most activations.
+ */
+function wipeLastOldMember(deployment: Deployment, computer: Computer): void {
+  const { world, wire } = deployment
+  const { history, id } = computer
+  world.cover('last member of the previous release wiped')
+  deployment.hasOperatorMistake = true
+  computer.wipe()
+
+  const interrupt = (): void => {
+    if (history?.members.includes(id ?? 0) === true) return
+    world.observers.delete(interrupt)
+    if (!world.faults.isActive) return
+    world.note(`node ${computer.number} is unreachable during its rejoin, and the leader crashes`)
+    wire.network.isolate(computer.number, true)
+    world.after(10 * world.config.node.electionTimeoutMs, () => wire.network.isolate(computer.number, false))
+    for (const leader of deployment.leaders) leader.computer.kill('crash')
+  }
+  world.observers.add(interrupt)
 }
 
 /** Without a quorum of the other voters, a wipe would only end the rollout. */
