@@ -52,6 +52,7 @@ describe('an upgrade of quorate', () => {
     await deploy(cluster, [2, 1], {})
     await deploy(cluster, [1, 2], next)
     await cluster.node(3).activateVersion()
+    await cluster.node(3).snapshot()
     expect(cluster.node(3).clusterStatus()).toMatchObject({
       version: 1,
       formatLevel: nextLevel,

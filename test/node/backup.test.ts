@@ -7,6 +7,7 @@ import { expect, test } from 'vitest'
 import { crc32 } from '../../src/codec/crc32.ts'
 import { concatChunks } from '../../src/common/chunks.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { Disk, synchronousStorage } from '../testing/storage-suite/minimal-storage.ts'
 import { fill, outcomeOf, range, rejectionOf } from './helpers.ts'
 
 async function restore(cluster: TestCluster, host: number, backup: Uint8Array) {
@@ -191,3 +192,25 @@ clusterTest('a removed node gives a complete local backup, also after a restart'
     await cluster.start(3)
   }
 })
+
+for (const reason of ['stopped', 'aborted'])
+  clusterTest(`a backup that waits for its store rejects with \`${reason}\``, async (cluster) => {
+    const storage = synchronousStorage(new Disk())
+    const node = await cluster.bootstrap(1, { storage })
+    await node.propose('a')
+    storage.disk.store.read = async function* () {
+      yield await new Promise<never>(() => {})
+    }
+    const controller = new AbortController()
+    const failure = rejectionOf(concatChunks(node.backup({ signal: controller.signal })))
+    await cluster.sleep(100)
+
+    if (reason === 'aborted') controller.abort()
+    else {
+      cluster.host(1).machine.apply = () => {
+        throw new Error('fatal')
+      }
+      await Promise.all([rejectionOf(node.propose('b')), cluster.failure(1)])
+    }
+    expect(await failure).toMatchObject({ code: 'ERR_REFUSED', reason })
+  })

@@ -33,8 +33,6 @@ export const nodeExemptions = [
   'membership: revoked node not checked',
   // Such a node has nobody to ask, so it need not learn of its removal, or rejoin without a restart.
   'membership: former member knows no current one',
-  // A change with an unknown outcome or a mistake may have set the number, so the checker does not know it.
-  'membership: number of voters not checked',
   // A leader with a lowered `maxCachedSenders` may forget a request that it has executed (guide/retries.md#when-a-write-fails).
   'membership: removal took effect, but rejected',
 

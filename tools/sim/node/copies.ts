@@ -165,6 +165,8 @@ export class Copies {
     const waitMs = isHealed ? limitMs : 10 * electionTimeoutMs
     await world.waitFor(() => isShutOut() || first.hasFailed || (isOver() && !isHealed), waitMs)
     const wasShutOut = isShutOut()
+    // The operator may have stopped the member's whole cluster to end a split.
+    const isClusterOff = this.#deployment.all.every((one) => one.history !== computer.history || one.isOff)
     first.kill()
     if (wasShutOut) {
       const second = start()
@@ -178,7 +180,7 @@ export class Copies {
       second.kill()
       world.cover(`shut out: ${kind}`)
     } else if (first.hasFailed) world.exempt('copies: copy failed instead of being shut out')
-    else if (isAlone) world.exempt('copies: no other member is left')
+    else if (isAlone || isClusterOff) world.exempt('copies: no other member is left')
     else if (isHealed) world.violated('OneProcess', `${kind} of node ${computer.number} is not shut out`)
     // A replica that the orchestrator has deleted meanwhile must stay off. No new replica could find it through the DNS name.
     if (!isInPlace || !computer.isListed) return

@@ -86,6 +86,13 @@ export class History {
     return memberIds(this.confState)
   }
 
+  /** Returns the `voterCount` that is in effect at an index. */
+  voterCountAt(index: LogIndex): number {
+    const { voterCounts } = this.system
+    const confIndex = Math.max(...[...voterCounts.keys()].filter((at) => at <= index))
+    return voterCounts.get(confIndex) ?? this.cluster.voterCount
+  }
+
   /** Returns whether a node is a voter in the latest configuration. */
   isVoter(id: NodeId): boolean {
     const { voters, votersOutgoing } = this.confState

@@ -207,7 +207,7 @@ export class Operator {
     }
     this.#world.note(`the operator asks node ${number} for the change ${describe(change)}`)
     try {
-      await process.call('changeMembership()', timeoutMs, () => node.changeMembership(change, { timeoutMs }))
+      await this.voters.change(process, change, timeoutMs)
       this.#world.cover(`membership changed: ${Object.keys(change)[0]}`)
       if ('remove' in change && history.removedAt.has(member.id)) {
         this.voters.checkRemoval(member.id, history)

@@ -36,6 +36,8 @@ const membershipTexts = new WeakMap<object, string>()
 
 export class SystemLog {
   readonly deduplication: Deduplication
+  /** The `voterCount` of each membership, by its index. */
+  readonly voterCounts: Map<LogIndex, number> = new Map()
   readonly #world: World
   readonly #commands: CommandLog
   readonly #states = new Map<LogIndex, Observation>()
@@ -61,7 +63,7 @@ export class SystemLog {
 
   applied(label: string, entry: Entry, state: SystemState): void {
     const { index } = entry
-    this.#world.clocks.configured(state.membership.confState)
+    this.#configured(state)
     if (operationCount(entry) > 1) this.#world.cover('several commands in one entry')
     if (this.#states.has(index) || index >= this.#nextComparedIndex) this.#compare(label, state)
   }
@@ -74,9 +76,14 @@ export class SystemLog {
 
   /** Checks the state that a node has read from a snapshot or a database. */
   loaded(label: string, state: SystemState): void {
-    this.#world.clocks.configured(state.membership.confState)
+    this.#configured(state)
     if (this.#states.has(state.index) && state.index > 1) this.#world.cover('system state reloaded')
     this.#compare(`${label}, after loading it`, state, loadAdvice)
+  }
+
+  #configured({ membership: { confState, confIndex, voterCount } }: SystemState): void {
+    this.#world.clocks.configured(confState)
+    if (confIndex > 0) this.voterCounts.set(confIndex, voterCount)
   }
 
   #compare(label: string, state: SystemState, advice = ''): void {

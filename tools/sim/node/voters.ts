@@ -3,6 +3,7 @@
 import { isJoint, isMember } from '../../../src/core/conf-state.ts'
 import type { ConfState, LogIndex, NodeId } from '../../../src/core/types.ts'
 import { ShutdownTimeoutError } from '../../../src/common/errors.ts'
+import type { MembershipChange } from '../../../src/node/state/membership.ts'
 import type { Computer, RunningProcess } from './computer.ts'
 import type { Deployment } from './deployment.ts'
 import type { History } from './history.ts'
@@ -15,31 +16,42 @@ export class VoterChecks {
   working: History | null = null
   /** The processes that have called `leave()`. Their computers may have other ids by the end of the run. */
   readonly #leavers = new Set<RunningProcess>()
-  #hasSetCount = false
+  /** The changes that the operator has requested, whatever their outcome. */
+  readonly #requests: MembershipChange[] = []
 
   constructor(deployment: Deployment) {
     this.#deployment = deployment
     this.#world = deployment.world
   }
 
-  /** The number of voters that the operator has declared. */
+  /** The number of voters in effect. `checkCounts` verifies that the operator has declared it. */
   get declaredCount(): number {
-    const { node, voters, faults } = this.#world.config
-    const { leaders, running, hasOperatorMistake } = this.#deployment
-    const atBootstrap = node.voterCount ?? Math.max(3, voters)
-    if (faults.membership === 0 && !hasOperatorMistake && !this.#hasSetCount) return atBootstrap
-    this.#world.exempt('membership: number of voters not checked')
-    const member = [...leaders, ...running].find(({ history }) => history === (this.working ?? history))
-    return member?.node.clusterStatus().voterCount ?? atBootstrap
+    const history = this.working ?? this.#deployment.leaders[0]?.history ?? this.#deployment.histories[0]
+    return history?.voterCountAt(Infinity) ?? this.#initialCount
+  }
+
+  get #initialCount(): number {
+    const { node, voters } = this.#world.config
+    return node.voterCount ?? Math.max(3, voters)
+  }
+
+  /** Requests a change as the operator, and checks that a new number of voters has taken effect. */
+  async change(process: RunningProcess, change: MembershipChange, timeoutMs: number): Promise<void> {
+    const { node, history } = process
+    const { confIndex } = node.status()
+    this.#requests.push(change)
+    await process.call('changeMembership()', timeoutMs, () => node.changeMembership(change, { timeoutMs }))
+    if (history === null || !('voterCount' in change)) return
+
+    const indexes = [confIndex, ...history.system.voterCounts.keys()].filter((index) => index >= confIndex)
+    if (!indexes.some((index) => history.voterCountAt(index) === change.voterCount))
+      this.#world.violated('ConfigAgreement', `the \`voterCount\` ${change.voterCount} has not taken effect`)
   }
 
   /** Declares the number of voters. Like `quorate voters`, it waits for the demotions. */
   async setCount(process: RunningProcess, voterCount: number): Promise<void> {
     const timeoutMs = 10 * this.#world.config.node.electionTimeoutMs
-    this.#hasSetCount = true
-    await process.call('changeMembership()', timeoutMs, () =>
-      process.node.changeMembership({ voterCount }, { timeoutMs }),
-    )
+    await this.change(process, { voterCount }, timeoutMs)
     const voters = (): number => process.node.members().filter(({ role }) => role === 'voter').length
     if (!(await this.#world.waitFor(() => voters() <= voterCount)))
       this.#deployment.failLiveness('the excess voters are not demoted')
@@ -155,7 +167,7 @@ export class VoterChecks {
       (id) => !isLost(id) && this.#deployment.find(id, history)?.role === 'voter',
     )
     if (spares.length > 0 && voters.some(isLost)) return 'a dead voter is not exchanged'
-    const count = this.declaredCount
+    const count = history.voterCountAt(Infinity)
     if (voters.length > count) return `the cluster keeps more than ${count} voters`
     const computersOf = (ids: readonly NodeId[]): Computer[] =>
       ids.flatMap((id) => (isLost(id) ? [] : (this.#deployment.find(id, history) ?? [])))
@@ -175,28 +187,50 @@ export class VoterChecks {
       : 'the voters are not spread over the zones'
   }
 
-  /** Checks that the number of voters has moved away from the declared one only because a voter left or lost its storage. */
+  /** Checks that each `voterCount` is the initial one, or that it follows from a request of the operator. */
+  #checkDeclarations(history: History): void {
+    const { histories, hasOperatorMistake } = this.#deployment
+    const requested = this.#requests.flatMap((change) => ('voterCount' in change ? change.voterCount : []))
+    const counts = [...history.system.voterCounts].sort(([a], [b]) => a - b)
+    // A mistake may create a cluster with other initial members, and a recovered cluster inherits its count.
+    let inherited = hasOperatorMistake
+      ? histories.map(({ cluster }) => cluster.voterCount)
+      : [this.#initialCount]
+
+    for (const [index, count] of counts) {
+      if (!inherited.includes(count) && !requested.includes(count))
+        this.#world.violated(
+          'ConfigAgreement',
+          `the \`voterCount\` became ${count} by itself at index ${index}`,
+        )
+      inherited = [count]
+    }
+  }
+
+  /** Checks that the number of voters moves away from the declared one only on request, or for a lost storage. */
   checkCounts(): void {
-    const { node, faults } = this.#world.config
-    if (faults.membership > 0 || this.#hasSetCount)
-      return this.#world.exempt('membership: number of voters not checked')
+    const { node } = this.#world.config
+    const replacements = this.#requests.flatMap((change) =>
+      'replace' in change ? [change.replace.voters] : [],
+    )
     for (const history of this.#deployment.histories) {
-      const count = node.autopilot === false ? Infinity : history.cluster.voterCount
+      if (node.autopilot !== false) this.#checkDeclarations(history)
+
       let before: ConfState | null = null
       for (const [index, after] of history.configurations) {
+        const count = node.autopilot === false ? Infinity : history.voterCountAt(index)
         const { voters } = before ?? after
         const dropped = voters.filter((id) => !after.voters.includes(id))
         const isRequested =
           [...this.#leavers].some((leaver) => leaver.history === history && voters.includes(leaver.id)) ||
-          dropped.some((id) => history.removedAt.has(id))
+          dropped.some((id) => history.removedAt.has(id)) ||
+          replacements.some(
+            (ids) => ids.length === after.voters.length && after.voters.every((id) => ids.includes(id)),
+          )
         if (after.voters.length < Math.min(count, voters.length) && !isRequested)
           this.#world.violated('ConfigAgreement', `the number of voters fell by itself at index ${index}`)
         // A leader that gives up its vote keeps it beside that of its successor, until it has transferred leadership.
-        // The record of a recovered cluster does not have the count, which it inherits.
-        if (
-          history === this.#deployment.histories[0] &&
-          after.voters.length > Math.max(count + 1, voters.length)
-        )
+        if (after.voters.length > Math.max(count + 1, voters.length))
           this.#world.violated(
             'ConfigAgreement',
             `the cluster has ${after.voters.length} voters at index ${index}`,
