@@ -254,7 +254,9 @@ export const clusterCommands: Commands = {
           lines: [`There is nothing to activate. Version ${current} is in effect.`],
         }
       const condition =
-        blockedBy.length === 0 ? '' : ` First, these members must be upgraded: ${blockedBy.join(', ')}.`
+        blockedBy.length === 0
+          ? ''
+          : ` First, these members must be upgraded and running: ${blockedBy.join(', ')}.`
       await invocation.terminal.confirm(
         `This activates ${upgrade}. The earlier release will no longer start.${condition}`,
         invocation.values.yes === true,

@@ -241,7 +241,10 @@ export function withLockCheck(fileSystem: FileSystem, directory: string, lock: D
   const check = (call: FileCall): void => {
     if (!modifiesDirectory(call) || lock.isHeld()) return
     const message = 'Lost the directory lock: the directory or its lock file was moved or removed'
-    throw new WalError('ERR_WAL_FAILED', message, { file: directory })
+    // The default advice is to stop the node, which could discard the last copy of the data.
+    const fix =
+      'If the directory was moved, move it back. Otherwise a restart may lose the data of this node, so first make sure that another copy exists'
+    throw new WalError('ERR_WAL_FAILED', message, { file: directory }, undefined, fix)
   }
   return {
     callSync(call) {
