@@ -174,6 +174,7 @@ async function fill(storage: WalStorage, maxIndex = 2000): Promise<number> {
     } catch (error) {
       expect(error).toMatchObject({ code: 'ERR_WAL_FAILED' })
       expect((error as Error).message).toContain('Lost the directory lock')
+      expect((error as Error).message).toContain('make sure that another copy exists')
       return last
     }
   }
