@@ -72,6 +72,8 @@ export function runTurns(
   return withWorkspace(async (start) => {
     const runs: { cluster: Cluster; samples: Samples }[] = []
     for (const library of libraries) {
+      // It has no ReadIndex. See go/hashicorp.go.
+      if (workload.payloadBytes === null && library.name.startsWith('hashicorp')) continue
       const { cluster, hello } = await startCluster(start, library)
       runs.push({ cluster, samples: { library: library.name, ...hello, turns: [] } })
       await warmUp(

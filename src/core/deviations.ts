@@ -100,6 +100,11 @@ export const allDeviations = {
    * Test: features/coalesced-appends.test.ts
    */
   coalesceAppends: true,
+  /**
+   * Performance. A follower's read needs no heartbeat round if it and the leader are a quorum (ADR 0006).
+   * Test: features/follower-reads.test.ts
+   */
+  readerCompletesQuorum: true,
 }
 
 /** Whether each deviation is enabled. */

@@ -28,7 +28,10 @@ it('has recorded output for every interaction command', () => {
   expect(commandNames.filter((name) => !used.has(name))).toEqual([])
 })
 
-it.each(Object.keys(allDeviations))('differs from etcd/raft with only %s enabled', (name) => {
+// The scripts of etcd/raft have no command for reads.
+const comparable = Object.keys(allDeviations).filter((name) => name !== 'readerCompletesQuorum')
+
+it.each(comparable)('differs from etcd/raft with only %s enabled', (name) => {
   const file = `${name.replace(/[A-Z]/g, '-$&').toLowerCase()}.txt`
   const script = readFileSync(join(dir, 'interaction/deviations', file), 'utf8')
   expect(replay(script, interactionHandler(onlyDeviations([name]))).failure).not.toBeNull()

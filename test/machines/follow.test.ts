@@ -76,7 +76,8 @@ clusterTest(
         ])
     })()
     await cluster.until(() => round > 0)
-    const { entries } = (await on(3).values.follow({ prefix: 'a' }).next()).value as Followed<number>
+    const { machines } = await connectTo(cluster, { values: map<number>() }, [3])
+    const { entries } = (await machines.values.follow({ prefix: 'a' }).next()).value as Followed<number>
     stop.abort()
     await writer
     const seen = entries.get('aa') as number

@@ -260,3 +260,45 @@ clusterTest('restarts, crash loops and delayed requests shut no member out', asy
   await cluster.sleep(20 * timeoutMs)
   expect(cluster.host(2).storage.metadata()).toEqual(stored)
 })
+
+clusterTest('an old copy cannot complete the quorum of a read with a deposed leader', async (cluster) => {
+  // The long timeout keeps node 1 from noticing that it has been replaced.
+  cluster.host(1).options = { electionTimeoutMs: 20_000 }
+  await cluster.bootstrap(3)
+  await cluster.sleep(4 * timeoutMs)
+  cluster.host(clone).disk = cluster.host(2).disk.durableCopy()
+  await (await cluster.restart(2)).propose('old')
+  await cluster.sleep(4 * timeoutMs)
+
+  cluster.intercept = () => Promise.reject(new Error('lost'))
+  cluster.filter = ({ from, to }) => from !== 1 && to !== 1
+  await (await cluster.leader([2, 3])).propose('new')
+  cluster.crash(2)
+  cluster.crash(3)
+
+  const sent: string[] = []
+  cluster.filter = ({ type }) => sent.push(type) > 0 && type.startsWith('MsgRead')
+  await startClone(cluster, 2, true)
+  const { term, role } = cluster.node(1).status()
+  const { handler } = cluster.host(clone)
+  const { fingerprint } = cluster.host(1)
+  handler.receive({ type: 'MsgHeartbeat', from: 1, to: 2, term, commit: 0, context: null, fingerprint })
+
+  await expect(cluster.node(clone).read(null, { timeoutMs })).rejects.toThrow('No leader has confirmed')
+  expect(role).toBe('leader')
+  expect(sent).toContain('MsgReadIndex')
+  expect(sent).not.toContain('MsgReadIndexResp')
+})
+
+clusterTest('a follower does not relay a read, and the reader repeats it', async (cluster) => {
+  await cluster.bootstrap(3)
+  const requests = recordMessages(cluster, 'MsgReadIndex', false)
+  const read = cluster.node(2).read(null)
+  await cluster.until(() => requests.length === 1)
+  cluster.host(3).handler.receive({ ...requests[0]!, to: 3 })
+  await cluster.sleep(2)
+  expect(requests).toHaveLength(1)
+
+  cluster.filter = () => true
+  expect(await read).toEqual([])
+})

@@ -214,3 +214,64 @@ for (const damage of ['corrupt', 'missing'])
     await cluster.restart(1)
     expect(await cluster.converged()).toEqual(range(20))
   })
+
+/** Sends node 3 a snapshot of 100 parts with a window of five. Returns the time and the most parts in flight. */
+async function transferWith(cluster: TestCluster, delayMs: (part: number) => number) {
+  const partBytes = 2 ** 16
+  cluster.maxMessageBytes = 2 * partBytes
+  await cluster.bootstrap(3, {
+    electionTimeoutMs: 300,
+    maxCommandBytes: 1000,
+    snapshots: { trailingEntries: 0, maxRetainedBytes: 1 },
+    raft: { maxInflightBytes: 4 * partBytes },
+  })
+  cluster.host(1).machine.snapshot = () => Buffer.from(JSON.stringify(range(20)).padEnd(100 * partBytes))
+  await leaveBehind(cluster, 3)
+
+  const parts = { sent: 0, inFlight: 0, mostInFlight: 0 }
+  cluster.inTransit.has = () => parts.inFlight > 0
+  cluster.intercept = async ({ type }, send) => {
+    if (type !== 'snapshot') return send()
+    parts.mostInFlight = Math.max(parts.mostInFlight, ++parts.inFlight)
+    await cluster.sleep(delayMs(parts.sent++))
+    return send().finally(() => parts.inFlight--)
+  }
+  const startedAt = cluster.time.now
+  await cluster.start(3)
+  await cluster.until(() => cluster.host(3).eventsOf('snapshotInstalled').length > 0, 100_000)
+  expect(await cluster.converged()).toEqual(range(20))
+  expect(parts.sent).toBe(101)
+  return { ...parts, ms: cluster.time.now - startedAt }
+}
+
+clusterTest(
+  'a distant follower gets the window of the log in each round trip, in any order',
+  async (cluster) => {
+    const { ms, mostInFlight } = await transferWith(cluster, (part) => 100 - 10 * (part % 5))
+    expect(mostInFlight).toBe(5)
+    expect(ms).toBeLessThan(25 * 100)
+  },
+)
+
+clusterTest('a link of 700 kbit/s carries one part at a time', async (cluster) => {
+  expect(await transferWith(cluster, () => (8 * 2 ** 16) / 700)).toMatchObject({ mostInFlight: 1 })
+})
+
+clusterTest(
+  'a follower holds at most 128 early parts, and only until their transfer ends',
+  async (cluster) => {
+    const { term } = (await cluster.bootstrap(3)).status()
+    const send = (transfer: number, offset: number) =>
+      forgeRequest(cluster.host(3), 1, { type: 'snapshot', transfer, term, index: 99, offset, last: null }, [
+        Uint8Array.of(1),
+      ])
+    await send(1, 0)
+    const responses: unknown[] = []
+    for (const i of range(130)) void send(1, 2 + i).then((response) => responses.push(response))
+    await cluster.sleep(100)
+    expect(responses).toHaveLength(2)
+
+    await send(2, 0)
+    expect(responses).toMatchObject(range(130).map(() => ({ error: { reason: 'snapshot-rejected' } })))
+  },
+)

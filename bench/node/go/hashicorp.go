@@ -64,14 +64,9 @@ func (n hashicorpNode) propose(command []byte) error {
 	return n.raft.Apply(command, requestTimeout).Error()
 }
 
-// read confirms leadership with a round of heartbeats, because the library has no ReadIndex. That suffices once the
-// leader has applied an entry of its own term, and the runner proposes one before it reads.
-func (n hashicorpNode) read() error {
-	if err := n.raft.VerifyLeader().Error(); err != nil {
-		return err
-	}
-	n.machine.state()
-	return nil
+// read is not measured. VerifyLeader counts responses to earlier heartbeats, so it is not comparable with ReadIndex.
+func (hashicorpNode) read() error {
+	return errors.ErrUnsupported
 }
 
 type hashicorpMachine struct{ *stateMachine }

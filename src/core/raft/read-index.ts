@@ -7,7 +7,7 @@
  */
 
 import type { MsgHeartbeatResp, MsgReadIndexResp } from '../messages.ts'
-import type { LogIndex } from '../types.ts'
+import type { LogIndex, NodeId } from '../types.ts'
 import { hasCommittedInTerm } from './commit.ts'
 import { broadcastHeartbeat } from './heartbeat.ts'
 import type { ReadRequest } from './read-only.ts'
@@ -66,10 +66,26 @@ export function handleReadIndexResponse(raft: Raft, m: MsgReadIndexResp): void {
 
 function confirmLeadership(raft: Raft, leader: Leader, request: ReadRequest): void {
   const { committed } = raft.log
-  if (isSoleVoter(raft) || (request.requireQuorum !== true && hasLease(raft, leader)))
+  const hasQuorum = isSoleVoter(raft) || isQuorumWithReader(raft, leader, request.from)
+  if (hasQuorum || (request.requireQuorum !== true && hasLease(raft, leader)))
     return respond(raft, request, committed)
   leader.reads.add(request, committed)
   if (!raft.options.deviations.coalesceAppends) flushReadRound(raft, leader)
+}
+
+/**
+ * Returns whether this node and the follower that reads are a quorum, as with three voters.
+ *
+ * The response then proves what a heartbeat would, without a clock. This node sends it in its term, and the
+ * follower ignores it if its own term is later (§5.1). If the follower accepts it, neither node had voted in a
+ * later term when the read began. Any later leader needs one of those two votes, so none had been elected.
+ *
+ * That does not hold for a learner, or for two of five voters. The others could have elected a leader and
+ * committed a write, which the read would miss.
+ */
+function isQuorumWithReader(raft: Raft, leader: Leader, reader: NodeId): boolean {
+  if (reader === raft.id || !raft.options.deviations.readerCompletesQuorum) return false
+  return leader.progress.majorityOf(({ id }) => Number(id === raft.id || id === reader)) === 1
 }
 
 /** Returns whether this node is the only voter, in which case no other leader can exist. */

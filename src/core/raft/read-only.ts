@@ -14,7 +14,7 @@ export interface ReadRequest {
   /** The requesting node: the leader itself or a follower. */
   readonly from: NodeId
   readonly context: Uint8Array
-  /** Confirm by a heartbeat round even if the leader holds a lease. */
+  /** Confirm with a quorum even if the leader holds a lease. */
   readonly requireQuorum?: boolean
 }
 

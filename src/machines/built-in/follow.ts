@@ -3,6 +3,7 @@
 import type { ClientContext, CommonMethods } from '../api/client.ts'
 import { PositionError } from '../api/errors.ts'
 import type { TableRange } from '../data/table.ts'
+import { withoutBarrier } from '../watch/history.ts'
 import type { MapChange, MapPage } from './map-types.ts'
 import { abortSignal, boolean, checkOptions, string } from './schemas.ts'
 import { retry } from './waiting.ts'
@@ -57,12 +58,15 @@ export function follow<Value>(
     let previous: MapPage<Value> | undefined
     for (;;) {
       const range = { prefix, after: previous?.entries.at(-1)?.[0], limit: pageSize }
-      const list = (): Promise<MapPage<Value>> => map.with({ signal }).list(range)
+      // A local read never misses what this process has read before, so only the first page needs a quorum.
+      const consistency = previous === undefined ? 'linearizable' : 'local'
+      const list = (): Promise<MapPage<Value>> => map.with({ signal, consistency }).list(range)
       const page = await (failIfStale ? list() : retry(context, 'follow()', signal, list))
       let position = previous?.position ?? page.position
       // This watcher has no prefix, because the event at the position of the page may have any key.
+      const between = { after: position, signal, failIfStale, [withoutBarrier]: true }
       if (position !== page.position)
-        for await (const item of map.watch({ after: position, signal, failIfStale })) {
+        for await (const item of map.watch(between)) {
           apply(entries, item.event)
           position = item.position
           if (position === page.position) break

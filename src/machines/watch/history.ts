@@ -21,7 +21,7 @@ export interface HistoryOptions {
 
 /**
  * An option of `watch` for keys that no earlier event can have. The watcher starts from the applied state of the member,
- * so a client's next command need not wait for it.
+ * so a client's next command need not wait for it. With `after`, this process must have read that position itself.
  */
 export const withoutBarrier: unique symbol = /* @__PURE__ */ Symbol.for('quorate:withoutBarrier')
 

@@ -96,7 +96,7 @@ export class Watcher extends WatchStream<Watched<unknown>> {
       signal?.removeEventListener('abort', abort)
     })
     if (signal?.aborted === true) abort()
-    else if (withoutBarrier in options) this.#cursor.resume(feed.history.last + 1)
+    else if (withoutBarrier in options && after === undefined) this.#cursor.resume(feed.history.last + 1)
     else
       (after === undefined ? this.#startNow() : this.#startAfter(after)).catch((error: unknown) =>
         this.end(error),

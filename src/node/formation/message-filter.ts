@@ -45,9 +45,9 @@ export class MessageFilter {
     const { type, from, fingerprint, incarnation } = message
     // Nodes use requests in place of these messages, so one that arrives here has bypassed the checks of those requests.
     if (type === 'MsgProp' || type === 'MsgSnap' || type === 'MsgTransferLeader') return false
-    // A relayed message has its originator in `from`, which the transport has not authenticated.
-    if (type === 'MsgReadIndex')
-      return this.isSameCluster(from, fingerprint) && isMember(applier.membership.confState, from)
+    // A reader counts toward the quorum of its read, so all later checks apply to it too. Otherwise an old copy
+    // of a member, which has forgotten the latest term, could read stale data from a deposed leader.
+    if (type === 'MsgReadIndex' && !isMember(applier.membership.confState, from)) return false
     if (!this.isSameCluster(from, fingerprint)) return this.#greet(from)
     if (!strangers.accepts(from)) return false
     if (!incarnations.accepts(from, incarnation)) return this.#greet(from)

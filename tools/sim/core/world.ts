@@ -60,6 +60,8 @@ export interface Observer {
   received(id: NodeId, message: Message): void
   /** Called after a node has stepped a message, with the error code if it was rejected. */
   handled(id: NodeId, message: Message, errorCode: RaftErrorCode | null): void
+  /** Called for each ReadState of a Ready. */
+  readConfirmed?(id: NodeId, context: Uint8Array): void
   /** Called after a sync has completed. */
   synced(id: NodeId, disk: Disk): void
   /** Called after an entry was applied. `result` is null unless the entry holds a command. */
@@ -81,6 +83,7 @@ export function combineObservers(observers: readonly Partial<Observer>[]): Obser
     sent: (...args) => observers.forEach((o) => o.sent?.(...args)),
     received: (...args) => observers.forEach((o) => o.received?.(...args)),
     handled: (...args) => observers.forEach((o) => o.handled?.(...args)),
+    readConfirmed: (...args) => observers.forEach((o) => o.readConfirmed?.(...args)),
     synced: (...args) => observers.forEach((o) => o.synced?.(...args)),
     applied: (...args) => observers.forEach((o) => o.applied?.(...args)),
     configured: (...args) => observers.forEach((o) => o.configured?.(...args)),

@@ -112,6 +112,28 @@ const rawNodeMutants: readonly Mutant<RawNodeInvariant>[] = [
     replace: 'true',
   },
   {
+    id: 'M21c',
+    invariant: 'ModelConformance',
+    description: 'the read of a learner needs no heartbeat round',
+    find: 'isQuorumWithReader(raft, leader, request.from)',
+    replace: 'isQuorumWithReader(raft, leader, request.from) || raft.config.learners.includes(request.from)',
+  },
+  {
+    id: 'M21d',
+    invariant: 'ModelConformance',
+    description: 'the read of one of five voters needs no heartbeat round',
+    find: 'Number(id === raft.id || id === reader)',
+    replace:
+      'Number(id === raft.id || id === reader || (raft.config.voters.length === 5 && raft.config.voters.includes(reader)))',
+  },
+  {
+    id: 'M21e',
+    invariant: 'ModelConformance',
+    description: 'a reader accepts a response of an earlier term',
+    find: 'if (m.term < raft.term) {',
+    replace: "if (m.term < raft.term && m.type !== 'MsgReadIndexResp') {",
+  },
+  {
     id: 'M39',
     invariant: 'Linearizability',
     description: 'a command with an unknown outcome is reported as failed',

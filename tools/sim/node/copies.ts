@@ -220,7 +220,7 @@ export class Copies {
     const { name, disk } = computer
     const number = computerOf(address)
     const history = computer.process?.history ?? null
-    const observer = history && { history, identified() {}, sent() {}, received() {}, mustIgnore() {} }
+    const observer = history && { history, identified() {}, sent() {}, mustIgnore() {} }
     const { node: id, incarnation } = disk.metadata as { node: number; incarnation: Incarnation }
     const log = (_: unknown, message: string): void =>
       world.log(() => `the copy of node ${computer.number}: ${message}`)

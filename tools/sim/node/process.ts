@@ -279,7 +279,9 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
 
   sent(message: TransportMessage): void {
     this.history?.durability.sent(this.id, message)
-    if (message.type !== 'MsgReadIndex' || message.from !== this.id) return
+    if (message.type !== 'MsgReadIndex') return
+    if (message.from !== this.id)
+      this.#world.violated('Linearizability', `node ${this.number} relayed a read`)
     // A response may be delayed across a restart, and would then confirm a later read with the same context.
     const context = message.context.join()
     if ((this.computer.readContexts.get(context) ?? this) !== this)
@@ -288,12 +290,6 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
         `node ${this.number} reused a read context from before its restart`,
       )
     this.computer.readContexts.set(context, this)
-  }
-
-  /** A request from before a restart may be forwarded back to its origin, which then forwards it like any other. */
-  received(message: TransportMessage): void {
-    if (message.type === 'MsgReadIndex' && message.from === this.id)
-      this.computer.readContexts.delete(message.context.join())
   }
 
   /** Fails the run if the node passes this message to its core. */

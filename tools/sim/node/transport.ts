@@ -106,7 +106,6 @@ export interface MessageObserver {
   /** Observes a message before it is sent. */
   sent(message: TransportMessage): void
   /** Observes a message before it is delivered. */
-  received(message: TransportMessage): void
   /** Reports a message from another cluster, just before it is delivered. */
   mustIgnore(message: TransportMessage, invariant: 'ClusterIsolation'): void
 }
@@ -174,7 +173,6 @@ export class SimulatedTransport implements ClusterTransport {
         const copy = decodeMessage(bytes)
         const receiver = peer.#endpoint.observer
         if (receiver?.history !== history) receiver?.mustIgnore(copy, 'ClusterIsolation')
-        receiver?.received(copy)
         peer.handler?.receive(copy)
       })
     }

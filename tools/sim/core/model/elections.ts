@@ -212,7 +212,7 @@ function becomeLeader(state: ModelState, s: Server): void {
     commit: s.commit,
     // True only in term 1, which is the term of the bootstrap snapshot.
     hasCommittedInTerm: s.log.term(s.commit) === term,
-    reads: { sent: 0, acknowledged: new Map(), confirmed: 0, requests: new WeakMap() },
+    reads: { sent: 0, acknowledged: new Map(), confirmed: 0, configs: [], requests: new WeakMap() },
   }
   state.leaderships.set(term, s.leadership)
   s.needsNoOp = true

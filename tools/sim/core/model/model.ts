@@ -17,7 +17,7 @@ import {
   voteRejected,
 } from './elections.ts'
 import { checkSelfResponse, sent } from './messages.ts'
-import { readRequested, roundAcknowledged } from './reads.ts'
+import { ReaderTerms, readRequested, roundAcknowledged } from './reads.ts'
 import { acknowledged, appendRejected, committed, entriesAppended } from './replication.ts'
 import { started, synced } from './restart.ts'
 import { fail, type ModelOptions, type Server, ModelState } from './state.ts'
@@ -28,6 +28,7 @@ import { fail, type ModelOptions, type Server, ModelState } from './state.ts'
  */
 export class Model implements Observer {
   readonly #state: ModelState
+  readonly #readerTerms = new ReaderTerms()
   /** Whether the node has emitted a trace event while handling the current message. */
   #hasEmitted = false
 
@@ -77,6 +78,8 @@ export class Model implements Observer {
     else if (!state.wasSent(message))
       fail('Receive', id, `receives a ${message.type} from ${message.from} that was never sent`)
     if (message.to !== id) return
+    if (message.type === 'MsgReadIndex' || message.type === 'MsgReadIndexResp')
+      this.#readerTerms.received(server, message)
     if (message.type === 'MsgAppResp') acknowledged(server, message)
     else if (message.type === 'MsgHeartbeatResp') roundAcknowledged(server, message)
     else if (message.type === 'MsgReadIndex') readRequested(server, message)
@@ -94,6 +97,10 @@ export class Model implements Observer {
     }
     if (message.to !== id) fail('Receive', id, `accepts a ${message.type} addressed to ${message.to}`)
     this.#checkHandled(server, message)
+  }
+
+  readConfirmed(id: NodeId, context: Uint8Array): void {
+    this.#readerTerms.confirmed(id, context)
   }
 
   synced(id: NodeId, disk: Disk): void {

@@ -86,8 +86,13 @@ interface Reads {
   readonly acknowledged: Map<NodeId, number>
   /** The last round acknowledged by a quorum. */
   confirmed: number
-  /** The last round sent and the commit index when each read arrived, by context. */
-  readonly requests: WeakMap<Uint8Array, { readonly sent: number; readonly commit: LogIndex }>
+  /** The configurations under which the leader has handled reads, oldest first. */
+  readonly configs: ConfState[]
+  /** The last round sent, the commit index and the position in `configs` when each read arrived, by context. */
+  readonly requests: WeakMap<
+    Uint8Array,
+    { readonly sent: number; readonly commit: LogIndex; readonly config: number }
+  >
 }
 
 /** The Raft options that affect which steps are allowed. */

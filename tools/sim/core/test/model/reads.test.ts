@@ -12,9 +12,13 @@ function withLeader(options: ConstructorParameters<typeof ModelHarness>[0] = {})
   return h
 }
 
-function requestRead(h: ModelHarness): void {
-  h.send(request)
-  h.receive(request)
+const nonVoter = 4
+
+/** Node 2 sends the request, or relays it. */
+function requestRead(h: ModelHarness, from = 2): void {
+  const message = { ...request, from }
+  h.model.sent(2, message)
+  h.receive(message)
 }
 
 /** Completes a heartbeat round with the given followers. */
@@ -47,21 +51,38 @@ describe('a response to a forwarded read', () => {
     expect(violationOf(() => h.send(response))).toBeNull()
   })
 
-  test('requires a quorum for a heartbeat round sent after the request (thesis §6.4)', () => {
+  test('needs no heartbeat round if the reader and the leader are a quorum', () => {
+    const h = withLeader()
+    requestRead(h)
+    expect(violationOf(() => h.send(response))).toBeNull()
+  })
+
+  test('otherwise requires a quorum for a heartbeat round sent after the request (thesis §6.4)', () => {
     const h = withLeader()
     round(h, 1, 2, 3)
-    requestRead(h)
-    expect(violationOf(() => h.send(response))).toMatch(
+    requestRead(h, nonVoter)
+    expect(violationOf(() => h.send({ ...response, to: nonVoter }))).toMatch(
       /received after round 1, but the last confirmed round is 1/,
     )
     round(h, 2, 3)
-    expect(violationOf(() => h.send(response))).toBeNull()
+    expect(violationOf(() => h.send({ ...response, to: nonVoter }))).toBeNull()
   })
 
   test('needs no heartbeat round with leases', () => {
     const h = withLeader({ leases: true })
+    requestRead(h, nonVoter)
+    expect(violationOf(() => h.send({ ...response, to: nonVoter }))).toBeNull()
+  })
+
+  test.each([false, true])('confirms a read only in its term; the reader has a later one: %s', (isLater) => {
+    const h = withLeader()
     requestRead(h)
-    expect(violationOf(() => h.send(response))).toBeNull()
+    h.send(response)
+    if (isLater) h.campaign(2, 3)
+    h.receive(response)
+    expect(violationOf(() => h.model.readConfirmed(2, context))).toEqual(
+      isLater ? expect.stringContaining('earlier term') : null,
+    )
   })
 
   test('requires both majorities of a joint configuration (thesis §4.3)', () => {
@@ -77,11 +98,13 @@ describe('a response to a forwarded read', () => {
     h.receive(h.replicate(app([1, 2], 2, [2, 2], [leave])), { type: 'committed', term: 2, from: 2, to: 3 })
     const joint = { ...h.config, voters: [1, 2], votersOutgoing: [1, 2, 3] }
     h.emit(1, { type: 'configChanged', term: 2, confState: joint })
-    requestRead(h)
+    requestRead(h, 3)
     round(h, 1, 3)
-    expect(violationOf(() => h.send({ ...response, index: 3 }))).toMatch(/the last confirmed round is 0/)
+    expect(violationOf(() => h.send({ ...response, to: 3, index: 3 }))).toMatch(
+      /the last confirmed round is 0/,
+    )
     round(h, 1, 2)
-    expect(violationOf(() => h.send({ ...response, index: 3 }))).toBeNull()
+    expect(violationOf(() => h.send({ ...response, to: 3, index: 3 }))).toBeNull()
   })
 
   test('needs no heartbeat round with a single voter', () => {
