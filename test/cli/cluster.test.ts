@@ -150,7 +150,7 @@ test('names the members that block an activation before it asks for confirmation
   await members[2].open({ stateMachine: { ...counter(), version: 2 } })
   const run = at(members[0])
   await vi.waitFor(
-    async () => expect(flat((await run('activate')).error)).toContain('upgraded: a, b.'),
+    async () => expect(flat((await run('activate')).error)).toContain('upgraded and running: a, b.'),
     30_000,
   )
 })

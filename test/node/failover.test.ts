@@ -59,7 +59,7 @@ for (const type of ['MsgHeartbeat', 'MsgApp'])
 clusterTest('a follower returns to its leader with the heartbeat after a false hint', async (cluster) => {
   const { term } = (await cluster.bootstrap(3, timing)).status()
   cluster.host(2).handler.exited?.(1)
-  expect(await timeToWrite(cluster, 2)).toBeLessThan(150)
+  expect(await timeToWrite(cluster, 2)).toBeLessThan(2 * timing.heartbeatIntervalMs)
   expect(cluster.node(2).status().term).toBe(term)
 })
 

@@ -220,17 +220,17 @@ async function transferWith(cluster: TestCluster, delayMs: (part: number) => num
   const partBytes = 2 ** 16
   cluster.maxMessageBytes = 2 * partBytes
   await cluster.bootstrap(3, {
-    electionTimeoutMs: 300,
     maxCommandBytes: 1000,
-    snapshots: { trailingEntries: 0, maxRetainedBytes: 1 },
+    snapshots: { trailingEntries: 0 },
     raft: { maxInflightBytes: 4 * partBytes },
   })
   cluster.host(1).machine.snapshot = () => Buffer.from(JSON.stringify(range(20)).padEnd(100 * partBytes))
   await leaveBehind(cluster, 3)
 
   const parts = { sent: 0, inFlight: 0, mostInFlight: 0 }
-  cluster.inTransit.has = () => parts.inFlight > 0
   cluster.intercept = async ({ type }, send) => {
+    // A poll follows its request on the same link.
+    if (type === 'poll') await cluster.sleep(delayMs(0))
     if (type !== 'snapshot') return send()
     parts.mostInFlight = Math.max(parts.mostInFlight, ++parts.inFlight)
     await cluster.sleep(delayMs(parts.sent++))
@@ -238,7 +238,7 @@ async function transferWith(cluster: TestCluster, delayMs: (part: number) => num
   }
   const startedAt = cluster.time.now
   await cluster.start(3)
-  await cluster.until(() => cluster.host(3).eventsOf('snapshotInstalled').length > 0, 100_000)
+  await cluster.until(() => cluster.host(3).eventsOf('snapshotInstalled').length > 0)
   expect(await cluster.converged()).toEqual(range(20))
   expect(parts.sent).toBe(101)
   return { ...parts, ms: cluster.time.now - startedAt }
@@ -253,8 +253,8 @@ clusterTest(
   },
 )
 
-clusterTest('a link of 700 kbit/s carries one part at a time', async (cluster) => {
-  expect(await transferWith(cluster, () => (8 * 2 ** 16) / 700)).toMatchObject({ mostInFlight: 1 })
+clusterTest('a slow link carries one part at a time', async (cluster) => {
+  expect(await transferWith(cluster, () => 200)).toMatchObject({ mostInFlight: 1 })
 })
 
 clusterTest(
@@ -275,3 +275,17 @@ clusterTest(
     expect(responses).toMatchObject(range(130).map(() => ({ error: { reason: 'snapshot-rejected' } })))
   },
 )
+
+clusterTest('a link of 700 kbit/s completes a transfer, also without `isInTransit`', async (cluster) => {
+  await cluster.bootstrap(3, { snapshots: { trailingEntries: 0 } })
+  await leaveBehind(cluster, 3, 11, 100_000)
+  let link = Promise.resolve()
+  cluster.intercept = async (request, send) => {
+    if (request.type === 'snapshot' && request.last === null)
+      link = link.then(() => cluster.sleep((8 * 2 ** 20) / 700))
+    if (request.type === 'snapshot' || request.type === 'poll') await link
+    return send()
+  }
+  await cluster.start(3)
+  expect(await cluster.converged()).toHaveLength(11)
+})

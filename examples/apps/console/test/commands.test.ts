@@ -51,7 +51,7 @@ test('overwrites the uncommitted entry of an isolated leader', async () => {
     node 2 appends entry 4 of term 4: put y=2
     entry 4 is committed at tick 191: put y=2
     network healed
-    node 1 reads y=2, as of entry 4 (tick 274)
+    node 1 reads y=2, as of entry 4 (tick 272)
     tick 307
       node  role      term  vote  commit  applied  log
       1     follower  4     -     4       4        2-4: [1] (empty), [4] (empty), [4] put y=2
