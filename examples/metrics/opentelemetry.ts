@@ -38,6 +38,11 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
   const lag = gauge('follower.lag', '{entry}', 'Entries that the follower has not acknowledged')
   const active = gauge('follower.active', '', '1 if the leader is in contact with the follower')
   const size = gauge('data.size', 'By', 'Estimated memory of the rows and timers')
+  const problem = gauge(
+    'machine.problem',
+    '',
+    '1 if the machine is paused or migrating, or a migration or timer has failed',
+  )
   const completed = gauge('job.completed', '{slot}', 'Slots that have completed')
   const failed = gauge('job.failed', '{slot}', 'Slots that have failed after their last attempt')
   const failing = gauge('job.failing', '', '1 if the last slot has failed or the job is overdue')
@@ -57,7 +62,10 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
       result.observe(lag, lagEntries, { follower: name })
       result.observe(active, Number(isActive), { follower: name })
     }
-    for (const { name, dataBytes } of metrics.machines) result.observe(size, dataBytes, { machine: name })
+    for (const machine of metrics.machines) {
+      result.observe(size, machine.dataBytes, { machine: machine.name })
+      result.observe(problem, Number(machine.problem !== null), { machine: machine.name })
+    }
     for (const job of metrics.jobs) {
       const attributes = { machine: job.machine, name: job.name }
       result.observe(completed, job.completed, attributes)
@@ -77,6 +85,7 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
     lag,
     active,
     size,
+    problem,
     completed,
     failed,
     failing,

@@ -75,6 +75,11 @@ export function registerRaftMetrics(node: { metrics(): Metrics }, registry: Regi
       },
     })
   perMachine('data_bytes', 'Estimated memory of the rows and timers', (machine) => machine.dataBytes)
+  perMachine(
+    'machine_problem',
+    '1 if the machine is paused or migrating, or a migration or timer has failed',
+    (machine) => Number(machine.problem !== null),
+  )
 
   // Prometheus reserves the label `job` for the scraped service.
   const perJob = (name: string, help: string, value: (job: JobMetrics) => number | boolean): Gauge =>

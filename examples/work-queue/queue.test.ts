@@ -2,8 +2,8 @@ import { startTestCluster } from 'quorate/testing'
 import { expect, onTestFinished, test } from 'vitest'
 import { queue } from './queue.ts'
 
-async function start() {
-  const cluster = await startTestCluster({ seed: 1, machines: { queue } })
+async function start(maxDataBytes?: number) {
+  const cluster = await startTestCluster({ seed: 1, machines: { queue }, maxDataBytes })
   onTestFinished(() => cluster.stop())
   const client = await cluster.connect()
   return { cluster, jobs: client.machines.queue }
@@ -45,4 +45,14 @@ test('doubles the delay after each failure, and keeps a dead letter after the fi
   expect(await jobs.deadLetters()).toEqual([{ id, payload: 'email', attempt: 5, error: 'no such mailbox' }])
   await jobs.deleteDeadLetter(id)
   expect(await jobs.deadLetters()).toEqual([])
+})
+
+test('drains after it has filled the quota', async () => {
+  const { jobs } = await start(10_000)
+  const added = await Promise.allSettled(Array.from({ length: 100 }, () => jobs.add('')))
+  expect(added.at(-1)).toMatchObject({ reason: { reason: 'quota-exceeded' } })
+
+  for (let job = await jobs.claim(); job !== null; job = await jobs.claim())
+    await jobs.complete(job.id, job.attempt)
+  await jobs.add('x'.repeat(8000))
 })

@@ -9,7 +9,7 @@ import { defineMachine, type Table, table } from 'quorate/machines'
 const leaseMs = 30_000
 const firstBackoffMs = 1000
 const maxAttempts = 5
-/** This many jobs must fit well within `maxDataBytes`. A claim adds a timer, so at the quota no worker could empty the queue. */
+/** Keeps a backlog from using up `maxDataBytes`, which all machines share. */
 const maxJobs = 100_000
 
 interface Job {

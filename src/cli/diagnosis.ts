@@ -1,6 +1,6 @@
 /** Decides from the members' views whether a cluster is healthy, and what its operator should do next. */
 
-import { quotaWarning } from '../machines/data/quota.ts'
+import { describeUsage, fullAdvice, fullShare, warningShare } from '../machines/data/quota.ts'
 import type { MachineStatus } from '../machines/replica/status.ts'
 import { splitAdvice } from '../common/errors.ts'
 import type { Health } from '../common/health.ts'
@@ -89,7 +89,8 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
   })
   // During a rollout, only the members of one release may have a pause or a warning.
   const machines = own.flatMap((view) => view.machines)
-  const warnings = [...new Set([...own, ...machines].flatMap((one) => one.warnings)), ...ofQuota(own)]
+  const quota = ofQuota(own)
+  const warnings = [...new Set([...own, ...machines].flatMap((one) => one.warnings)), ...quota.warnings]
   // Other advice would rest on the view of one side, and could remove a member that has the only copy of the data.
   const conflicts = [...otherClusters(views), ...ofRolledBackLeader(best, own)]
   if (conflicts.length > 0) return { verdict: 'split', members, findings: conflicts, warnings }
@@ -131,7 +132,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
       problem: `Snapshots fail on ${failing.join(', ')}, so backups fail and the log grows until the disk is full.`,
       nextStep: `Search the logs for "could not take a snapshot", which has the cause. Free disk space, or correct the state machine. The next successful snapshot or backup there clears this report.`,
     })
-  findings.push(...best.machines.flatMap(ofMachine))
+  findings.push(...quota.findings, ...best.machines.flatMap(ofMachine))
   const pauses = new Map(machines.flatMap(({ name, pause }) => (pause === null ? [] : [[name, pause]])))
   for (const { problem, fix } of pauses.values()) findings.push({ problem, nextStep: fix })
   const overloaded = members.filter(({ isOverloaded }) => isOverloaded).map(({ name }) => name)
@@ -322,14 +323,19 @@ function ofMember(
   return findings
 }
 
-/** The members have the same data, so one warning is enough. */
-function ofQuota(views: readonly Reached[]): string[] {
-  for (const { name, machines, maxDataBytes } of views) {
-    const total = machines.reduce((sum, { dataBytes }) => sum + dataBytes, 0)
-    const warning = quotaWarning(name, total, maxDataBytes ?? Infinity)
-    if (warning !== null) return [warning]
-  }
-  return []
+/** The members have the same data, so the one with the smallest quota stands for all. It may lead next. */
+function ofQuota(views: readonly Reached[]): { findings: Finding[]; warnings: string[] } {
+  const usages = views.map(({ name, machines, maxDataBytes }) => {
+    const quota = maxDataBytes ?? Infinity
+    return { name, quota, share: machines.reduce((sum, { dataBytes }) => sum + dataBytes, 0) / quota }
+  })
+  const [fullest] = usages.sort((a, b) => b.share - a.share)
+  if (fullest === undefined || fullest.share < warningShare) return { findings: [], warnings: [] }
+
+  const problem = describeUsage(fullest.name, `${Math.round(100 * fullest.share)}%`, fullest.quota)
+  return fullest.share < fullShare
+    ? { findings: [], warnings: [`${problem} ${fullAdvice}`] }
+    : { findings: [{ problem, nextStep: `${fullAdvice}.` }], warnings: [] }
 }
 
 function ofMachine({ name, failingTimers, migration }: MachineStatus): Finding[] {
@@ -343,7 +349,7 @@ function ofMachine({ name, failingTimers, migration }: MachineStatus): Finding[]
     findings.push({
       problem: migration.failure,
       nextStep:
-        'The old data is unchanged. Correct the cause, and restart the members one at a time. You can also roll back, unless another migration of the release has completed.',
+        'The old data is unchanged. Correct the cause, and restart the members one at a time. A corrected migration must keep its number, name and stored shape. You can also roll back, unless another migration of the release has completed.',
     })
   if (failingTimers !== null)
     findings.push({

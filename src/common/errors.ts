@@ -208,10 +208,23 @@ export class OutcomeUnknownError extends RaftError {
           ? 'The request may still take effect; retry it only if it is idempotent or has an `idempotencyKey`'
           : 'The command may have been applied; retrying will not help'),
       undefined,
-      cause,
+      // Loggers print the causes too. One about another attempt would say that a retry is safe.
+      saysNotApplied(cause) ? undefined : cause,
     )
     this.reason = reason
   }
+}
+
+/** Returns whether an error or any of its causes reports a request that had no effect. */
+function saysNotApplied(error: unknown): boolean {
+  const chain = new Set([error])
+  // The loop also visits the causes that it adds.
+  for (const link of chain) {
+    const { applied, cause } = (link ?? {}) as { readonly applied?: unknown; readonly cause?: unknown }
+    if (applied === 'no') return true
+    chain.add(cause)
+  }
+  return false
 }
 
 /**

@@ -13,7 +13,7 @@ import type { MachineCall, MachineHandle } from './api/call.ts'
 import { createClient } from './api/client.ts'
 import { dataRefusal } from './releases/compatibility.ts'
 import { defineMachine, type Machines, versionOf } from './api/definition.ts'
-import { quotaWarning } from './data/quota.ts'
+import { describeUsage, fullAdvice, warningShare } from './data/quota.ts'
 import { MachineDraft } from './leader/draft.ts'
 import { assertSucceeded, decodeEffect, resultOf } from './replica/effect.ts'
 import { InitialValues } from './replica/initial-values.ts'
@@ -23,7 +23,7 @@ import { createMember } from './member.ts'
 import { storedVersion } from './releases/migrations.ts'
 import { MachineUpgrade } from './releases/upgrade.ts'
 import { readSnapshot, writeSnapshot } from './replica/snapshot.ts'
-import { statusOf, warningsOf } from './replica/status.ts'
+import { type MachineStatus, metricsOf, statusOf, warningsOf } from './replica/status.ts'
 import { TimeSlice } from '../common/time-slice.ts'
 import { Watcher } from './watch/watchers.ts'
 
@@ -47,7 +47,7 @@ export class MachineSet
     apply: (effect, context) => this.#applyEffect(effect, context),
     migration: () => findMigration(this.instances),
     checkHoldVersion: (holdVersion) => this.#checkHoldVersion(holdVersion),
-    sizes: () => Array.from(this.allInstances, ([name, { store }]) => ({ name, dataBytes: store.bytes })),
+    metrics: () => this.#statuses().map(metricsOf),
     maxHistoryBytes: () =>
       [...this.instances.values()].reduce((sum, { machine }) => sum + machine.history.maxBytes, 0),
   }
@@ -118,11 +118,7 @@ export class MachineSet
     this.#attached = { environment, leaderWork, initialValues: new InitialValues(node, environment), clients }
     for (const instance of this.allInstances.values()) this.#warn(instance)
     this.#warnOfQuota()
-    this.access = new MachineAccess(node, this.instances, this.#slice, () =>
-      Array.from(this.allInstances, ([name, one]) =>
-        statusOf(one, this.upgrade.activeVersion, this.instances.has(name)),
-      ),
-    )
+    this.access = new MachineAccess(node, this.instances, this.#slice, () => this.#statuses())
     return clients
   }
 
@@ -154,7 +150,7 @@ export class MachineSet
 
   query(call: MachineCall, { version }: VersionContext): unknown {
     const instance = this.#find(call, 'queries')
-    if (!instance.isServable && !instance.isComplete(instance.store))
+    if (!instance.isServable && instance.needsInitialValues(instance.store))
       this.#attached?.initialValues.assertLeaderLacks(instance.name)
     const refusal = dataRefusal(instance, instance.rows, version)
     if (refusal !== null) throw refusal
@@ -203,8 +199,14 @@ export class MachineSet
     return [...this.instances.values()].filter((one) => one.firesTimers(one.rows, this.upgrade.activeVersion))
   }
 
+  #statuses(): MachineStatus[] {
+    return Array.from(this.allInstances, ([name, one]) =>
+      statusOf(one, this.upgrade.activeVersion, this.instances.has(name)),
+    )
+  }
+
   #needsLeader(instance: Instance): boolean {
-    const lacksValues = !instance.cannotInitialize && !instance.isComplete(instance.store)
+    const lacksValues = !instance.cannotInitialize && instance.needsInitialValues(instance.store)
     return lacksValues || instance.isBehind(instance.rows, this.upgrade.activeVersion)
   }
 
@@ -237,8 +239,11 @@ export class MachineSet
     const { log, maxDataBytes } = this.#attached.environment.config
     let dataBytes = 0
     for (const { store } of this.allInstances.values()) dataBytes += store.bytes
-    const warning = quotaWarning('this member', dataBytes, maxDataBytes)
-    if (warning !== null) log('warn', warning, { dataBytes })
+    if (dataBytes < warningShare * maxDataBytes) return
+
+    // The text omits the current share, so that the logger recognizes it as repeated.
+    const usage = describeUsage('this member', `at least ${100 * warningShare}%`, maxDataBytes)
+    log('warn', `${usage} ${fullAdvice}`, { dataBytes })
   }
 
   #applyEffect(effect: Uint8Array, context: ApplyContext): EffectResult {

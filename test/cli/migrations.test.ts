@@ -177,13 +177,18 @@ test('the status names a changed and an undeclared field until a migration has c
   await third.stop()
 })
 
-test('the status shows the size of each machine, and warns before the quota', async () => {
+test('the status shows the size of each machine, warns before the quota, and is degraded at it', async () => {
   const member = await Member.create('a')
   await using node = await open(member, release(), 1000)
   await node.machines.prices.set('x'.repeat(600), 3)
   await expectStatus(
     member,
     'Data: prices 804 B (quota 1000 B)',
-    'Warning: The data of the machines uses at least 80% of the quota of a, which is 1000 bytes.',
+    'HEALTHY',
+    'Warning: The data of the machines uses 80% of the quota of a, which is 1000 bytes.',
   )
+
+  await node.machines.prices.set('x'.repeat(69), 3)
+  await expect(node.machines.prices.set('y', 3)).rejects.toMatchObject({ reason: 'quota-exceeded' })
+  await expectStatus(member, 'DEGRADED', 'uses 97% of the quota', 'Next: Delete data')
 })

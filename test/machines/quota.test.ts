@@ -50,11 +50,15 @@ clusterTest('the quota covers all machines, their timers and the effects in flig
   expect(outcomes.filter(({ status }) => status === 'fulfilled')).toHaveLength(4)
   expect(outcomes[7]).toMatchObject({ reason: refused })
 
-  const longest = 5000 + maxDataBytes - sizeOn(cluster, 2)
+  // A command that adds no row may use another tenth, also for a timer.
+  await on(2).a.put('first', 5000 + maxDataBytes - sizeOn(cluster, 2))
+  await expect(on(2).a.put('new', 0)).rejects.toMatchObject(refused)
+  await on(2).a.putLater('claim')
+  const longest = (await on(2).a.length('first'))! + 11_000 - sizeOn(cluster, 2)
   await expect(on(1).a.put('first', longest + 1)).rejects.toMatchObject(refused)
   await on(2).a.put('first', longest)
   await expect(on(2).a.putLater('timer')).rejects.toMatchObject(refused)
-  expect(sizeOn(cluster, 2)).toBe(maxDataBytes)
+  expect(sizeOn(cluster, 2)).toBe(11_000)
 })
 
 clusterTest('a refused command leaves no trace, and its key works once there is room', async (cluster) => {
@@ -201,7 +205,7 @@ test.each([
     const rows = Array.from({ length: 20 }, (__, i) => [`key-${first + i}`, `${text}${first + i}`])
     set.apply(['notes', 'putAll', rows], entry)
   }
-  const ratio = (retainedBytes() - before) / set['quorate:effects'].sizes()[0]!.dataBytes
+  const ratio = (retainedBytes() - before) / set['quorate:effects'].metrics()[0]!.dataBytes
   expect(ratio).toBeGreaterThan(0.6)
   expect(ratio).toBeLessThan(1.2)
 })

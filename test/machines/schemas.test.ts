@@ -15,6 +15,7 @@ import { startTestCluster } from 'quorate/testing'
 import * as v from 'valibot'
 import { expect, expectTypeOf, test } from 'vitest'
 import { z } from 'zod'
+import * as mini from 'zod/mini'
 import { z as z3 } from 'zod/v3'
 import { hasAsyncFunction } from '../../src/machines/api/async-schema.ts'
 import { toIssues } from '../../src/machines/api/issues.ts'
@@ -325,4 +326,46 @@ clusterTest('a map recognizes a retry by its output if the input is not plain da
     const links = on(id).links.with({ idempotencyKey: 'key' })
     expect(await links.compareAndSet('a', undefined, new URL('https://example.com'))).toBe(true)
   }
+})
+
+clusterTest('the input of the schemas is bounded before any of them runs', async (cluster) => {
+  let runs = 0
+  const counted = z.unknown().refine(() => ++runs > 0)
+  const bounded = defineMachine({
+    state,
+    commands: { put: (_, __: unknown, ___: unknown, ____?: unknown) => {} },
+    queries: { find: (_, __: unknown) => {} },
+    schemas: { put: [counted, counted], find: [counted] },
+  })
+  const on = await start(cluster, { bounded, values: map({ schema: z.array(z.object({})) }) })
+  const objects = (length: number) => Array.from({ length }, () => ({}))
+  const numbers = (length: number) => Array.from({ length }, (_, i) => i)
+  const tooLarge = {
+    code: 'ERR_INVALID_ARGUMENT',
+    message: expect.stringMatching(/2,500.*50,000.*smaller batches/),
+  }
+
+  for (const [first, second] of [
+    [objects(2499), {}],
+    [numbers(50_000), [0]],
+    [0, { nested: new Set(objects(2499)) }],
+    [0, new Map(numbers(25_001).entries())],
+  ])
+    await expect(on(2).bounded.put(first, second)).rejects.toMatchObject(tooLarge)
+  await expect(on(2).bounded.find(objects(2500))).rejects.toMatchObject(tooLarge)
+  expect(runs).toBe(0)
+
+  await on(2).bounded.put(objects(2499), new Uint8Array(100_000), objects(3000))
+  await on(2).bounded.put(numbers(50_000), 0)
+  await on(2).values.set('key', objects(3000))
+})
+
+clusterTest('a transform of zod/mini is refused', async (cluster) => {
+  const length = mini.pipe(
+    mini.string(),
+    mini.transform((text) => text.length),
+  )
+  const machine = defineMachine({ state, commands: { put: (_, n: number) => n }, schemas: { put: [length] } })
+  const on = await start(cluster, { machine })
+  await expect(on(1).machine.put('abc')).rejects.toBeInstanceOf(HandlerError)
 })

@@ -78,7 +78,8 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client, Sche
   readonly onTimer?: ((context: CommandContext<State, Event>, key: string) => NotPromise) | undefined
   /**
    * Validates the arguments of commands and queries. A schema is synchronous and runs with its handler, so on the leader for a
-   * command. Callers pass its input, which must be plain data, and the handler receives its output.
+   * command. Callers pass its input, which must be plain data, and the handler receives its output. The inputs of one
+   * call may hold at most 2,500 objects and 50,000 values.
    */
   readonly schemas?: (Schemas & Tuples & Uninferred<SchemasFor<Schemas, Commands, Queries>>) | undefined
   /**

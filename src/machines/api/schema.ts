@@ -6,6 +6,7 @@ import { isObject } from '../../core/validate.ts'
 import { copyValue, isPlainObject } from '../../common/plain-data.ts'
 import { isThenable } from '../../common/async.ts'
 import { hasAsyncFunction } from './async-schema.ts'
+import { findExcessiveArgument, tooLargeMessage } from './input-limits.ts'
 import { type Issue, toIssues } from './issues.ts'
 import { refusePromise } from './synchronous.ts'
 
@@ -58,7 +59,16 @@ export function validateArguments(
   args: readonly unknown[],
 ): unknown[] {
   const output = [...args]
-  for (const [i, schema] of owner.machine[kind]?.get(method)?.entries() ?? []) {
+  const schemas = owner.machine[kind]?.get(method)
+  if (schemas === undefined) return output
+
+  // The schema of a map's value runs only on the member that is called, so it cannot stop one leader after another.
+  const excessive =
+    kind === 'schemas' ? findExcessiveArgument(schemas.map((schema, i) => schema && args[i])) : null
+  if (excessive !== null)
+    throw invalidArgumentError(`${owner.name}.${method}`, excessive, [{ message: tooLargeMessage, path: [] }])
+
+  for (const [i, schema] of schemas.entries()) {
     let verdict: Verdict<unknown>
     try {
       verdict = schema === undefined ? { value: args[i] } : runSchema(schema, args[i])

@@ -22,8 +22,26 @@ export function wouldExceed(store: Store, writes: readonly Write[], maxBytes: nu
   return result.bytes > maxBytes
 }
 
-/** The text omits the current size, so that the logger recognizes it as repeated. */
-export function quotaWarning(member: string, dataBytes: number, maxDataBytes: number): string | null {
-  if (dataBytes < 0.8 * maxDataBytes) return null
-  return `The data of the machines uses at least 80% of the quota of ${member}, which is ${maxDataBytes} bytes. At the quota, the leader refuses commands that add data. Delete data that you do not need. ${quotaAdvice}`
+/**
+ * Returns the multiple of the quota that a command may use. One that adds no row has a reserve, because data
+ * is often claimed or marked before it is deleted. Without it, a full queue could never be emptied.
+ */
+export function quotaFactor(before: Store, after: Store): number {
+  return countStateRows(after) > countStateRows(before) ? 1 : 1.1
+}
+
+function countStateRows(store: Store): number {
+  const tables = store.tables.filter((name) => name === 'fields' || name.startsWith('state.'))
+  return tables.reduce((sum, name) => sum + store.rows(name).size, 0)
+}
+
+/** The share of the quota from which members warn. */
+export const warningShare = 0.8
+/** The share from which a cluster counts as full. Refusals keep the data up to one command below the quota. */
+export const fullShare = 0.95
+
+export const fullAdvice: string = `Delete data that you do not need. ${quotaAdvice}`
+
+export function describeUsage(member: string, share: string, maxDataBytes: number): string {
+  return `The data of the machines uses ${share} of the quota of ${member}, which is ${maxDataBytes} bytes. At the quota, the leader refuses commands that add data.`
 }

@@ -35,13 +35,19 @@ const maxBackoffMs = 16_000
 
 export const clocks: readonly (keyof ClusterTime)[] = ['elapsed', 'timestamp']
 
-export function setTimer(transaction: Transaction, key: string, when: TimerOptions, now: ClusterTime): void {
+/** The time and the size limit of the entry that stores a timer. */
+export interface TimerEntry extends ClusterTime {
+  readonly maxEffectBytes: number
+}
+
+export function setTimer(transaction: Transaction, key: string, when: TimerOptions, entry: TimerEntry): void {
+  assertRetryFits(key, entry.maxEffectBytes)
   const { afterMs, at } = when
   const given = [afterMs, at].filter((time) => time !== undefined)
   if (given.length !== 1 || !Number.isFinite(given[0]))
     throw unexpectedArgumentError('when', '{ afterMs } or { at }, with a finite number', '', afterMs ?? at)
   // The addition turns -0 into 0.
-  const dueAt = (at ?? now.elapsed + afterMs) + 0
+  const dueAt = (at ?? entry.elapsed + afterMs) + 0
   replaceTimer(transaction, key, [afterMs === undefined ? 'timestamp' : 'elapsed', dueAt])
 }
 
@@ -56,7 +62,7 @@ export function retryTimer(transaction: Transaction, key: string, error: string,
  * The effect of {@link retryTimer} has the key three times, and would block the log if no message could carry it.
  * @throws UsageError if the key takes more than a quarter of an effect
  */
-export function assertRetryFits(key: string, maxEffectBytes: number): void {
+function assertRetryFits(key: string, maxEffectBytes: number): void {
   const maxBytes = Math.floor(maxEffectBytes / 4)
   // JSON has at most six bytes for a character.
   if (

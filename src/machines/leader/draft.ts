@@ -33,8 +33,8 @@ import {
 } from '../releases/migrations.ts'
 import { validateArguments } from '../api/schema.ts'
 import { refusePromise } from '../api/synchronous.ts'
-import { isExempt, wouldExceed } from '../data/quota.ts'
-import type { Write } from '../data/store.ts'
+import { isExempt, quotaFactor, wouldExceed } from '../data/quota.ts'
+import type { Store, Write } from '../data/store.ts'
 import { type DueTimer, dueTimer, retryTimer } from '../data/timers.ts'
 
 /** The outcome of the command that runs the next step of a migration. */
@@ -115,29 +115,32 @@ export class MachineDraft implements Draft {
   }
 
   /** Returns whether the writes of a command end above the quota, and add more than the initial values that they include. */
-  #exceedsQuota(instance: Instance, writes: readonly Write[], { version }: ApplyContext): boolean {
+  #exceedsQuota(instance: Instance, writes: readonly Write[], entry: ApplyContext): boolean {
     const { store } = this.#current(instance)
-    return (
-      wouldExceed(store, writes, store.bytes + this.#freeBytes()) &&
-      wouldExceed(store, writes, instance.complete(store, version)[0].bytes)
-    )
+    if (!wouldExceed(store, writes, store.bytes + this.#freeBytes())) return false
+
+    const [before] = this.#complete(instance, store, entry)
+    const after = store.clone()
+    after.apply(writes)
+    return after.bytes > Math.max(before.bytes, store.bytes + this.#freeBytes(quotaFactor(before, after)))
   }
 
   /**
    * The quota applies to the result of a migration. Before that, there is room to copy all rows and then delete the originals.
    * Without any limit, a migration that multiplies the data would exhaust the heap of every member before its last step.
    */
-  #stepExceedsQuota(instance: Instance, [, type, writes]: Change): boolean {
+  #stepExceedsQuota(instance: Instance, [, type, writes]: Change, entry: ApplyContext): boolean {
     const { store, staged } = this.#current(instance)
     const { maxDataBytes, maxEffectBytes } = this.#limits
     const maxGrowth =
       type === 'publish' ? this.#freeBytes() : Math.max(maxDataBytes, store.bytes) + maxEffectBytes
-    return wouldExceed(staged ?? store, writes, store.bytes + maxGrowth)
+    const [withInitialValues] = this.#complete(instance, store, entry)
+    return wouldExceed(staged ?? store, writes, withInitialValues.bytes + maxGrowth)
   }
 
-  /** Returns the room below the quota after the effects in flight, or 0. */
-  #freeBytes(): number {
-    let free = this.#limits.maxDataBytes
+  /** Returns the room below a multiple of the quota after the effects in flight, or 0. */
+  #freeBytes(factor = 1): number {
+    let free = factor * this.#limits.maxDataBytes
     for (const instance of this.#instances.values()) free -= this.#current(instance).store.bytes
     return Math.max(0, free)
   }
@@ -218,9 +221,10 @@ export class MachineDraft implements Draft {
   }
 
   /** Stores the initial values that the machine lacks. Returns `null` if there are none, or if they do not fit. */
-  #initialize(instance: Instance, { version }: ApplyContext): Uint8Array | null {
-    const [, writes] = instance.complete(this.#current(instance).store, version)
-    if (writes.length === 0 || instance.cannotInitialize) return null
+  #initialize(instance: Instance, entry: ApplyContext): Uint8Array | null {
+    const { store } = this.#current(instance)
+    if (!instance.needsInitialValues(store) || instance.cannotInitialize) return null
+    const [, writes] = this.#complete(instance, store, entry)
     const candidate = toCandidate(toOutcome('initialized'), [instance.name, 'write', writes, []])
     if (candidate.effect.length <= this.#limits.maxEffectBytes) return this.#commit(instance, candidate)
     const error = this.#tooLarge(`The function state() of ${instance.name}`, candidate.effect)
@@ -241,7 +245,7 @@ export class MachineDraft implements Draft {
       const message = `The migration of ${name} to version ${attempt.version} has failed: ${problem}`
       const advice =
         fix ??
-        `Deploy a corrected migration with the same version and the name ${JSON.stringify(attempt.name)}`
+        `Deploy a corrected migration with the same version and the name ${JSON.stringify(attempt.name)}. It must store the same shape; another shape needs a further migration`
       const rollback = 'You can also roll back, unless another migration of the release has completed'
       instance.failedVersion = attempt.version
       instance.logError(`${message}. The data is unchanged. ${advice}. ${rollback}`, error)
@@ -270,8 +274,9 @@ export class MachineDraft implements Draft {
       // An effect escapes its rows, and a converted row may be larger than the old one.
       const maxCharacters = Math.min(maxCharactersPerStep, maxEffectBytes / 16)
       const isFull = (characters: number): boolean => characters > maxCharacters || clock.now() >= endsAt
-      const [store, initial] = instance.complete(rows.staged ?? rows.store, version)
-      const { writes, isDone } = runStep(name, store, next, term, { onAccess: this.#assertInTime, isFull })
+      const [store, initial] = this.#complete(instance, rows.staged ?? rows.store, entry)
+      const limits = { onAccess: this.#assertInTime, isFull }
+      const { writes, isDone } = runStep(name, store, next, { ...entry, maxEffectBytes }, limits)
       const outcome: MigrationOutcome = isDone ? 'published' : 'staged'
       return this.#check(label, toOutcome(outcome), [
         name,
@@ -282,7 +287,7 @@ export class MachineDraft implements Draft {
     }
     try {
       const candidate = this.#attempt(instance, 'migration', step)
-      if (!this.#stepExceedsQuota(instance, candidate.change)) return this.#commit(instance, candidate)
+      if (!this.#stepExceedsQuota(instance, candidate.change, entry)) return this.#commit(instance, candidate)
       const problem = `it would grow the data of the machines beyond the quota of ${maxDataBytes} bytes. ${quotaAdvice}`
       return fail(
         toAttempt(next, term),
@@ -306,7 +311,7 @@ export class MachineDraft implements Draft {
     handler: (context: CommandContext<unknown>) => unknown,
   ): Candidate {
     const { name } = instance
-    const [store, initial] = instance.complete(this.#current(instance).store, entry.version)
+    const [store, initial] = this.#complete(instance, this.#current(instance).store, entry)
     const version = storedVersion(store)
     const context = version === entry.version ? entry : { ...entry, version }
     const { outcome, writes, events } = runHandler(
@@ -341,6 +346,12 @@ export class MachineDraft implements Draft {
     }
     applyChange(rows, change)
     return effect
+  }
+
+  #complete(instance: Instance, store: Store, entry: ApplyContext): readonly [Store, readonly Write[]] {
+    const { version, timestamp, elapsed } = entry
+    const { maxEffectBytes } = this.#limits
+    return instance.complete(store, version, { timestamp, elapsed, maxEffectBytes })
   }
 
   #current(instance: Instance): Readonly<MachineRows> {

@@ -7,7 +7,7 @@ import { type Outcome, toOutcome } from '../replica/effect.ts'
 import { type EncodedEvent, encodeEvent } from '../watch/history.ts'
 import type { Write } from '../data/store.ts'
 import { refusePromise } from '../api/synchronous.ts'
-import { assertRetryFits, clearTimer, setTimer } from '../data/timers.ts'
+import { clearTimer, setTimer } from '../data/timers.ts'
 import type { Transaction } from '../data/transaction.ts'
 
 export interface HandlerOutput {
@@ -43,8 +43,7 @@ export function runHandler(
       assertRunning('setTimer')
       if (machine.onTimer === undefined)
         throw argumentError(`Cannot set a timer, because ${name} has no \`onTimer\``, 'Define it', key)
-      assertRetryFits(key, maxEffectBytes)
-      setTimer(transaction, key, when, entry)
+      setTimer(transaction, key, when, { timestamp, elapsed, maxEffectBytes })
     },
     clearTimer(key) {
       assertRunning('clearTimer')

@@ -19,6 +19,7 @@ import { deletionWrites, hasInitialized, initializedWrite } from './declarations
 import { Store, type Write } from '../data/store.ts'
 import { refusePromise } from '../api/synchronous.ts'
 import type { Table } from '../data/table.ts'
+import { clearTimer, setTimer, type TimerEntry, type TimerOptions } from '../data/timers.ts'
 import { isTable, Transaction } from '../data/transaction.ts'
 
 /** The names of the tables of a state, or of any member of a union of states. */
@@ -60,10 +61,18 @@ export type Migration<State> =
       readonly name: string
       /** Converts the next part. `cursor` is `undefined` in the first call. */
       readonly step: (
-        context: { readonly state: State },
+        context: {
+          readonly state: State
+          /** Like that of a command, but it needs no `onTimer`. The timer is set only if the migration completes. */
+          readonly setTimer: (key: string, when: TimerOptions) => void
+          /** Cancels a timer if the migration completes. */
+          readonly clearTimer: (key: string) => void
+        },
         cursor: string | undefined,
       ) => string | undefined | void
     }
+
+export type StepContext = Parameters<Extract<Migration<unknown>, { step: unknown }>['step']>[0]
 
 type RowConverters = Readonly<Record<string, RowFunction>>
 
@@ -71,7 +80,7 @@ export type AnyMigration =
   | { readonly name: string; readonly rows: RowConverters }
   | {
       readonly name: string
-      readonly step: (context: { readonly state: unknown }, cursor?: string) => unknown
+      readonly step: (context: StepContext, cursor?: string) => unknown
     }
 
 /** The parts of a definition that determine the shape of its data. */
@@ -173,6 +182,7 @@ export function withInitialFields(
   stored: Store,
   activeVersion: number,
   recordableVersion: number,
+  entry: TimerEntry,
 ): [Store, Write[]] {
   const version = Math.max(activeVersion, shape.minVersion)
   const store = stored.clone()
@@ -199,7 +209,7 @@ export function withInitialFields(
       for (let isDone = false; !isDone;) {
         // A migration that never ends would block the event loop. As an ordinary migration, it shows in the status instead.
         if (steps.length === maxInitialSteps) return [store, writes]
-        const step = runStep(name, staged, next, 0, unlimited)
+        const step = runStep(name, staged, next, { ...entry, term: 0 }, unlimited)
         staged.apply(step.writes)
         steps.push(step.writes)
         isDone = step.isDone
@@ -227,7 +237,7 @@ export function runStep(
   name: string,
   store: Store,
   [version, migration]: [number, AnyMigration],
-  term: number,
+  entry: TimerEntry & { readonly term: number },
   limits: StepLimits,
 ): { writes: Write[]; isDone: boolean } {
   const cursor = progressOf(store)?.cursor
@@ -239,7 +249,7 @@ export function runStep(
   else {
     const transaction = new Transaction(store, { onAccess: limits.onAccess })
     try {
-      const context = { state: transaction.state }
+      const context = stepContext(transaction, entry)
       next = refusePromise(migration.step(context, cursor as string | undefined), `${label}.step()`)
       writes = transaction.writes()
       writes.push(...deletionWrites(writes, version))
@@ -254,10 +264,21 @@ export function runStep(
   }
   const isDone = next === undefined
   writes.push(
-    meta('progress', isDone ? undefined : { ...toAttempt([version, migration], term), cursor: next }),
+    meta('progress', isDone ? undefined : { ...toAttempt([version, migration], entry.term), cursor: next }),
   )
   if (isDone) writes.push(meta(`migration/${version}`, migration.name), ...versionWrites(version))
   return { writes, isDone }
+}
+
+/** `setTimer` needs no `onTimer`, because a later release may drop that handler but must keep the migration. */
+function stepContext(transaction: Transaction, entry: TimerEntry): StepContext {
+  // The table is opened now, so that it closes with the transaction and a late call throws.
+  transaction.table('timers')
+  return {
+    state: transaction.state,
+    setTimer: (key, when) => setTimer(transaction, key, when, entry),
+    clearTimer: (key) => clearTimer(transaction, key),
+  }
 }
 
 type RowCursor = readonly [field: string, key: string]

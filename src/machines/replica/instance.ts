@@ -28,6 +28,7 @@ import { validateArguments } from '../api/schema.ts'
 import type { StoredMachine } from './snapshot.ts'
 import { Store, type Write } from '../data/store.ts'
 import { refusePromise } from '../api/synchronous.ts'
+import type { TimerEntry } from '../data/timers.ts'
 import { Transaction } from '../data/transaction.ts'
 
 /** The callbacks through which an instance reaches its node. */
@@ -44,6 +45,7 @@ export interface InstanceOwner {
 }
 
 const noWrites: readonly Write[] = []
+const noEntry: TimerEntry = { timestamp: 0, elapsed: 0, maxEffectBytes: Infinity }
 const maxProblemLength = 500
 
 export class Instance {
@@ -120,6 +122,15 @@ export class Instance {
     return storedVersion(store) > 0 && this.#initialFields.every((field) => hasInitialized(store, field))
   }
 
+  /**
+   * Returns whether the leader should store initial values now. Those of a paused release are stored with its migration, or else
+   * they would outlive a rollback, and take precedence over those of the correction.
+   */
+  needsInitialValues(store: Store): boolean {
+    if (this.isComplete(store)) return false
+    return storedVersion(store) === 0 || this.#understands(store)
+  }
+
   /** Returns whether this release may fire the timers of the rows now. */
   firesTimers(rows: Readonly<MachineRows>, version: number): boolean {
     if (this.machine.onTimer === undefined || this.isMigrating(rows, version)) return false
@@ -161,11 +172,14 @@ export class Instance {
     return isPending ? null : Math.max(stored, reached)
   }
 
-  /** Returns the store with the initial fields that it lacks, and the writes that add them. */
-  complete(store: Store, version: number): readonly [Store, readonly Write[]] {
+  /**
+   * Returns the store with the initial fields that it lacks, and the writes that add them.
+   * @param entry - the entry that will store the writes, if any
+   */
+  complete(store: Store, version: number, entry: TimerEntry = noEntry): readonly [Store, readonly Write[]] {
     return this.isComplete(store)
       ? [store, noWrites]
-      : withInitialFields(this, store, version, this.upgrade.recordableVersion(this.name))
+      : withInitialFields(this, store, version, this.upgrade.recordableVersion(this.name), entry)
   }
 
   /** @throws if the change shows that the data had other migrations than those of this release when the member started */

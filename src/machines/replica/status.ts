@@ -1,6 +1,7 @@
 /** What `quorate status` and the log report about a machine. */
 
 import { type RefusedError, withoutFix } from '../../common/errors.ts'
+import type { MachineMetrics } from '../../node/api/metrics.ts'
 import { dataRefusal } from '../releases/compatibility.ts'
 import { missingProperties, redeclaredFields, undeclaredFields } from '../releases/declarations.ts'
 import type { Instance } from './instance.ts'
@@ -49,6 +50,17 @@ export function statusOf(instance: Instance, version: number, isDeclared: boolea
   }
 }
 
+export function metricsOf(status: MachineStatus): MachineMetrics {
+  return { name: status.name, dataBytes: status.dataBytes, problem: problemOf(status) }
+}
+
+function problemOf({ migration, pause, failingTimers: timers }: MachineStatus): MachineMetrics['problem'] {
+  if (migration !== null && migration.failure !== null) return 'migration-failed'
+  if (pause !== null) return 'paused'
+  if (migration !== null) return 'migrating'
+  return timers === null ? null : 'timer-failed'
+}
+
 /** The advice of `version-not-active` is to retry, which applies only to a caller. */
 function operatorAdvice({ reason, fix }: RefusedError): string {
   return reason === 'version-not-active'
@@ -88,9 +100,10 @@ function differencesOf({ name, machine, initial, store }: Instance, isDeclared: 
     warnings.push(
       `The stored data of ${name} lacks properties that state() has added inside its fields: ${missing}. Add a migration that sets them`,
     )
+  // A member cannot tell a removed field from one that a later release has added, so it must not advise a deletion.
   if (undeclared !== '')
     warnings.push(
-      `The machine ${name} has stored fields that state() does not declare: ${undeclared}. Add a migration that moves or deletes them`,
+      `The machine ${name} has stored fields that state() does not declare: ${undeclared}. That is expected if a later release has added them. If they were renamed, their data is still under these names`,
     )
   return warnings
 }

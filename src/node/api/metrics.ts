@@ -54,6 +54,11 @@ export interface MachineMetrics {
   readonly name: string
   /** The estimated memory of its rows and timers, which counts toward `maxDataBytes`. */
   readonly dataBytes: number
+  /**
+   * The first of these problems that applies on this member, or `null`. `quorate status` has the details.
+   * A machine is `paused` while the member's release cannot run on its data.
+   */
+  readonly problem: 'migration-failed' | 'paused' | 'migrating' | 'timer-failed' | null
 }
 
 /** The result of {@link RaftNode.metrics}. Counters start at 0 when the node starts. */

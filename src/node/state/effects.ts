@@ -39,8 +39,8 @@ export interface Effects {
   /** @throws OptionsError if a machine cannot run while the cluster stays at this version */
   checkHoldVersion(holdVersion: number): void
   upgrade(): Upgrade
-  /** Returns the size of each machine, as of the applied state. */
-  sizes(): MachineMetrics[]
+  /** Returns the metrics of each machine, as of the applied state. */
+  metrics(): MachineMetrics[]
   /** Returns the sum of the limits of the machines' histories. */
   maxHistoryBytes(): number
 }

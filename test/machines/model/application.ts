@@ -36,6 +36,12 @@ export function shapeAt(name: Name, version: number): number {
   return Math.max(1, ...migrationVersions[name].filter((one) => one <= version))
 }
 
+/** Each migration comes with a new field, whose initial value the correction also corrects. */
+export function addedFields(name: Name, { version, isFaulty }: Release): Record<string, string> {
+  const versions = migrationVersions[name].filter((one) => one <= version)
+  return Object.fromEntries(versions.map((one) => [`added${one}`, isFaulty ? 'faulty' : 'correct']))
+}
+
 /** The first table takes more than one step of a migration, and the second has keys on both sides of the cursor. */
 export const initialKeys: Readonly<Record<TableName, string>> = { accounts: 'bcdefg', cards: 'ag' }
 export const faultyKey = 'h'
@@ -72,7 +78,11 @@ function migration(version: number, isFaulty: boolean): Migration<State> {
   if (version !== 4) return { name, rows: { cards: convert, accounts: convert } }
   return {
     name,
-    step({ state }, cursor) {
+    step({ state, setTimer, clearTimer }, cursor) {
+      if (cursor === undefined) {
+        clearTimer('a')
+        setTimer('c', { at: 0 })
+      }
       const current = cursor === undefined ? 'accounts' : 'cards'
       for (const [key, row] of state[current]) state[current].set(key, convert(row, key))
       return cursor === undefined ? 'cards' : undefined
@@ -82,13 +92,19 @@ function migration(version: number, isFaulty: boolean): Migration<State> {
 
 /** @param onTimer - is told of each call of the timer handler */
 export function machinesOf(
-  { version: releaseVersion, isCompatible, isFaulty }: Release,
+  release: Release,
   onTimer: (name: Name, key: string) => void,
 ): Record<Name, Machine> {
+  const { version: releaseVersion, isCompatible, isFaulty } = release
   const rowsOf = (name: TableName) => table(Array.from(initialKeys[name], (key) => [key, { amount: 1 }]))
   const define = (name: Name): Machine =>
     defineMachine({
-      state: (): State => ({ accounts: rowsOf('accounts'), cards: rowsOf('cards'), sum: 0 }),
+      state: (): State => ({
+        accounts: rowsOf('accounts'),
+        cards: rowsOf('cards'),
+        sum: 0,
+        ...addedFields(name, release),
+      }),
       commands: {
         /** Changes a row, and sets or clears its timer. An amount of 0 deletes the row, and a negative one is rejected. */
         change(

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { RefusedError } from 'quorate/machines'
 import {
+  addedFields,
   faultyKey,
   initialKeys,
   maxAmount,
@@ -32,6 +33,7 @@ export class Reference {
   readonly #versions: readonly number[]
   readonly #rows: Record<TableName, Map<string, number>>
   readonly #timers = new Map<string, { readonly dueAt: number; readonly failures: number }>()
+  #added: Record<string, string> = {}
   #sum = 0
   #events = 0
   /** The latest version whose migration the rows have had. */
@@ -62,6 +64,7 @@ export class Reference {
       accounts: rowsOf('accounts'),
       cards: rowsOf('cards'),
       sum: this.#sum,
+      added: Object.entries(this.#added).sort(([a], [b]) => (a < b ? -1 : 1)),
       events: this.#events,
       timers: [...this.#timers.keys()].sort(),
       failingTimers: [...this.#timers.values()].filter(({ failures }) => failures > 0).length,
@@ -92,6 +95,7 @@ export class Reference {
   change([table, key, amount, afterMs]: ChangeArguments, moment: Moment): unknown {
     if (amount > maxAmount(moment.release.version)) return 'invalid'
     if (amount < 0) return 'negative'
+    this.#storeFields(moment)
     const result = this.#add(table, key, amount)
     if (amount === 0) this.#rows[table].delete(key)
     if (afterMs === null) this.#timers.delete(key)
@@ -115,6 +119,7 @@ export class Reference {
       this.#timers.set(key, { dueAt, failures: timer.failures + 1 })
     } else {
       this.#timers.delete(key)
+      this.#storeFields(moment)
       this.#add('cards', key, 1)
     }
   }
@@ -122,11 +127,16 @@ export class Reference {
   /** A migration takes effect at its last step. The leader chooses the number of steps, so `outcome` is an input. */
   migrate(outcome: unknown, moment: Moment): void {
     const { release, version, completed } = moment
+    if (outcome === 'initialized') {
+      assert(!this.isPaused(moment), 'A paused release has stored its fields')
+      return this.#storeFields(moment)
+    }
+
     const pending = this.#pending(Infinity) ?? 0
     const isRolledBack = pending > release.version && pending > completed
     if (isRolledBack && !this.#isConverting) this.#hasFailed = false
     this.#isConverting = outcome === 'staged'
-    if (outcome === 'idle' || outcome === 'initialized') return
+    if (outcome === 'idle') return
     assert(this.#isDue(moment), 'A migration has run, but was not due')
     const mustWait = !moment.isConfirmed && pending > completed
     assert.equal(outcome instanceof RefusedError, mustWait, 'An attempt must wait for its confirmation')
@@ -134,7 +144,13 @@ export class Reference {
     const fails = release.isFaulty && Object.values(this.#rows).some((rows) => rows.has(faultyKey))
     assert.equal(outcome, fails ? 'failed' : 'published')
     this.#hasFailed = fails
-    if (!fails) this.#convert(version)
+    if (fails) return
+    this.#storeFields(moment)
+    this.#convert(version)
+  }
+
+  #storeFields({ release }: Moment): void {
+    this.#added = { ...addedFields(this.#name, release), ...this.#added }
   }
 
   #pending(version: number): number | undefined {
@@ -149,6 +165,9 @@ export class Reference {
     this.#version = this.#pending(version)!
     for (const rows of Object.values(this.#rows))
       for (const [key, amount] of rows) rows.set(key, 10 * amount + this.#version)
+    if (this.#version !== 4) return
+    this.#timers.delete('a')
+    this.#timers.set('c', { dueAt: 0, failures: 0 })
   }
 
   #add(table: TableName, key: string, amount: number): number {

@@ -49,6 +49,9 @@ class Replica extends MachineSet {
       accounts: rowsOf('accounts'),
       cards: rowsOf('cards'),
       sum: transaction.state['sum'],
+      added: Object.entries(instance.begin(instance.store).state).filter(([field]) =>
+        field.startsWith('added'),
+      ),
       events: instance.history.last,
       timers: [...transaction.table('timers').keys()],
       failingTimers: failingTimers?.count ?? 0,

@@ -178,7 +178,7 @@ export class ObservedMachine {
     return {
       migration: () => machine['quorate:effects'].migration(),
       upgrade: () => machine['quorate:effects'].upgrade(),
-      sizes: () => machine['quorate:effects'].sizes(),
+      metrics: () => machine['quorate:effects'].metrics(),
       maxHistoryBytes: () => machine['quorate:effects'].maxHistoryBytes(),
       checkHoldVersion: (version) => machine['quorate:effects'].checkHoldVersion(version),
       draft: (limits) => {

@@ -79,20 +79,20 @@ const ledgerMigrations: readonly Migration<State>[] = [
     },
   },
   { name: 'double', rows: { accounts: ({ balance }) => ({ balance: 2 * balance }) } },
-  { name: 'bonus', step: ({ state }, cursor) => addBonus(state, cursor) },
+  { name: 'bonus', step: addBonus },
   {
     name: 'faulty bonus',
-    step({ state }, cursor) {
+    step(context, cursor) {
       if (cursor === '10') throw expectedFailure
-      return addBonus(state, cursor)
+      return addBonus(context, cursor)
     },
   },
   {
     // Another attempt may succeed.
     name: 'unreliable bonus',
-    step({ state }, cursor) {
-      if (cursor === '3' && state.transfers % 3 > 0) throw expectedFailure
-      return addBonus(state, cursor)
+    step(context, cursor) {
+      if (cursor === '3' && context.state.transfers % 3 > 0) throw expectedFailure
+      return addBonus(context, cursor)
     },
   },
 ]
@@ -116,8 +116,15 @@ export function ledgerVersions(seed: number): Versions {
 }
 
 /** Takes enough steps to overlap with snapshots and leader changes. */
-function addBonus({ accounts, totals }: State, cursor = '0'): string | undefined {
+function addBonus(
+  context: Pick<CommandContext<State>, 'state' | 'setTimer' | 'clearTimer'>,
+  cursor = '0',
+): string | undefined {
+  const { accounts, totals } = context.state
   const step = Number(cursor)
+  if (step === 1) context.clearTimer('a')
+  if (step === 2) context.setTimer('bonus', { at: 0 })
+
   const [, row] = [...accounts][step % (accounts.size || 1)] ?? []
   if (row !== undefined) row.balance++
   totals.sent++

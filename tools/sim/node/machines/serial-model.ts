@@ -7,7 +7,7 @@
 import { describeCause } from '../../../../src/core/errors.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
 import type { CommandContext, Machines, ResolvedMachine } from '../../../../src/machines/api/definition.ts'
-import type { AnyMigration } from '../../../../src/machines/releases/migrations.ts'
+import type { AnyMigration, StepContext } from '../../../../src/machines/releases/migrations.ts'
 import { BufferedTable, type Table, type TableRange } from '../../../../src/machines/data/table.ts'
 import { jsonCodec } from '../../../../src/common/codecs.ts'
 import { validateArguments } from '../../../../src/machines/api/schema.ts'
@@ -146,7 +146,9 @@ export class SerialModel {
   ): unknown {
     const claimed: unknown = JSON.parse(outcome as string)
     const before = this.#load(name, machine, version)
-    if (before !== this.#stored.get(name)) {
+    const stored = this.#stored.get(name)
+    // A paused release stores its new fields only with its migration.
+    if (stored === undefined || (before !== stored && !isPaused(machine, stored))) {
       this.#stored.set(name, before)
       return 'initialized'
     }
@@ -157,7 +159,7 @@ export class SerialModel {
     // A new leader must discard the copy of its predecessor, which may have run other code.
     if (firstTerm !== undefined && (firstTerm !== term || !isDue)) return 'idle'
     if (!isDue) {
-      this.#stored.set(name, { ...before, version: Math.max(before.version, this.#recordable) })
+      this.#stored.set(name, { ...stored, version: Math.max(stored.version, this.#recordable) })
       return 'idle'
     }
     if (claimed === 'staged') {
@@ -165,7 +167,11 @@ export class SerialModel {
       return claimed
     }
     const after = migrated(machine, before, version)
-    if (exceedsQuota && after !== null && after.state.length > before.state.length) return 'failed'
+    const hasGrown =
+      after !== null &&
+      (after.state.length > before.state.length ||
+        [...after.timers.keys()].some((key) => !before.timers.has(key)))
+    if (exceedsQuota && hasGrown) return 'failed'
     if (after !== null) this.#stored.set(name, after)
     return after === null ? 'failed' : 'published'
   }
@@ -177,7 +183,7 @@ export class SerialModel {
     handler: (context: CommandContext<unknown>) => unknown,
   ): unknown {
     const before = this.#load(name, machine, entry.version)
-    if (before.shape < machine.minVersion || before.shape > machine.version)
+    if (isPaused(machine, before))
       throw new Error(`${name} must be paused, because its data has version ${before.shape}`)
     const state = open(before)
     const timers = new Map(before.timers)
@@ -230,6 +236,10 @@ export class SerialModel {
   }
 }
 
+function isPaused(machine: ResolvedMachine, { shape }: Stored): boolean {
+  return shape < machine.minVersion || shape > machine.version
+}
+
 function pendingVersion(
   { migrations }: ResolvedMachine,
   stored: Stored,
@@ -243,10 +253,17 @@ function migrated(machine: ResolvedMachine, stored: Stored, activeVersion: numbe
   const version = pendingVersion(machine, stored, activeVersion) as number
   const migration = machine.migrations.get(version) as AnyMigration
   const state = open(stored)
+  const timers = new Map(stored.timers)
+  const context: StepContext = {
+    state,
+    // The model does not know the time of each step, so the simulated migrations use only `at`.
+    setTimer: (key, { at }) => void timers.set(key, ['timestamp', at as number, 0]),
+    clearTimer: (key) => void timers.delete(key),
+  }
   try {
     if ('step' in migration)
-      for (let cursor = migration.step({ state }); cursor !== undefined;)
-        cursor = migration.step({ state }, cursor as string)
+      for (let cursor = migration.step(context); cursor !== undefined;)
+        cursor = migration.step(context, cursor as string)
     else
       for (const [field, convert] of Object.entries(migration.rows)) {
         const rows = state[field] as ModelTable
@@ -255,7 +272,7 @@ function migrated(machine: ResolvedMachine, stored: Stored, activeVersion: numbe
   } catch {
     return null
   }
-  return { ...stored, state: encodeState(state), version, shape: version }
+  return { ...stored, state: encodeState(state), timers, version, shape: version }
 }
 
 /** Returns a copy of the state, as a command sees it. */
