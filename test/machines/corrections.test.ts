@@ -90,6 +90,21 @@ clusterTest('a release that never served leaves no field behind, and is in the m
   expect(problems(cluster)).toEqual([null, null, null])
 })
 
+clusterTest(
+  'the first of two migrations stores a new field, and a further one changes it',
+  async (cluster) => {
+    const on = await start(cluster, release())
+    await on(1).shop.set('tea', 3)
+    await deploy(cluster, release([cents, { ...faulty, name: 'mills' }], { fee: 5 }))
+    await deploy(cluster, release([cents, mills], { fee: 500 }))
+    expect(await on(1).shop.fee()).toBe(5)
+
+    const fee: Migration<State> = { name: 'fee', step: ({ state }) => void (state.fee = 500) }
+    await deploy(cluster, release([cents, mills, fee], { fee: 500 }))
+    expect(await on(1).shop.fee()).toBe(500)
+  },
+)
+
 clusterTest('a failing timer and a running migration are in the metrics', async (cluster) => {
   const on = await start(cluster, release())
   await on(1).shop.remind('faulty', 0)
