@@ -38,7 +38,7 @@ export {
 } from './raft-node.ts'
 export type { StopOptions } from './operations/call-options.ts'
 export type { CallOptions, AutopilotOptions, RaftNodeOptions, SnapshotPolicy } from './api/options.ts'
-export type { Applied } from './state/applier.ts'
+export type { Applied } from './state/command-executor.ts'
 export type { Health } from '../common/health.ts'
 export type { ClusterStatus, MemberStatus } from './operations/cluster-status.ts'
 export type { NodeStatus } from './operations/status.ts'

@@ -1,0 +1,496 @@
+/** Membership changes and leadership transfers, which the leader carries out in several steps (thesis §3.10, thesis §4). */
+
+import { isJoint, isMember } from '../../core/conf-state.ts'
+import type { ConfState, EntryId, LogIndex, NodeId } from '../../core/types.ts'
+import {
+  IncompleteChangeError,
+  OutcomeUnknownError,
+  type PeerRefusalReason,
+  type RefusalReason,
+  RefusedError,
+  withoutFix,
+} from '../../common/errors.ts'
+import type { RpcResponses } from '../cluster/rpc.ts'
+import type { Parts as AllParts } from '../driver/parts.ts'
+import type { Config } from '../runtime/config.ts'
+import {
+  type Cancellation,
+  refusalError,
+  type RequestContext,
+  unknownOutcomeError,
+} from '../../common/waiters.ts'
+import {
+  findMember,
+  membersOf,
+  planChange,
+  type ResolvedChange,
+  type Step,
+  withPromotion,
+} from '../state/membership.ts'
+import { stateOf } from './status.ts'
+
+type Options = Config<'id' | 'clock' | 'log' | 'storage' | 'transport' | 'electionTimeoutMs' | 'autopilot'>
+type Parts = Pick<
+  AllParts,
+  | 'lifecycle'
+  | 'tasks'
+  | 'core'
+  | 'applier'
+  | 'peers'
+  | 'liveness'
+  | 'rpc'
+  | 'reads'
+  | 'succession'
+  | 'formation'
+>
+export type ChangeResult = RpcResponses['changeMembership']
+/** Returns the learners that may take the vote of a voter, best first. */
+type SubstitutesFor = (voter: NodeId, timeoutMs: number) => Promise<readonly NodeId[]>
+
+export class LeaderAdmin {
+  readonly #options: Options
+  readonly #parts: Parts
+  readonly #substitutesFor: SubstitutesFor
+  #isChanging = false
+  #lastAppended: EntryId = { term: 0, index: 0 }
+
+  constructor(options: Options, parts: Parts, substitutesFor: SubstitutesFor) {
+    this.#options = options
+    this.#parts = parts
+    this.#substitutesFor = substitutesFor
+  }
+
+  // Leadership transfers.
+
+  /**
+   * Transfers leadership to `target`, or to the first of several or all voters that is ready, and returns the new leader.
+   * @throws RefusedError if the transfer was not started
+   */
+  async transfer(target: NodeId | readonly NodeId[] | null, context: RequestContext): Promise<NodeId> {
+    const { applier, tasks, succession, core } = this.#parts
+    const { id } = this.#options
+    this.#assertLeader()
+    if (target === id) return id
+    if (typeof target === 'number' && !applier.membership.confState.voters.includes(target))
+      throw this.#refusal('not-a-voter', `Node ${this.#nameOf(target)} is not a voter`)
+    const transferee = await tasks.race(
+      succession.findTransferee(typeof target === 'number' ? [target] : target),
+      context,
+      (cancellation) => refusalError('No voter has confirmed that it can take over', cancellation),
+    )
+    this.#assertLeader()
+    if (transferee === null)
+      throw this.#refusal(
+        'transferee-not-ready',
+        `${typeof target === 'number' ? `Node ${this.#nameOf(target)}` : 'Every other voter'} is unreachable, stopping or behind`,
+      )
+    const { refused } = core.request((raw) => raw.transferLeadership(transferee))
+    if (refused !== undefined && refused !== 'in-progress')
+      throw this.#refusal(
+        refused === 'not-a-voter' ? refused : 'transferee-not-ready',
+        `Node ${this.#nameOf(transferee)} cannot become leader: ${refused}`,
+      )
+    // The core abandons the transfer after an election timeout, but a delayed MsgTimeoutNow can still complete it.
+    const started = `Leadership transfer to node ${this.#nameOf(transferee)} was started`
+    const hasEnded = (): boolean => {
+      const status = core.status()
+      return status.leader !== null && status.leader === core.leader && status.transferee === null
+    }
+    await tasks.until(hasEnded, context, (cancellation) => unknownOutcomeError(started, cancellation))
+    if (core.leader === transferee) return transferee
+    throw new OutcomeUnknownError(`${started}, but did not complete in time`)
+  }
+
+  // Membership changes.
+
+  /**
+   * Adds a named node, which may have been evicted, as a learner. A member with the same name is removed first, unless it is running.
+   * @throws RefusedError if the node was not added
+   */
+  async join(id: NodeId, name: string, address: string, context: RequestContext): Promise<void> {
+    const { applier, liveness, formation } = this.#parts
+    const { transport } = this.#options
+    this.#assertLeader()
+    try {
+      transport.validateAddress?.(id, address)
+    } catch (error) {
+      throw this.#refusal('join-rejected', withoutFix(error))
+    }
+    this.#assertNotRemoved(id)
+    const namesake = findMember(applier.membership, name)
+    if (namesake !== undefined && namesake.id !== id) {
+      const verdict = liveness.watch(namesake.id)
+      const isDecided = (): boolean => {
+        this.#assertLeader()
+        return verdict() !== 'undecided'
+      }
+      await this.#until(isDecided, context, `Node ${name} may still be running`)
+      if (verdict() === 'running')
+        throw this.#refusal('name-in-use', `A member named ${name} is running at ${namesake.address}`)
+      this.#options.log(
+        'warn',
+        `node ${name} has restarted with an empty storage; replacing id ${namesake.id} with ${id}`,
+        {
+          member: name,
+          oldId: namesake.id,
+          newId: id,
+        },
+      )
+      await this.change({ remove: namesake.id, isReplaced: true }, null, context, id)
+    }
+    // The node has moved during its join. A member that has run records its own address, so that a copy cannot change it.
+    if (namesake?.id === id && namesake.address !== address && !formation.hasRun(id))
+      await this.change({ update: id, address }, null, context, id)
+    try {
+      await this.change({ add: id, as: 'learner', address, name }, null, context, id)
+    } catch (error) {
+      // The response to an earlier request may have been lost, and the node may have been promoted since. It would take
+      // the refusal to demote it for a mistake in its configuration, and stop.
+      const member = findMember(applier.membership, name)
+      const hasJoined = member?.id === id && member.role === 'voter' && member.address === address
+      if (!(hasJoined && error instanceof RefusedError && error.reason === 'invalid-conf-change')) throw error
+    }
+  }
+
+  /**
+   * Carries out all steps of a change, after any that is in progress. Once it resolves, the nodes that it has removed may be
+   * switched off.
+   * @throws RefusedError if nothing changed, for example because this node is not the leader
+   * @throws IncompleteChangeError if only some steps took effect
+   */
+  async change(
+    change: ResolvedChange,
+    expectedConfIndex: LogIndex | null,
+    context: RequestContext,
+    requester: NodeId = this.#options.id,
+  ): Promise<ChangeResult> {
+    const { reads, applier } = this.#parts
+    this.#assertLeader()
+    while (this.#isChanging) await this.#awaitOtherChange(() => !this.#isChanging, context)
+    this.#isChanging = true
+    try {
+      // The plan is based on the applied membership. A new leader may not have applied the changes of its predecessor, and
+      // a deposed one does not know those of its successor (§8). Either could find that there is nothing to do, and report
+      // a removal as complete although the node is a member.
+      await reads.barrier('linearizable', context).catch((error: unknown) => {
+        // A peer must not take this node's removal for its own.
+        this.#assertLeader()
+        throw error
+      })
+      // An earlier call may have timed out after it appended its change.
+      const { term, index } = this.#lastAppended
+      if (term === applier.term && applier.index < index)
+        await this.#awaitOtherChange(() => applier.index >= index, context)
+      await this.#leaveJoint(context)
+
+      const steps = this.#plan(change, expectedConfIndex, requester)
+      const { confIndex } = applier.membership
+      const isRemoval = 'remove' in change || 'revoke' in change
+      const substitute = isRemoval ? await this.#findSubstitute(steps, context) : null
+      // Another leader may have made a change during that wait.
+      this.#assertLeader()
+      this.#assertConfIndex(confIndex)
+      await this.#runSteps(substitute === null ? steps : withPromotion(change, steps, substitute), context)
+      const result = {
+        confState: applier.membership.confState,
+        members: membersOf(applier.membership),
+        index: applier.index,
+      }
+      // This includes a change without steps, which may be the retry of one whose outcome was unknown.
+      if (['remove', 'replace', 'revoke', 'reassign', 'evict', 'voterCount'].some((kind) => kind in change))
+        await this.#awaitVoters(result, context)
+      return result
+    } finally {
+      this.#isChanging = false
+    }
+  }
+
+  #awaitOtherChange(hasEnded: () => boolean, context: RequestContext): Promise<void> {
+    const condition = (): boolean => {
+      this.#assertLeader()
+      return hasEnded()
+    }
+    const what = 'Another membership change is in progress'
+    return this.#parts.tasks.until(condition, context, (cancellation) =>
+      cancellation.reason === 'timeout'
+        ? this.#refusal('conf-change-in-progress', `${what}: ${cancellation.message}`)
+        : refusalError(what, cancellation),
+    )
+  }
+
+  /** Returns the steps of a change, or refuses it. All earlier changes must be applied. */
+  #plan(change: ResolvedChange, expectedConfIndex: LogIndex | null, requester: NodeId): readonly Step[] {
+    const { applier } = this.#parts
+    this.#assertLeader()
+    // The requester's removal may be among the changes that were applied just now.
+    this.#assertNotRemoved(requester)
+    // The requester would be disconnected before it learned the outcome.
+    if ('revoke' in change && findMember(applier.membership, change.revoke)?.id === requester)
+      throw this.#refusal(
+        'invalid-conf-change',
+        `Node ${change.revoke} cannot revoke itself; call \`revoke\` on another member`,
+      )
+    this.#assertConfIndex(expectedConfIndex ?? applier.membership.confIndex)
+
+    const steps = planChange(change, applier.membership)
+    this.#assertVoterCount(change, steps)
+    return steps
+  }
+
+  /** Refuses a request that the autopilot would undo at once, or would never carry out. */
+  #assertVoterCount(change: ResolvedChange, steps: readonly Step[]): void {
+    const { confState, voterCount } = this.#parts.applier.membership
+    if (this.#options.autopilot === null) {
+      if ('voterCount' in change)
+        throw this.#refusal(
+          'invalid-conf-change',
+          '`voterCount` needs the autopilot. Without it, promote or remove members',
+        )
+      return
+    }
+    const { size } = votersAfter(confState, steps)
+    if (!('reassign' in change) && size > Math.max(voterCount, confState.voters.length))
+      throw this.#refusal(
+        'too-many-voters',
+        `The change would give the cluster ${size} voters, but its \`voterCount\` is ${voterCount}`,
+      )
+  }
+
+  /**
+   * Returns a learner that has caught up and should take the vote that `steps` remove, or `null`. If the autopilot promoted it
+   * afterwards, three voters would be two for a moment, and a restart of either would pause the cluster.
+   */
+  async #findSubstitute(steps: readonly Step[], context: RequestContext): Promise<NodeId | null> {
+    const { clock, autopilot, electionTimeoutMs } = this.#options
+    const { tasks, applier } = this.#parts
+    const { confState } = applier.membership
+    const removed = confState.voters.find((id) => !votersAfter(confState, steps).has(id))
+    if (removed === undefined || autopilot === null) return null
+    // A slow learner must not make the removal fail, so each wait takes only a part of the remaining time.
+    const waitMs = (): number => Math.min(electionTimeoutMs, (context.deadline - clock.now()) / 4)
+    for (const learner of await this.#substitutesFor(removed, waitMs())) {
+      try {
+        await this.#catchUp(learner, tasks.context(waitMs(), context.signal))
+        return learner
+      } catch (error) {
+        if (!(error instanceof RefusedError)) throw error
+      }
+    }
+    return null
+  }
+
+  // The steps of a change.
+
+  async #runSteps(steps: readonly Step[], context: RequestContext): Promise<void> {
+    const { applier } = this.#parts
+    const initial = applier.membership.confIndex
+    let reached = initial
+    try {
+      for (const step of steps) {
+        reached = await this.#runStep(step, reached, context)
+        await this.#leaveJoint(context)
+      }
+    } catch (error) {
+      // A refusal promises that nothing has changed.
+      throw reached !== initial && error instanceof RefusedError ? incomplete(error, reached) : error
+    }
+  }
+
+  /** Commits and applies one configuration change, and returns its index. */
+  async #runStep(step: Step, confIndex: LogIndex, context: RequestContext): Promise<LogIndex> {
+    const { core, tasks, applier } = this.#parts
+    for (const learner of step.promoted) await this.#catchUp(learner, context)
+    await this.#awaitQuorum(step, context)
+    this.#assertLeader()
+    this.#assertConfIndex(confIndex)
+    const { index, term, refused } = core.request((raw) => raw.proposeConfChange(step.change))
+    if (refused !== undefined)
+      throw this.#refusal(
+        refused === 'conf-change-in-progress' ? refused : 'invalid-conf-change',
+        `The change was refused: ${refused}`,
+      )
+    if (index === undefined) throw this.#refusal('transferring', 'The leader is giving up leadership')
+    this.#lastAppended = { term, index }
+    const appended = `The change was appended at index ${index}`
+    await tasks.until(
+      () => applier.index >= index || applier.term > term,
+      context,
+      (cancellation) => unknownOutcomeError(appended, cancellation),
+    )
+    // Only this node appends entries in this term. If one of them is applied at or after the index, the log matches this
+    // node's up to there (§5.3), so it includes the change, even if that entry has been compacted.
+    const { index: applied, term: appliedTerm } = applier
+    const committedTerm = applied >= index ? this.#options.storage.term(index) : null
+    if (appliedTerm === term || committedTerm === term) return index
+    if (committedTerm !== 'compacted') throw new RefusedError('leadership-lost', 'Leadership was lost')
+    throw new OutcomeUnknownError(`${appended}, but a snapshot has replaced that entry`)
+  }
+
+  /**
+   * Waits for a learner in rounds, each of which replicates the entries that existed at its start. The learner has caught
+   * up after a round that was shorter than an election timeout (thesis §4.2.1).
+   *
+   * A round ends only when the learner confirms that it has also applied the entries. It acknowledges a snapshot as soon as
+   * that is stored, and the restore may then take minutes or fail. If it had replaced a voter by then, the cluster would have
+   * one copy of the state fewer than it appears to have.
+   */
+  async #catchUp(learner: NodeId, context: RequestContext): Promise<void> {
+    const { core, tasks, applier, rpc } = this.#parts
+    const { clock, electionTimeoutMs } = this.#options
+    const newRound = () => ({ target: core.status().lastIndex, applied: applier.index, start: clock.now() })
+    let round = newRound()
+    let confirmed: LogIndex = 0
+    let askAt = -Infinity
+    let refusal: RefusedError | null = null
+    const ask = async (index: LogIndex): Promise<void> => {
+      askAt = Infinity
+      try {
+        await rpc.request(learner, { type: 'applied', index, isPromotion: true }, 3 * electionTimeoutMs)
+        confirmed = index
+        askAt = -Infinity
+      } catch (error) {
+        if (error instanceof RefusedError && error.reason === 'invalid-conf-change') refusal = error
+        askAt = clock.now() + electionTimeoutMs / 4
+      }
+      tasks.wake()
+    }
+    const hasCaughtUp = (): boolean => {
+      this.#assertLeader()
+      if (refusal !== null) throw refusal
+      const match = core.status().progress.find(({ id }) => id === learner)?.match
+      if (match === undefined)
+        throw this.#refusal('invalid-conf-change', `Node ${this.#nameOf(learner)} is not a member`)
+      if (match < round.target) return false
+      if (confirmed < round.applied) {
+        if (clock.now() >= askAt) void ask(round.applied)
+        return false
+      }
+      const duration = clock.now() - round.start
+      round = newRound()
+      return duration < electionTimeoutMs
+    }
+    await tasks.until(hasCaughtUp, context, (cancellation) =>
+      cancellation.reason === 'stopped'
+        ? refusalError(`Node ${this.#nameOf(learner)} is catching up`, cancellation)
+        : this.#refusal(
+            'learner-behind',
+            `Node ${this.#nameOf(learner)} has not caught up: ${cancellation.message}`,
+          ),
+    )
+  }
+
+  /** Refuses a configuration without an active quorum, which could not even commit the change that reverts it. */
+  #awaitQuorum(step: Step, context: RequestContext): Promise<void> {
+    const { applier, liveness } = this.#parts
+    const { clock, electionTimeoutMs } = this.#options
+    const voters = votersAfter(applier.membership.confState, [step])
+    if (voters.size === 0) throw this.#refusal('no-voters-left', 'The change removes every voter')
+    // The leader may not have heard from every voter since its last quorum check.
+    const deadline = clock.now() + 2 * electionTimeoutMs
+    const hasQuorum = (): boolean => {
+      this.#assertLeader()
+      const inactive = [...voters].filter((voter) => !liveness.countsTowardQuorum(voter))
+      if (2 * inactive.length < voters.size) return true
+      if (clock.now() < deadline) return false
+      const problem = `The new configuration would have no quorum, because these voters are inactive: ${inactive.map((id) => this.#nameOf(id)).join(', ')}`
+      throw this.#refusal('quorum-at-risk', problem)
+    }
+    return this.#until(hasQuorum, context, 'The new configuration has no active quorum')
+  }
+
+  /** Waits until the leader has left a joint configuration, which completes a change (thesis §4.3). */
+  #leaveJoint(context: RequestContext): Promise<void> {
+    const hasLeft = (): boolean => {
+      if (!isJoint(this.#parts.applier.membership.confState)) return true
+      this.#assertLeader()
+      return false
+    }
+    return this.#until(hasLeft, context, 'The joint configuration has not ended')
+  }
+
+  /**
+   * Waits until a quorum of the new voters has applied a change, which each does only after it has synced the commit index
+   * (docs/internals/adr/0004-configuration-change-takes-effect-when-applied.md). It does not need this node to remain the leader.
+   *
+   * Suppose that the leader of {1,2} removes itself, and is switched off as soon as the change is committed. Node 2 has the
+   * entry but does not know that it is committed, so it waits for the vote of node 1 forever.
+   */
+  async #awaitVoters({ confState, index }: ChangeResult, context: RequestContext): Promise<void> {
+    const { lifecycle, tasks, rpc } = this.#parts
+    const { id: self, electionTimeoutMs } = this.#options
+    const { voters } = confState
+    const pending = new Set(voters.filter((id) => id !== self))
+    const ask = async (voter: NodeId): Promise<void> => {
+      while (pending.has(voter) && !lifecycle.hasStopped()) {
+        const hasApplied = await rpc.request(voter, { type: 'applied', index }, 3 * electionTimeoutMs).then(
+          () => true,
+          // If the change removes this node, a voter that has applied it refuses the request.
+          (error: unknown) =>
+            !isMember(confState, self) && error instanceof RefusedError && error.reason === 'removed',
+        )
+        if (hasApplied) pending.delete(voter)
+        else if (pending.has(voter)) await tasks.sleep(electionTimeoutMs / 4)
+      }
+      tasks.wake()
+    }
+    if (2 * pending.size < voters.length) return
+    for (const voter of pending) void ask(voter)
+    const toError = ({ message, cause }: Cancellation): Error =>
+      new OutcomeUnknownError(
+        `The change is committed, but voters ${[...pending].map((id) => this.#nameOf(id)).join(', ')} have not confirmed it: ${message}`,
+        cause,
+        null,
+        'Keep the removed nodes running until the other members no longer list them',
+      )
+    await tasks.until(() => 2 * pending.size < voters.length, context, toError).finally(() => pending.clear())
+  }
+
+  // Refusals.
+
+  #assertLeader(): void {
+    const { id, role } = this.#parts.core.status()
+    if (role !== 'leader' || stateOf(this.#parts) !== 'running')
+      throw new RefusedError('not-leader', `Node ${this.#nameOf(id)} is not the leader`)
+  }
+
+  #assertNotRemoved(id: NodeId): void {
+    if (this.#parts.applier.membership.removed.has(id))
+      throw new RefusedError('removed', `Node ${this.#nameOf(id)} has been removed from the cluster`)
+  }
+
+  #assertConfIndex(expected: LogIndex): void {
+    const { confIndex } = this.#parts.applier.membership
+    if (confIndex !== expected)
+      throw this.#refusal(
+        'membership-changed',
+        `Expected configuration index ${expected}, but it is ${confIndex}`,
+      )
+  }
+
+  /** Waits before anything has been submitted, so that a cancellation is a refusal. */
+  #until(condition: () => boolean, context: RequestContext, what: string): Promise<void> {
+    return this.#parts.tasks.until(condition, context, (cancellation) => refusalError(what, cancellation))
+  }
+
+  #nameOf(id: NodeId): string {
+    return this.#parts.peers.nameOf(id)
+  }
+
+  #refusal(reason: RefusalReason | PeerRefusalReason, what: string): RefusedError {
+    return new RefusedError(reason, what, { leader: this.#nameOf(this.#options.id) })
+  }
+}
+
+function votersAfter({ voters: before }: ConfState, steps: readonly Step[]): ReadonlySet<NodeId> {
+  const voters = new Set(before)
+  for (const { type, nodeId } of steps.flatMap(({ change }) => change.changes)) {
+    if (type === 'AddNode') voters.add(nodeId)
+    else if (type !== 'UpdateNode') voters.delete(nodeId)
+  }
+  return voters
+}
+
+export function incomplete(cause: RefusedError, reached: LogIndex): IncompleteChangeError {
+  const what = `The membership change is incomplete: ${withoutFix(cause)}`
+  return new IncompleteChangeError(cause.reason, what, reached, cause)
+}

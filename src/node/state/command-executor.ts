@@ -1,0 +1,223 @@
+/** Executes one committed command: deduplicates it, passes it to the state machine, and caches its result. */
+
+import type { Term } from '../../core/types.ts'
+import { jsonCodec } from '../../common/codecs.ts'
+import {
+  CommandRejectedError,
+  HandlerError,
+  OutcomeUnknownError,
+  RefusedError,
+  toStateMachineError,
+} from '../../common/errors.ts'
+import type { Codecs } from '../api/options.ts'
+import type { AnyStateMachine, ApplyContext, Revision } from '../../common/state-machine.ts'
+import type { Config } from '../runtime/config.ts'
+import { isThenable } from '../../common/async.ts'
+import type { VersionRange } from '../../common/version-range.ts'
+import { type EffectResult, type Effects, effectsOf, isCurrent } from './effects.ts'
+import { checksumOf, type CommandOperation } from './envelope.ts'
+import {
+  decodeResult,
+  type EncodedResult,
+  encodeRejection,
+  encodeValue,
+  fromEffect,
+  packResult,
+  unpackResult,
+} from './results.ts'
+import type { SystemState } from './system-state.ts'
+
+/** The result of a command and its position. */
+export interface Applied<Result> {
+  /** A copy of the value that `apply` returned. */
+  readonly result: Result
+  /** The revision that `apply` received. A deduplicated retry reports that of the first attempt. */
+  readonly revision: Revision
+  /** The term of the leader that appended the command, or its retry. */
+  readonly term: Term
+}
+
+/** The outcome of an operation that this node proposed. */
+export interface Completion {
+  readonly proposal: number
+  /** `'stale'` if the entry had no valid effect. The command was not applied, and must be submitted again. */
+  readonly outcome: Applied<unknown> | Error | 'stale'
+}
+
+/** A command that the applier has reached. */
+interface Execution {
+  readonly state: SystemState
+  readonly operation: CommandOperation
+  /** The id of the proposal if it is this node's, otherwise `null`. */
+  readonly proposal: number | null
+  /** Receives the outcome of that proposal. */
+  readonly completions: Completion[]
+}
+
+export class CommandExecutor {
+  readonly #machine: AnyStateMachine
+  readonly #effects: Effects | undefined
+  readonly #codecs: Codecs<unknown, unknown>
+  readonly #supportedVersion: number
+  #skippedEffects = 0
+
+  constructor({ stateMachine, codecs, version }: Config<'stateMachine' | 'codecs' | 'version'>) {
+    this.#machine = stateMachine
+    this.#effects = effectsOf(stateMachine)
+    this.#codecs = this.#effects === undefined ? codecs : { ...codecs, result: jsonCodec() }
+    this.#supportedVersion = version
+  }
+
+  get skippedEffects(): number {
+    return this.#skippedEffects
+  }
+
+  /**
+   * Returns a promise if the state machine does.
+   * @throws StateMachineError if the state machine fails
+   */
+  execute(execution: Execution): Promise<void> | undefined {
+    const { state, operation } = execution
+    const { term, timestamp, elapsed, version } = state
+    const revision = ++state.revision
+
+    // Every node skips the command, so the outcome does not depend on whether its code knows it.
+    const { version: required = 1 } = operation
+    if (required > version) {
+      const problem = `The command needs version ${required} of the application, but version ${version} is in effect`
+      return report(execution, new RefusedError('version-not-active', problem))
+    }
+
+    const cached = deduplicate(execution)
+    if (cached !== 'new') return this.#skipDuplicate(execution, cached)
+
+    const context = { revision, term, timestamp, elapsed, version }
+    if (this.#effects !== undefined) {
+      const hasAdvanced = this.#advanceHead(execution, context)
+      // The outcome is not cached, or a retry with the same key would be stale forever.
+      if (!hasAdvanced) return report(execution, 'stale')
+    }
+
+    let value: unknown
+    try {
+      value =
+        this.#effects === undefined
+          ? this.#machine.apply(this.#codecs.command.decode(operation.command), context)
+          : this.#effects.apply(operation.command, context)
+    } catch (error) {
+      return this.#threw(execution, error)
+    }
+    return isThenable(value) ? this.#await(execution, value) : this.#returned(execution, value)
+  }
+
+  #skipDuplicate(execution: Execution, cached: Uint8Array | 'session-expired' | 'key-reused'): undefined {
+    const { operation, proposal } = execution
+    if (operation.evaluation !== undefined) this.#skippedEffects++
+    if (proposal === null) return
+
+    if (typeof cached === 'string') report(execution, duplicateError(cached, operation))
+    else this.#reportResult(execution, ...unpackResult(cached), this.#readableVersions(operation))
+  }
+
+  /**
+   * Returns the versions of a cached result that the caller of a retry understands. This member has checked that its own release
+   * suits the caller, but a later release may have used the same key. A session has one caller, which the leader has checked.
+   */
+  #readableVersions({ caller, idempotencyKey }: CommandOperation): VersionRange | undefined {
+    if (caller === undefined) return undefined
+    const version = idempotencyKey === null ? Infinity : Math.max(caller.version, this.#supportedVersion)
+    return { minVersion: caller.minVersion, version }
+  }
+
+  /** Makes the effect of a new command the head, and returns true, unless it has none or it is stale. */
+  #advanceHead({ state, operation: { evaluation } }: Execution, context: ApplyContext): boolean {
+    // The leader has taken the command for a retry, but the first attempt was skipped or has been evicted since.
+    if (evaluation === undefined) return false
+    if (!isCurrent(evaluation, state.head, context)) {
+      this.#skippedEffects++
+      return false
+    }
+    state.head = [context.term, evaluation.counter]
+    return true
+  }
+
+  /** This is a separate method because its closures would cost an allocation for each synchronous command too. */
+  #await(execution: Execution, value: PromiseLike<unknown>): Promise<void> {
+    return Promise.resolve(value).then(
+      (resolved) => this.#returned(execution, resolved),
+      (error: unknown) => this.#threw(execution, error),
+    )
+  }
+
+  #returned(execution: Execution, value: unknown): undefined {
+    const { operation, proposal } = execution
+    const isNeeded = proposal !== null || operation.requestId !== null || operation.idempotencyKey !== null
+    if (!isNeeded) return
+
+    const result =
+      this.#effects === undefined
+        ? encodeValue(value, this.#codecs.result)
+        : fromEffect(value as EffectResult)
+    this.#complete(execution, result)
+  }
+
+  #threw(execution: Execution, error: unknown): undefined {
+    // The failure is not cached, or a retry with the same key would still report it after the code has been corrected.
+    if (error instanceof HandlerError && this.#effects !== undefined) report(execution, error)
+    else if (error instanceof CommandRejectedError)
+      this.#complete(execution, encodeRejection(error as CommandRejectedError))
+    else throw toStateMachineError('apply', error, execution.state)
+  }
+
+  #complete(execution: Execution, result: EncodedResult): void {
+    const { operation, proposal } = execution
+    const { requestId, idempotencyKey } = operation
+    const { revision, elapsed, sessions, keys } = execution.state
+    if (requestId !== null) sessions.store(requestId, packResult(result, revision))
+    if (idempotencyKey !== null)
+      keys.store(idempotencyKey, checksumOf(operation), packResult(result, revision), revision, elapsed)
+
+    if (proposal !== null) this.#reportResult(execution, result, revision)
+  }
+
+  #reportResult(
+    execution: Execution,
+    result: EncodedResult,
+    revision: Revision,
+    readable?: VersionRange,
+  ): void {
+    const { term } = execution.state
+    const decoded = decodeResult(result, this.#codecs.result, readable)
+    report(execution, decoded instanceof Error ? decoded : { result: decoded.value, revision, term })
+  }
+}
+
+function report({ proposal, completions }: Execution, outcome: Completion['outcome']): undefined {
+  if (proposal !== null) completions.push({ proposal, outcome })
+}
+
+/**
+ * Returns the cached result of a command, `'new'` if it must be executed, or the reason for which it must not be.
+ *
+ * The session takes precedence over the key, because an evicted key looks like a new one. If the key decided, a client that
+ * repeats a deposit after a lost response would make it twice, once other commands have evicted the key.
+ */
+function deduplicate({ state, operation }: Execution): Uint8Array | 'new' | 'session-expired' | 'key-reused' {
+  const { revision, elapsed, sessions, keys } = state
+  const { requestId, idempotencyKey: key } = operation
+  const bySession = requestId === null ? 'new' : sessions.lookUp(requestId, revision, elapsed)
+  const byKey = key === null ? 'new' : keys.lookUp(key, checksumOf(operation), elapsed)
+  const hasKeyResult = typeof byKey !== 'string'
+  if (bySession === 'session-expired' && hasKeyResult) return byKey
+  if (bySession !== 'new') return bySession
+  // The key may be evicted before the client sends this call again.
+  if (requestId !== null && hasKeyResult) sessions.store(requestId, byKey.slice())
+  return byKey
+}
+
+function duplicateError(cause: 'session-expired' | 'key-reused', { requestId }: CommandOperation): Error {
+  if (cause === 'key-reused')
+    return new RefusedError('idempotency-key-reused', 'The idempotency key was used with a different command')
+  const problem = `The session has expired or no longer caches the result of request ${requestId?.sequence}`
+  return new OutcomeUnknownError(problem, undefined, cause)
+}
