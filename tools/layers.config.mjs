@@ -18,8 +18,13 @@ const layer = (path, ...allowed) => ({
   to: { path: '^src/', pathNot: [path, base, ...allowed].map((target) => `^src/${target}`) },
 })
 
-/** The folders of `node/`, from the bottom up. */
-const nodeFolders = 'api runtime state cluster requests snapshots formation driver operations'.split(' ')
+/** Allows each folder of `parent` to import only itself and those before it. */
+const ordered = (parent, folders) =>
+  folders.map((folder, i) => ({
+    name: `${parent}-folders`,
+    from: { path: `^src/${parent}/${folder}/` },
+    to: { path: `^src/${parent}/`, pathNot: `^src/${parent}/(${folders.slice(0, i + 1).join('|')})/` },
+  }))
 
 const rules = [
   layer(base),
@@ -35,16 +40,13 @@ const rules = [
   layer('transport/', interfaces, 'codec/'),
   layer('common/', 'codec/', 'core/status'),
   layer('node/', 'common/', core, 'core/confchange/', interfaces, 'codec/'),
-  ...nodeFolders.map((folder, i) => ({
-    name: 'node-folders',
-    from: { path: `^src/node/${folder}/` },
-    to: { path: '^src/node/', pathNot: `^src/node/(${nodeFolders.slice(0, i + 1).join('|')})/` },
-  })),
+  ...ordered('node', 'api runtime state cluster requests snapshots formation driver operations'.split(' ')),
   layer('machines/', 'common/', 'codec/', 'node/'),
+  ...ordered('machines', 'data api watch releases replica leader'.split(' ')),
   // The built-in machines use only the public parts of machines, and `withoutBarrier`.
   layer(
     'machines/built-in/',
-    'machines/(api/(client|definition|errors|handler-types|schema)|watch/history|data/table)',
+    'machines/(api/(client|definition|errors|handler-types|schema|watch)|data/table)',
     'common/(codecs|errors|state-machine)',
     'node/api/metrics',
   ),

@@ -23,7 +23,7 @@ import {
 } from '../common/errors.ts'
 import type { Health } from '../common/health.ts'
 import type { ClusterTime } from '../common/state-machine.ts'
-import type { Consistency } from '../node/raft-node.ts'
+import type { Consistency } from '../node/operations/node-calls.ts'
 import type { RequestId } from '../node/state/envelope.ts'
 import type { MemberProcess } from '../transport/tcp/member-process.ts'
 

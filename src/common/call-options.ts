@@ -18,9 +18,3 @@ export function checkCallOptions(options: {
   if (key !== undefined && (typeof key !== 'string' || key.length === 0 || key.length > 256))
     throw new OptionsError('idempotencyKey', 'a string of 1 to 256 characters', redacted)
 }
-
-/** An option of `propose`, for the commands of timers and migrations, which a split member does not refuse. */
-export const ignoreSplit: unique symbol = /* @__PURE__ */ Symbol.for('quorate:ignoreSplit')
-
-/** An option of `propose`, whose value an idempotency key compares instead of the checksum of the command. */
-export const inputChecksum: unique symbol = /* @__PURE__ */ Symbol.for('quorate:inputChecksum')

@@ -5,9 +5,6 @@
 
 import type { Clock } from './clock.ts'
 
-/** An option of `propose` and `read`, with which a call is refused with `migrating` instead of waiting. */
-export const failIfMigrating: unique symbol = /* @__PURE__ */ Symbol.for('quorate:failIfMigrating')
-
 const pollMs = 100
 
 export class MigrationWaiters<Command> {

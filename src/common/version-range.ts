@@ -6,12 +6,6 @@ export interface VersionRange {
   readonly version: number
 }
 
-/**
- * An option of `propose`, whose value is the {@link VersionRange} of the caller. It is not part of the command, because a retry
- * with an idempotency key must have the same bytes even if it comes from another release.
- */
-export const callerVersions: unique symbol = /* @__PURE__ */ Symbol.for('quorate:callerVersions')
-
 /** An activation passes through every version below its own, so a date as the number would block all members. */
 const maxVersion = 10_000
 

@@ -5,10 +5,11 @@ import { RefusedError } from '../common/errors.ts'
 import type { VersionRange } from '../common/version-range.ts'
 import type { MachineHandle } from './api/call.ts'
 import { callMethod, type MachineCallOptions } from './api/client.ts'
-import { assertCaller, dataRefusal } from './releases/compatibility.ts'
+import { assertCaller, dataRefusal } from './replica/compatibility.ts'
 import type { Instance } from './replica/instance.ts'
 import type { MachineStatus } from './replica/status.ts'
 import type { TimeSlice } from '../common/time-slice.ts'
+import type { CallDetails } from '../node/operations/node-calls.ts'
 
 export interface MachineInfo {
   readonly name: string
@@ -46,6 +47,7 @@ export class MachineAccess {
     type: 'commands' | 'queries',
     [name, method, ...args]: readonly unknown[],
     options: MachineCallOptions,
+    details: CallDetails,
   ): Promise<unknown> {
     const instance = this.find(name)
     const { machine } = instance
@@ -54,7 +56,7 @@ export class MachineAccess {
       const summary = `Cannot call ${describeValue(method)}; the ${type} of ${name as string} are ${known}`
       throw argumentError(summary, '', method)
     }
-    return callMethod(instance, this.node, method as string, args, options)
+    return callMethod(instance, this.node, method as string, args, options, details)
   }
 
   /**

@@ -5,13 +5,13 @@ import { crc32 } from '../codec/crc32.ts'
 import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
 import type { JobMetrics } from '../node/api/metrics.ts'
 import type { ApplyContext, SnapshotView, StateMachine, VersionContext } from '../common/state-machine.ts'
-import type { Attachable, NodeEnvironment } from '../node/raft-node.ts'
+import type { Attachable, NodeEnvironment, AttachedNode } from '../node/raft-node.ts'
 import type { EffectResult, Effects, HasEffects } from '../node/state/effects.ts'
 import { systemClock } from '../common/clock.ts'
 import { findMigration, MachineAccess } from './access.ts'
 import type { MachineCall, MachineHandle } from './api/call.ts'
 import { createClient } from './api/client.ts'
-import { dataRefusal } from './releases/compatibility.ts'
+import { dataRefusal } from './replica/compatibility.ts'
 import { defineMachine, type Machines, versionOf } from './api/definition.ts'
 import { describeUsage, fullAdvice, warningShare } from './data/quota.ts'
 import { MachineDraft } from './leader/draft.ts'
@@ -92,7 +92,12 @@ export class MachineSet
     throw argumentError('Cannot use the machines before their node has started', 'Await its start', undefined)
   }
 
-  'quorate:attach'(node: MachineHandle, environment: NodeEnvironment): object {
+  'quorate:attach'(attached: AttachedNode, environment: NodeEnvironment): object {
+    const node: MachineHandle = {
+      ...environment.calls,
+      barrier: (options) => attached.barrier(options),
+      time: () => attached.time(),
+    }
     const { clock } = environment.config
     const member = createMember(node, environment, this.#slice)
     const clients = {}

@@ -29,13 +29,8 @@
  * @module quorate/cluster
  */
 
-export {
-  type ChangeOptions,
-  type Consistency,
-  type ProposeOptions,
-  RaftNode,
-  type ReadOptions,
-} from './raft-node.ts'
+export { type ChangeOptions, RaftNode } from './raft-node.ts'
+export type { Consistency, ProposeOptions, ReadOptions } from './operations/node-calls.ts'
 export type { StopOptions } from './operations/call-options.ts'
 export type { CallOptions, AutopilotOptions, RaftNodeOptions, SnapshotPolicy } from './api/options.ts'
 export type { Applied } from './state/command-executor.ts'

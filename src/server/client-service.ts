@@ -3,14 +3,12 @@
 import { argumentError, describeCause, describeValue } from '../core/errors.ts'
 import { assertInteger } from '../core/validate.ts'
 import { findMigration, type MachineAccess } from '../machines/access.ts'
-import type { WatchOptions } from '../machines/watch/watchers.ts'
+import type { WatchOptions } from '../machines/api/watch.ts'
 import { parseValue, stringifyValue } from '../common/codecs.ts'
 import { overloadedError, withoutFix } from '../common/errors.ts'
-import { inSession } from '../node/operations/sessions.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import type { RaftNode } from '../node/raft-node.ts'
-import { failIfMigrating } from '../common/migration-waiters.ts'
-import { callerVersions, type VersionRange } from '../common/version-range.ts'
+import type { VersionRange } from '../common/version-range.ts'
 import {
   type Channel,
   type ChannelListener,
@@ -199,22 +197,12 @@ export class ClientConnection implements ChannelListener {
         return machines.node.barrier({ signal, timeoutMs }).then(() => history.positionOf(history.last))
       }
       // The client waits for a migration itself. Here the call would use up the limits of the connection and of the session.
-      case 'query': {
+      case 'query':
         this.#checkCall(request, call)
-        const options = { signal, timeoutMs, consistency, [failIfMigrating]: true }
-        return machines.call('queries', call, options)
-      }
+        return machines.call('queries', call, { signal, timeoutMs, consistency }, { failsIfMigrating: true })
       case 'command': {
-        const options = {
-          signal,
-          timeoutMs,
-          priority,
-          idempotencyKey,
-          [inSession]: requestId,
-          [failIfMigrating]: true,
-          [callerVersions]: this.#checkCall(request, call),
-        }
-        return machines.call('commands', call, options)
+        const details = { requestId, caller: this.#checkCall(request, call), failsIfMigrating: true }
+        return machines.call('commands', call, { signal, timeoutMs, priority, idempotencyKey }, details)
       }
       case 'open':
       case 'watch':

@@ -14,7 +14,8 @@ import {
 import { Cursor, type Feed } from '../machines/watch/cursor.ts'
 import type { StoredEvent } from '../machines/watch/history.ts'
 import type { TimeSlice } from '../common/time-slice.ts'
-import { checkWatchOptions, type WatchOptions } from '../machines/watch/watchers.ts'
+import { checkWatchOptions } from '../machines/watch/watchers.ts'
+import type { WatchOptions } from '../machines/api/watch.ts'
 import { overloadedError } from '../common/errors.ts'
 
 const maxWatcherBytes = 32 * 2 ** 20

@@ -28,7 +28,11 @@ const source = fileURLToPath(new URL('../../src', import.meta.url))
 export async function buildNextRelease(usedFrom = nextLevel): Promise<Release> {
   const edits = new Set<readonly [file: string, find: string, replace: string]>([
     ['node/api/cluster-version.ts', 'supportedFormatLevel = ', '$& 1 + '],
-    ['node/raft-node.ts', "type: 'command',", `$& isNext: this.#node.applier.formatLevel >= ${usedFrom},`],
+    [
+      'node/operations/node-calls.ts',
+      "type: 'command',",
+      `$& isNext: node.applier.formatLevel >= ${usedFrom},`,
+    ],
     ['node/state/envelope.ts', '? kinds.command :', '? (operation.isNext ? 99 : kinds.command) :'],
     ['node/state/envelope.ts', 'case kinds.command:', '$& case 99:'],
     ['node/state/records.ts', "'applied',", "$& 'next',"],

@@ -72,7 +72,7 @@ async function open(name: string, directory: string, seed?: string) {
 // The snapshot and the log after it each contain a session's command and an idempotency key.
 const { node: a, advertise } = await open('a', 'node')
 const session = await a.sessions.open()
-await a.propose('in a session', sessionCommand(session))
+await a.calls.propose('in a session', {}, sessionCommand(session))
 await a.propose('with a key', { idempotencyKey: 'first' })
 await a.snapshot()
 
@@ -87,7 +87,7 @@ await b.read()
 await a.changeMembership({ remove: 'b' })
 await b.stop()
 await a.propose('rejected').catch(() => {})
-await a.propose('last', sessionCommand(session, 2, 1))
+await a.calls.propose('last', {}, sessionCommand(session, 2, 1))
 await pipeline(a.backup(), createWriteStream(join(folder, 'node.backup')))
 await a.stop()
 rmSync(join(folder, 'second-node'), { recursive: true })

@@ -137,7 +137,7 @@ clusterTest('an effect that follows a skipped one is evaluated again', async (cl
   // The second session evicts the first while the deposit is in flight.
   const outcomes = await Promise.allSettled([
     cluster.node(1).sessions.open(),
-    accessOf(cluster, 1).node.propose(['account', 'deposit', 100], inSession),
+    accessOf(cluster, 1).node.propose(['account', 'deposit', 100], {}, inSession),
     on(1).account.withdraw(60),
   ])
   expect(outcomes.slice(1)).toMatchObject([

@@ -9,7 +9,6 @@ import {
 } from 'quorate/machines'
 import { expect, test } from 'vitest'
 import { concatChunks } from '../../src/common/chunks.ts'
-import { callerVersions } from '../../src/common/version-range.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { packResult, unpackResult } from '../../src/node/state/results.ts'
 import { connectTo } from '../client/cluster.ts'
@@ -186,8 +185,8 @@ clusterTest('the results in a session keep their versions in a snapshot', async 
   await start(cluster, first)
   const session = await cluster.node(2).sessions.open()
   const deposit = (sequence: number, { bank }: typeof first) => {
-    const options = { ...sessionCommand(session, sequence, 0), [callerVersions]: bank.resolved }
-    return accessOf(cluster, 2).call('commands', ['bank', 'deposit', 5], options)
+    const details = { ...sessionCommand(session, sequence, 0), caller: bank.resolved }
+    return accessOf(cluster, 2).call('commands', ['bank', 'deposit', 5], {}, details)
   }
   await deposit(1, first)
   await deploy(cluster, second)

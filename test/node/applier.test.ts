@@ -145,8 +145,8 @@ describe('results', () => {
     for (const id of cluster.ids) cluster.host(id).machine.apply = () => value
     const inSession = await inNewSession(leader)
     for (const id of [1, 2]) {
-      for (const options of [{}, inSession, inSession]) {
-        const { result } = await cluster.node(id).propose('a', options)
+      for (const details of [{}, inSession, inSession]) {
+        const { result } = await cluster.node(id).calls.propose('a', {}, details)
         expect(result).toStrictEqual(value)
         expect(result).not.toBe(value)
       }
@@ -161,7 +161,7 @@ describe('results', () => {
         const leader = await cluster.bootstrap(3, { codecs: { result } })
         const inSession = await inNewSession(leader)
         for (const id of [1, 1, 2]) {
-          const error = await rejectionOf(cluster.node(id).propose('a', inSession))
+          const error = await rejectionOf(cluster.node(id).calls.propose('a', {}, inSession))
           expect(error).toMatchObject({ code: 'ERR_RESULT_CODEC', applied: 'yes' })
           expect(error.message).toContain('its result cannot be serialized: injected')
         }

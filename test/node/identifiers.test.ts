@@ -69,7 +69,7 @@ clusterTest('a session id is not given to a second client, whatever the clock', 
     (await rebuild(cluster, backup, -wallEpoch - year)).sessions.open()
   const [session, other] = [await open(), await open()]
   expect(other).not.toBe(session)
-  expect(await outcomeOf(cluster.node(1).propose('a', sessionCommand(session)))).not.toBe('ok')
+  expect(await outcomeOf(cluster.node(1).calls.propose('a', {}, sessionCommand(session)))).not.toBe('ok')
 })
 
 clusterTest(

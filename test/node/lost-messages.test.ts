@@ -72,7 +72,7 @@ const scenarios: Record<string, Scenario> = {
     items: ['a'],
   },
   'a session': {
-    call: async (cluster) => cluster.node(2).propose('a', await inNewSession(cluster.node(2))),
+    call: async (cluster) => cluster.node(2).calls.propose('a', {}, await inNewSession(cluster.node(2))),
     items: ['a'],
   },
   'a read': { call: (cluster) => cluster.node(2).read(null) },

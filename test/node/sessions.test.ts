@@ -31,7 +31,9 @@ clusterTest(
     const leader = await cluster.bootstrap(3, { snapshots: false })
     const inSession = await inNewSession(leader)
     const results = () =>
-      Promise.all(cluster.ids.map(async (id) => (await cluster.node(id).propose('a', inSession)).result))
+      Promise.all(
+        cluster.ids.map(async (id) => (await cluster.node(id).calls.propose('a', {}, inSession)).result),
+      )
     expect(await results()).toEqual([1, 1, 1])
     for (const id of cluster.ids) await cluster.node(id).snapshot()
     await Promise.all(cluster.ids.map((id) => cluster.restart(id)))
@@ -43,9 +45,9 @@ clusterTest(
 clusterTest('an acknowledged request is not applied again', async (cluster) => {
   const node = await cluster.bootstrap(1)
   const session = await node.sessions.open()
-  await node.propose('a', sessionCommand(session))
-  await node.propose('b', sessionCommand(session, 2, 1))
-  await expect(node.propose('a', sessionCommand(session))).rejects.toMatchObject(expired)
+  await node.calls.propose('a', {}, sessionCommand(session))
+  await node.calls.propose('b', {}, sessionCommand(session, 2, 1))
+  await expect(node.calls.propose('a', {}, sessionCommand(session))).rejects.toMatchObject(expired)
   expect(await cluster.converged()).toEqual(['a', 'b'])
 })
 
@@ -54,7 +56,7 @@ clusterTest('a request in a closed or unknown session is not applied', async (cl
   const closed = await node.sessions.open()
   await node.sessions.close(closed)
   for (const session of [closed, 999])
-    await expect(node.propose('a', sessionCommand(session))).rejects.toMatchObject(expired)
+    await expect(node.calls.propose('a', {}, sessionCommand(session))).rejects.toMatchObject(expired)
   expect(await cluster.converged()).toEqual([])
 })
 
@@ -104,12 +106,12 @@ clusterTest('a session expires after its idle time, which begins when it is open
   const node = await cluster.bootstrap(1, withInternals({ limits: { sessionIdleMs: 6000 } }))
   const [idle, used] = [await node.sessions.open(), await node.sessions.open()]
   await cluster.sleep(5900)
-  await node.propose('a', sessionCommand(used))
+  await node.calls.propose('a', {}, sessionCommand(used))
   await cluster.sleep(200)
-  await node.propose('b', sessionCommand(used, 2))
-  await expect(node.propose('c', sessionCommand(idle))).rejects.toMatchObject(expired)
+  await node.calls.propose('b', {}, sessionCommand(used, 2))
+  await expect(node.calls.propose('c', {}, sessionCommand(idle))).rejects.toMatchObject(expired)
   await cluster.sleep(6100)
-  await node.propose('d', await inNewSession(node))
+  await node.calls.propose('d', {}, await inNewSession(node))
 })
 
 clusterTest('the ids of consecutive sessions have no common difference', async (cluster) => {

@@ -53,6 +53,6 @@ clusterTest('a follower forwards a large command over a slow link once', async (
   await cluster.bootstrap(3)
   const inSession = await inNewSession(cluster.node(3))
   const link = throttle(cluster, 3, 1)
-  await cluster.node(3).propose('x'.repeat(30_000), { ...inSession, timeoutMs: Infinity })
+  await cluster.node(3).calls.propose('x'.repeat(30_000), { timeoutMs: Infinity }, inSession)
   expect(link.bytes).toBeLessThan(31_000)
 })

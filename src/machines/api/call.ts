@@ -1,6 +1,7 @@
 /** The commands and queries that a node with machines handles. */
 
-import type { RaftNode } from '../../node/raft-node.ts'
+import type { AttachedNode } from '../../node/raft-node.ts'
+import type { NodeCalls } from '../../node/operations/node-calls.ts'
 
 /**
  * A command or a query as the node sees it: the name of the machine, the name of the method, and the arguments. The leader
@@ -23,7 +24,4 @@ export function isCall(value: unknown): value is MachineCall {
 }
 
 /** The methods of the node that machines use. */
-export type MachineHandle = Pick<
-  RaftNode<MachineCall, unknown, MachineCall, unknown>,
-  'propose' | 'read' | 'barrier' | 'time'
->
+export type MachineHandle = NodeCalls<MachineCall, MachineCall> & AttachedNode

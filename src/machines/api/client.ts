@@ -4,18 +4,17 @@ import { crc32 } from '../../codec/crc32.ts'
 import { UsageError } from '../../core/errors.ts'
 import type { Random } from '../../core/random.ts'
 import { assertKnownOptions } from '../../core/validate.ts'
-import { inputChecksum } from '../../common/call-options.ts'
 import { jsonCodec } from '../../common/codecs.ts'
 import type { Logger } from '../../common/logger.ts'
 import type { CallOptions } from '../../node/api/options.ts'
 import type { ClusterTime } from '../../common/state-machine.ts'
-import type { Consistency } from '../../node/raft-node.ts'
-import { callerVersions, type VersionRange } from '../../common/version-range.ts'
+import type { Consistency, CallDetails } from '../../node/operations/node-calls.ts'
+import type { VersionRange } from '../../common/version-range.ts'
 import type { Clock } from '../../common/clock.ts'
 import type { MachineCall } from './call.ts'
 import { errorOfCall } from './errors.ts'
 import { copyArguments } from './schema.ts'
-import type { Watched, WatchOptions } from '../watch/watchers.ts'
+import type { Watched, WatchOptions } from './watch.ts'
 
 /** Options of the commands and queries of a machine. */
 export interface MachineCallOptions extends CallOptions {
@@ -103,8 +102,12 @@ export interface Signatures extends VersionRange {
 
 /** The methods of a node that a client uses. */
 export interface Caller {
-  propose(call: MachineCall, options: MachineCallOptions): Promise<{ readonly result: unknown }>
-  read(call: MachineCall, options: MachineCallOptions): Promise<unknown>
+  propose(
+    call: MachineCall,
+    options: MachineCallOptions,
+    details: CallDetails,
+  ): Promise<{ readonly result: unknown }>
+  read(call: MachineCall, options: MachineCallOptions, details: CallDetails): Promise<unknown>
 }
 
 const optionNames = ['signal', 'timeoutMs', 'consistency', 'idempotencyKey', 'priority']
@@ -128,20 +131,21 @@ export async function callMethod(
   method: string,
   input: unknown[],
   options: MachineCallOptions,
+  details: CallDetails,
 ): Promise<unknown> {
   try {
     const args = signatures.validate(method, input)
     dropOmitted(args)
     // A query may wait for the leader, and the caller may change an argument meanwhile.
     if (!signatures.commands.has(method))
-      return await node.read([name, method, ...copyArguments(`${name}.${method}`, args)], options)
+      return await node.read([name, method, ...copyArguments(`${name}.${method}`, args)], options, details)
     // The output of a map's schema may differ in a retry, because of a default such as the time, or in another release.
     const comparesInput = options.idempotencyKey !== undefined && args.some((arg, i) => arg !== input[i])
-    const proposeOptions = comparesInput
-      ? { ...options, [inputChecksum]: checksumOfInput([name, method, ...input]) }
-      : options
+    const ownDetails = comparesInput
+      ? { ...details, inputChecksum: checksumOfInput([name, method, ...input]) }
+      : details
     try {
-      return (await node.propose([name, method, ...args], proposeOptions)).result
+      return (await node.propose([name, method, ...args], options, ownDetails)).result
     } catch (error) {
       // The node's own error has a path within the whole call, and does not name the argument.
       if (error instanceof UsageError) copyArguments(`${name}.${method}`, args)
@@ -174,13 +178,14 @@ function createMethods(
   callOptions: MachineCallOptions,
 ): Record<string, Method> {
   const target = { name, signatures: machine }
+  const details = { caller: machine }
   function createMethod(method: string, options: MachineCallOptions): Method {
-    return (...input) => callMethod(target, node, method, input, options)
+    return (...input) => callMethod(target, node, method, input, options, details)
   }
 
   assertKnownOptions('options', callOptions, optionNames)
   const { signal, timeoutMs, consistency, idempotencyKey, priority } = callOptions
-  const proposeOptions = { signal, timeoutMs, idempotencyKey, priority, [callerVersions]: machine }
+  const proposeOptions = { signal, timeoutMs, idempotencyKey, priority }
   const readOptions = { signal, timeoutMs, consistency }
   const methods: Record<string, Method> = {}
   for (const method of machine.commands.keys()) methods[method] = createMethod(method, proposeOptions)

@@ -1,7 +1,7 @@
 /** Delivers the events of all lock requests of a process through one watcher. The ids of these requests share a prefix. */
 
 import type { ClientContext, CommonMethods } from '../api/client.ts'
-import { withoutBarrier } from '../watch/history.ts'
+import { withoutBarrier } from '../api/watch.ts'
 
 type Table = Pick<CommonMethods<unknown, string>, 'watch'>
 

@@ -33,6 +33,13 @@ function createTree(): Tree {
 
 export const noRows: ReadonlyTree = /* @__PURE__ */ createTree()
 
+/** The replicated rows of one machine. */
+export interface MachineRows {
+  store: Store
+  /** The copy that a migration in progress converts. Queries do not see it. */
+  staged: Store | null
+}
+
 interface StoredTable {
   readonly tree: Tree
   /** The sum of the hashes of its rows. Each write updates it, because a scan would pause the commands. */

@@ -6,18 +6,18 @@ import type { VersionRange } from '../../common/version-range.ts'
 import type { Draft, EvaluationLimits } from '../../node/state/effects.ts'
 import { timeSliceMs } from '../../common/clock.ts'
 import { isCall, type MachineCall } from '../api/call.ts'
-import { assertCaller, dataRefusal } from '../releases/compatibility.ts'
+import { assertCaller, dataRefusal } from '../replica/compatibility.ts'
 import type { CommandContext } from '../api/definition.ts'
 import {
   applyChange,
   type Change,
   encodeEffect,
-  type MachineRows,
   type Outcome,
   toFailure,
   toOutcome,
   toRejection,
 } from '../replica/effect.ts'
+import type { MachineRows, Store, Write } from '../data/store.ts'
 import { copyRejection, tooSlowError } from '../api/errors.ts'
 import { runHandler } from './handler.ts'
 import type { Instance } from '../replica/instance.ts'
@@ -34,7 +34,6 @@ import {
 import { validateArguments } from '../api/schema.ts'
 import { refusePromise } from '../api/synchronous.ts'
 import { isExempt, quotaFactor, wouldExceed } from '../data/quota.ts'
-import type { Store, Write } from '../data/store.ts'
 import { type DueTimer, dueTimer, retryTimer } from '../data/timers.ts'
 
 /** The outcome of the command that runs the next step of a migration. */

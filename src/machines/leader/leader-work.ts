@@ -6,7 +6,6 @@
 import { settlesWithin } from '../../common/async.ts'
 import { timeSliceMs } from '../../common/clock.ts'
 import { Pipeline } from '../../common/pipeline.ts'
-import { ignoreSplit } from '../../common/call-options.ts'
 import { OutcomeUnknownError, RefusedError } from '../../common/errors.ts'
 import type { ClusterTime } from '../../common/state-machine.ts'
 import type { NodeEnvironment } from '../../node/raft-node.ts'
@@ -87,8 +86,7 @@ export class LeaderWork {
   }
 
   #propose(call: MachineCall, signal: AbortSignal): Promise<{ readonly result: unknown }> {
-    const options = { signal, priority: 'high', [ignoreSplit]: true } as const
-    return this.#node.propose(call, options)
+    return this.#node.propose(call, { signal, priority: 'high' }, { ignoresSplit: true })
   }
 
   /** Repeats `action` while this node leads. Returns a function that ends that. */

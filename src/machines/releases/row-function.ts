@@ -5,8 +5,7 @@
 
 import { isObject } from '../../core/validate.ts'
 import { refusePromise } from '../api/synchronous.ts'
-
-export type RowFunction = (row: unknown, key: string) => unknown
+import type { RowFunction } from '../api/migration.ts'
 
 /**
  * Returns the new row.

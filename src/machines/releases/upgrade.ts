@@ -9,7 +9,7 @@
 import { VersionError } from '../../common/errors.ts'
 import type { Term } from '../../core/types.ts'
 import type { Upgrade } from '../../node/state/effects.ts'
-import type { MachineRows } from '../replica/effect.ts'
+import type { MachineRows } from '../data/store.ts'
 import { nextMigration, type Shape, storedVersion } from './migrations.ts'
 
 /** A machine of this release, with its applied rows. */

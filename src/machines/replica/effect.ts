@@ -12,18 +12,11 @@ import { parseValue, stringifyValue, textToBytes } from '../../common/codecs.ts'
 import { CommandRejectedError, HandlerError, withoutFix } from '../../common/errors.ts'
 import type { EffectResult, ResultText } from '../../node/state/effects.ts'
 import type { EncodedEvent } from '../watch/history.ts'
-import type { Store, Write } from '../data/store.ts'
+import type { Store, Write, MachineRows } from '../data/store.ts'
 
 /** The version of the format of effects and snapshots. */
 export const format = 4
 const newline = 0x0a
-
-/** The replicated rows of one machine. */
-export interface MachineRows {
-  store: Store
-  /** The copy that a migration in progress converts. Queries do not see it. */
-  staged: Store | null
-}
 
 /**
  * - `write`: changes the store.

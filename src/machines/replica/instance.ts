@@ -9,11 +9,11 @@ import type { Signatures } from '../api/client.ts'
 import { WaitingCursors } from '../watch/cursor.ts'
 import { fieldsOf, findChangedField, hasInitialized } from '../releases/declarations.ts'
 import type { QueryContext, ResolvedMachine } from '../api/definition.ts'
-import { applyChange, type Change, type MachineRows } from './effect.ts'
+import { applyChange, type Change } from './effect.ts'
+import { type MachineRows, Store, type Write } from '../data/store.ts'
 import { copyRejection, tooSlowError, withoutProperties } from '../api/errors.ts'
 import { History } from '../watch/history.ts'
 import {
-  type AnyMigration,
   dataVersion,
   failureOf,
   findConflict,
@@ -22,11 +22,11 @@ import {
   storedVersion,
   withInitialFields,
 } from '../releases/migrations.ts'
+import type { AnyMigration } from '../api/migration.ts'
 import type { MachineUpgrade } from '../releases/upgrade.ts'
-import { RetryLimiter } from '../leader/retry-limiter.ts'
+import { RetryLimiter } from './retry-limiter.ts'
 import { validateArguments } from '../api/schema.ts'
 import type { StoredMachine } from './snapshot.ts'
-import { Store, type Write } from '../data/store.ts'
 import { refusePromise } from '../api/synchronous.ts'
 import type { TimerEntry } from '../data/timers.ts'
 import { Transaction } from '../data/transaction.ts'

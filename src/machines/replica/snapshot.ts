@@ -6,9 +6,9 @@
 import { decodeText, encodeText } from '../../codec/bytes.ts'
 import { describeValue, unsupportedFormatError } from '../../core/errors.ts'
 import { ChunkReader, type Chunks, encodeUint32 } from '../../common/chunks.ts'
-import { assertFormat, format, type MachineRows } from './effect.ts'
+import { assertFormat, format } from './effect.ts'
+import { type MachineRows, Store } from '../data/store.ts'
 import type { StoredEvent } from '../watch/history.ts'
-import { Store } from '../data/store.ts'
 import type { TimeSlice } from '../../common/time-slice.ts'
 
 export interface StoredMachine extends MachineRows {

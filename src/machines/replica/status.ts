@@ -2,7 +2,7 @@
 
 import { type RefusedError, withoutFix } from '../../common/errors.ts'
 import type { MachineMetrics } from '../../node/api/metrics.ts'
-import { dataRefusal } from '../releases/compatibility.ts'
+import { dataRefusal } from './compatibility.ts'
 import { missingProperties, redeclaredFields, undeclaredFields } from '../releases/declarations.ts'
 import type { Instance } from './instance.ts'
 import { dataVersion, failureOf, progressOf, storedVersion } from '../releases/migrations.ts'

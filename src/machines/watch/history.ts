@@ -9,22 +9,6 @@ import { parseValue, stringifyValue } from '../../common/codecs.ts'
 import { valueLimits } from '../../common/plain-data.ts'
 import { textBytes } from '../data/size.ts'
 
-/** The limit of a machine's history. The latest event is always retained. Members may have different limits. */
-export interface HistoryOptions {
-  /**
-   * The approximate maximum memory of the events: 200 bytes for each, and one byte per character of the event and of its key, or
-   * two if that text has a character outside Latin-1.
-   * @defaultValue 16 MiB
-   */
-  readonly maxBytes?: number | undefined
-}
-
-/**
- * An option of `watch` for keys that no earlier event can have. The watcher starts from the applied state of the member,
- * so a client's next command need not wait for it. With `after`, this process must have read that position itself.
- */
-export const withoutBarrier: unique symbol = /* @__PURE__ */ Symbol.for('quorate:withoutBarrier')
-
 /** An event of a command that has yet to commit. */
 export interface EncodedEvent {
   readonly key: string

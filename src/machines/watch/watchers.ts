@@ -4,44 +4,10 @@ import { OptionsError } from '../../core/errors.ts'
 import { assertKnownOptions } from '../../core/validate.ts'
 import { checkSignal } from '../../common/async.ts'
 import { Cursor, type Feed } from './cursor.ts'
-import { eventOf, sequenceOf, type StoredEvent, withoutBarrier } from './history.ts'
+import { eventOf, sequenceOf, type StoredEvent } from './history.ts'
+import { withoutBarrier, type Watched, type WatchOptions } from '../api/watch.ts'
 import type { TimeSlice } from '../../common/time-slice.ts'
 import { WatchStream } from './watch-stream.ts'
-
-/** Options of `watch`. */
-export interface WatchOptions {
-  /**
-   * The position of an event or a query, from any member.
-   * @defaultValue the cluster's present. A member that is starting or cut off first catches up, and skips the events that it
-   * replays. The events of commands that this member proposes after the call are always included
-   */
-  readonly after?: string | undefined
-  /** Selects the events with this key. */
-  readonly key?: string | undefined
-  /** Selects the events whose keys start with this string. */
-  readonly prefix?: string | undefined
-  /** Ends the stream. */
-  readonly signal?: AbortSignal | undefined
-  /**
-   * Makes the stream throw a `RefusedError` with the reason `stale` instead of waiting, while the member is cut off from the
-   * quorum, is stalled or is lagging. The member notices that after five election timeouts, so an election is no error.
-   * @defaultValue false
-   */
-  readonly failIfStale?: boolean | undefined
-}
-
-/** An item of the stream that `watch` returns. */
-export interface Watched<Event> {
-  /** A copy of the emitted event. */
-  readonly event: Event
-  /** An opaque string. Pass it as `after` to resume with the next event. */
-  readonly position: string
-  /**
-   * The version that the machine's data had when the event was emitted: that of its latest completed migration, or 1. No migration
-   * converts events, so the event of another version may not have the declared type.
-   */
-  readonly version: number
-}
 
 /** What a watcher needs from the node. */
 export interface WatchSource {

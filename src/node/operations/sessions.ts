@@ -10,9 +10,6 @@ import { randomId } from '../../common/clock.ts'
 import { beginRequest } from './call-options.ts'
 import type { StartedNode } from './start.ts'
 
-/** An option of `propose`, whose value is the {@link RequestId} of a client's command. */
-export const inSession: unique symbol = /* @__PURE__ */ Symbol.for('quorate:inSession')
-
 export class Sessions {
   readonly #node: StartedNode
 

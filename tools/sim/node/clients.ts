@@ -9,8 +9,7 @@ import {
   RefusedError,
 } from '../../../src/common/errors.ts'
 import type { CallOptions } from '../../../src/node/api/options.ts'
-import type { ProposeOptions, ReadOptions } from '../../../src/node/raft-node.ts'
-import { inSession } from '../../../src/node/operations/sessions.ts'
+import type { ReadOptions } from '../../../src/node/operations/node-calls.ts'
 import type { Rng } from '../common/env/rng.ts'
 import { codec } from './application.ts'
 import type { CommandLog, TaggedCommand } from './command-log.ts'
@@ -182,12 +181,12 @@ export class Clients {
     try {
       // In a session, the eviction of a key does not excuse a second execution.
       const idempotencyKey = command.id % 3 === 0 ? `key-${command.id}` : undefined
-      const outcome = await this.#retry(proposal, first, () => ({ [inSession]: requestId(), idempotencyKey }))
+      const outcome = await this.#retry(proposal, first, idempotencyKey, requestId)
       session.previous = { command, requestId: requestId() }
       // A retry that was delayed in a proxy arrives after the session has acknowledged its result.
       if (previous !== undefined && client.rng.below(8) === 0)
         this.#callInBackground(first, 'propose()', () =>
-          first.node.propose(previous.command, { [inSession]: previous.requestId }),
+          first.node.calls.propose(previous.command, {}, { requestId: previous.requestId }),
         )
       if (owner === client && client.rng.below(8) === 0) {
         delete client.session
@@ -207,7 +206,7 @@ export class Clients {
     // An impatient client repeats a command while it is in flight, which a leader that evaluates commands must notice.
     const isRepeated = first.machine.hasEffects && proposal.turn.client.rng.below(3) === 0
     const attempts = Array.from({ length: isRepeated ? 2 : 1 }, () =>
-      this.#retry(proposal, first, () => ({ idempotencyKey })),
+      this.#retry(proposal, first, idempotencyKey),
     )
     const outcome = await firstSuccess(attempts)
     if (proposal.turn.client.rng.below(8) > 0) return outcome
@@ -230,7 +229,8 @@ export class Clients {
   async #retry(
     proposal: Proposal,
     { history }: RunningProcess,
-    identify: () => ProposeOptions,
+    idempotencyKey: string | undefined,
+    requestId?: () => RequestId,
   ): Promise<unknown> {
     const { turn, command } = proposal
     const { rng } = turn.client
@@ -247,7 +247,7 @@ export class Clients {
       if (target === undefined) continue
       try {
         const outcome = await this.#attempt(proposal, target, (options) =>
-          target.node.propose(command, { ...options, ...identify() }),
+          target.node.calls.propose(command, { ...options, idempotencyKey }, { requestId: requestId?.() }),
         )
         if (unknown !== null) this.#world.cover('retry after an unknown outcome')
         if (success?.outcome instanceof CommandRejectedError)

@@ -5,7 +5,7 @@ import { describeCause } from '../../../src/core/errors.ts'
 import type { LogIndex } from '../../../src/core/types.ts'
 import { isBytes } from '../../../src/core/validate.ts'
 import type { MachineCall } from '../../../src/machines/api/call.ts'
-import type { NodeEnvironment } from '../../../src/node/raft-node.ts'
+import type { NodeEnvironment, AttachedNode } from '../../../src/node/raft-node.ts'
 import { decodeEffect } from '../../../src/machines/replica/effect.ts'
 import type { EffectResult, Effects, ResultText } from '../../../src/node/state/effects.ts'
 import { isThenable } from '../../../src/common/async.ts'
@@ -31,7 +31,7 @@ import { describe, excerpt } from './describe.ts'
 import { afterGracePeriod } from './grace-period.ts'
 import { type Evaluated, withInputs } from './machines/evaluations.ts'
 import { observeQuota } from './machines/quota.ts'
-import { SimulatedMachines, type TaggedNode } from './machines/simulated-machines.ts'
+import { SimulatedMachines } from './machines/simulated-machines.ts'
 import { consume, consumeChunks } from './owned-bytes.ts'
 import type { World } from './world.ts'
 
@@ -135,7 +135,7 @@ export class ObservedMachine {
       ...(machine.checksum !== undefined && { checksum: (context) => this.#checksum(context) }),
       ...(isDurable(machine) && this.#transactions(machine)),
       ...(machine instanceof SimulatedMachines && {
-        'quorate:attach': (node: TaggedNode, environment: NodeEnvironment) =>
+        'quorate:attach': (node: AttachedNode, environment: NodeEnvironment) =>
           machine.started(node, environment, {
             world,
             clock: owner.clock,

@@ -5,11 +5,10 @@
 
 import type { MachineClient } from '../../../../src/machines/api/client.ts'
 import { type CommandContext, defineMachine, type Machine } from '../../../../src/machines/api/definition.ts'
-import type { Migration } from '../../../../src/machines/releases/migrations.ts'
+import type { Migration } from '../../../../src/machines/api/migration.ts'
 import { type Table, table, type TableRange } from '../../../../src/machines/data/table.ts'
 import { CommandRejectedError } from '../../../../src/common/errors.ts'
-import { mix } from '../../common/env/rng.ts'
-import type { Rng } from '../../common/env/rng.ts'
+import { mix, type Rng } from '../../common/env/rng.ts'
 import { expectedFailure } from './simulated-machines.ts'
 
 interface State {

@@ -7,7 +7,7 @@
 import { describeCause } from '../../../../src/core/errors.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
 import type { CommandContext, Machines, ResolvedMachine } from '../../../../src/machines/api/definition.ts'
-import type { AnyMigration, StepContext } from '../../../../src/machines/releases/migrations.ts'
+import type { AnyMigration, StepContext } from '../../../../src/machines/api/migration.ts'
 import { BufferedTable, type Table, type TableRange } from '../../../../src/machines/data/table.ts'
 import { jsonCodec } from '../../../../src/common/codecs.ts'
 import { validateArguments } from '../../../../src/machines/api/schema.ts'

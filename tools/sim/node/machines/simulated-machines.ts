@@ -2,7 +2,7 @@
 
 import type { ServingMember } from '../../../../src/server/client-service.ts'
 import { describeCause } from '../../../../src/core/errors.ts'
-import { fireTimers, type MachineCall, type MachineHandle } from '../../../../src/machines/api/call.ts'
+import { fireTimers, type MachineCall } from '../../../../src/machines/api/call.ts'
 import { type ClientContext, createClient } from '../../../../src/machines/api/client.ts'
 import type { MachineClients, Machines } from '../../../../src/machines/api/definition.ts'
 import { LockLostError, PositionError } from '../../../../src/machines/api/errors.ts'
@@ -19,7 +19,7 @@ import {
   RefusedError,
 } from '../../../../src/common/errors.ts'
 import type { Log } from '../../../../src/common/logger.ts'
-import type { NodeEnvironment } from '../../../../src/node/raft-node.ts'
+import type { NodeEnvironment, AttachedNode } from '../../../../src/node/raft-node.ts'
 import { promiseTry } from '../../../../src/common/async.ts'
 import type { Rng } from '../../common/env/rng.ts'
 import type { VirtualClock } from '../../common/env/virtual-clock.ts'
@@ -65,12 +65,6 @@ export interface ServingProcess extends MemberProcess {
 
 /** Runs the code of a member at each start. An exception fails the run, unless it is that of a failed call. */
 export type OnNodeStarted = (member: SimulatedMember<Machines>, process: ServingProcess) => unknown
-
-/** A node whose commands and queries have the simulator's tags. */
-export interface TaggedNode extends Pick<MachineHandle, 'barrier' | 'time'> {
-  propose(command: { id: number; bytes: Uint8Array }, options?: object): ReturnType<MachineHandle['propose']>
-  read(query: { query: unknown; floors: Map<never, never> }, options?: object): Promise<unknown>
-}
 
 /** The only exception of a command or a timer handler that does not fail a run. */
 export const expectedFailure: Error = new Error('expected failure')
@@ -161,12 +155,9 @@ export class SimulatedMachines extends MachineSet {
     return this.#isAtRest ? [] : super.timerInstances()
   }
 
-  started(
-    node: TaggedNode,
-    { config, lifecycle, stopHooks, health, events, applier, reads, versions, leaderTasks }: NodeEnvironment,
-    process: MachineProcess,
-  ): void {
+  started(node: AttachedNode, environment: NodeEnvironment, process: MachineProcess): void {
     const { world, clock, rng } = process
+    const { config, lifecycle } = environment
     const controller = new AbortController()
     const { signal } = controller
     lifecycle.onStopped(() => controller.abort())
@@ -193,27 +184,15 @@ export class SimulatedMachines extends MachineSet {
     const sleep = (ms: number): Promise<void> => new Promise((resolve) => clock.setTimer(ms, resolve))
     let stalledUntil = 0
     const stall = (ms: number): void => void (stalledUntil = clock.now() + ms)
-    const handle: MachineHandle = {
-      async propose(call, options) {
+    const calls: NodeEnvironment['calls'] = {
+      async propose(call, ...rest) {
         if (clock.now() < stalledUntil) await sleep(stalledUntil - clock.now())
-        return node.propose({ id: world.nextCommandId++, bytes: codec.encode(call) }, options)
+        return environment.calls.propose({ id: world.nextCommandId++, bytes: codec.encode(call) }, ...rest)
       },
-      read: (query, options) => node.read({ query, floors: new Map<never, never>() }, options),
-      barrier: (options) => node.barrier(options),
-      time: () => node.time(),
+      read: (query, ...rest) => environment.calls.read({ query, floors: new Map() }, ...rest),
     }
-    this['quorate:attach'](handle, {
-      config: { ...config, log },
-      lifecycle,
-      stopHooks,
-      health,
-      events,
-      applier,
-      reads,
-      versions,
-      leaderTasks,
-    })
-    this.attached = { ...process, fireTimers: () => handle.propose(fireTimers) }
+    this['quorate:attach'](node, { ...environment, calls, config: { ...config, log } })
+    this.attached = { ...process, fireTimers: () => calls.propose(fireTimers) }
     if (signal.aborted) return
     const member = {
       machines: this.machines as MachineClients<Machines>,

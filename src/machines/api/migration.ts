@@ -1,0 +1,79 @@
+/** The two forms in which a definition declares a migration. */
+
+import { OptionsError } from '../../core/errors.ts'
+import { isObject } from '../../core/validate.ts'
+import type { Table } from '../data/table.ts'
+import type { TimerOptions } from '../data/timers.ts'
+
+/** The names of the tables of a state, or of any member of a union of states. */
+type TableNames<State> = State extends unknown
+  ? { [Name in keyof State]: State[Name] extends Table<infer _> ? Name : never }[keyof State]
+  : never
+
+type RowOf<State, Name> = State extends unknown
+  ? Name extends keyof State
+    ? State[Name] extends Table<infer Row>
+      ? Row
+      : never
+    : never
+  : never
+
+/**
+ * Converts the data of a machine to the next version. If it throws, the data stays as it was. Like a command, it is synchronous,
+ * has no side effects, and may run more than once.
+ *
+ * The `name` must not be empty, and is stored with the data. A member whose code has another migration for the same version refuses to start.
+ */
+export type Migration<State> =
+  /**
+   * Converts tables of any size. Each function returns the row, even if it has changed it in place or not at all. A result that
+   * is probably a mistake, such as `undefined`, `null`, a part of the row, or a number for an object, fails the migration.
+   */
+  | {
+      readonly name: string
+      /** A function for each table to convert, by the name of the table. */
+      readonly rows: {
+        readonly [Name in TableNames<State>]?: (row: RowOf<State, Name>, key: string) => RowOf<State, Name>
+      }
+    }
+  /**
+   * Converts the state in place, and may assign and delete fields. It returns nothing when it is done. To convert a large state
+   * in parts, it returns the cursor for the next call.
+   */
+  | {
+      readonly name: string
+      /** Converts the next part. `cursor` is `undefined` in the first call. */
+      readonly step: (
+        context: {
+          readonly state: State
+          /** Like that of a command, but it needs no `onTimer`. The timer is set only if the migration completes. */
+          readonly setTimer: (key: string, when: TimerOptions) => void
+          /** Cancels a timer if the migration completes. */
+          readonly clearTimer: (key: string) => void
+        },
+        cursor: string | undefined,
+      ) => string | undefined | void
+    }
+
+export type StepContext = Parameters<Extract<Migration<unknown>, { step: unknown }>['step']>[0]
+
+export type RowFunction = (row: unknown, key: string) => unknown
+
+export type RowConverters = Readonly<Record<string, RowFunction>>
+
+export type AnyMigration =
+  | { readonly name: string; readonly rows: RowConverters }
+  | {
+      readonly name: string
+      readonly step: (context: StepContext, cursor?: string) => unknown
+    }
+
+/** Returns the functions of a migration. @throws OptionsError if it has no name, or neither of the two forms */
+export function functionsOf(option: string, migration: unknown): unknown[] {
+  const { name, rows, step, ...rest } = isObject(migration) ? (migration as Record<string, unknown>) : {}
+  if (typeof name === 'string' && name.trim() !== '' && Object.keys(rest).length === 0) {
+    if (isObject(rows) && step === undefined) return Object.values(rows)
+    if (rows === undefined && step !== undefined) return [step]
+  }
+  throw new OptionsError(option, '{ name, rows } or { name, step }, with a name that is not empty', migration)
+}

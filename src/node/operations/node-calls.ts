@@ -1,0 +1,129 @@
+/** Submits commands and queries, for the public methods of a node and for its machines and clients. */
+
+import type { CallOptions } from '../api/options.ts'
+import { beginRequest } from './call-options.ts'
+import { encodeCommand, versionOf } from './encode-command.ts'
+import { checkRequestId } from './sessions.ts'
+import type { StartedNode } from './start.ts'
+import { checkCallOptions } from '../../common/call-options.ts'
+import type { VersionRange } from '../../common/version-range.ts'
+import type { ReadTarget } from '../requests/reads.ts'
+import type { RequestContext } from '../../common/waiters.ts'
+import type { Applied } from '../state/command-executor.ts'
+import type { RequestId } from '../state/envelope.ts'
+
+/** The consistency level of a read. */
+export type Consistency =
+  /** Reflects every write that completed before the read started, on any node (thesis §6.4). */
+  | 'linearizable'
+  /** Uses the leader's lease instead of a quorum round trip. Same as `linearizable` unless `leases` is enabled. */
+  | 'lease'
+  /** Reads this node's state without contacting the leader. It reflects this node's own writes since its start, but may be stale. */
+  | 'local'
+
+/** Options of {@link RaftNode.propose}. */
+export interface ProposeOptions extends CallOptions {
+  /**
+   * Deduplicates retries from any node or process: a repeated command returns the first result. 1 to 256 characters. The
+   * cluster remembers a key for 24 hours, but at most the latest 100,000 keys and 32 MiB of results.
+   */
+  readonly idempotencyKey?: string | undefined
+  /**
+   * With `high`, the command is submitted ahead of the queued ones. Use it for a few small commands that must not be late,
+   * such as the renewal of a lease. It is refused with `overloaded` if too many such commands are queued to meet its timeout.
+   * Beyond 4,096 queued commands or 8 MiB, the option has no effect.
+   * @defaultValue 'normal'
+   */
+  readonly priority?: 'normal' | 'high' | undefined
+}
+
+/** Options of {@link RaftNode.read}. */
+export interface ReadOptions extends CallOptions {
+  /** @defaultValue 'linearizable' */
+  readonly consistency?: Consistency | undefined
+}
+
+/** What machines and clients add to a call. The public methods cannot set any of it. */
+export interface CallDetails {
+  /** Identifies the command of a client within its session. */
+  readonly requestId?: RequestId | undefined
+  /**
+   * The versions that the caller understands. They are not part of the command, because a retry with an
+   * idempotency key must have the same bytes even if it comes from another release.
+   */
+  readonly caller?: VersionRange
+  /** An idempotency key compares this instead of the checksum of the command. */
+  readonly inputChecksum?: number | undefined
+  /** Refuses the call with `migrating` instead of waiting for the migration. */
+  readonly failsIfMigrating?: boolean
+  /** For the commands of timers and migrations, which a split member does not refuse. */
+  readonly ignoresSplit?: boolean
+}
+
+/** Like `propose` and `read` of a `RaftNode`, but also available if it has machines. */
+export interface NodeCalls<Command = unknown, Query = unknown> {
+  propose: (command: Command, options?: ProposeOptions, details?: CallDetails) => Promise<Applied<unknown>>
+  read: (query: Query, options?: ReadOptions, details?: CallDetails) => Promise<unknown>
+}
+
+const none = {}
+const proposeOptionNames = ['signal', 'timeoutMs', 'idempotencyKey', 'priority']
+export const readOptionNames: readonly string[] = ['signal', 'timeoutMs', 'consistency']
+
+/** The functions are not async, which would allocate a second promise and a frame for each call. */
+export function createCalls(node: StartedNode): NodeCalls {
+  const { config, proposals, reads, split } = node
+
+  function propose(
+    command: unknown,
+    options: ProposeOptions = none,
+    details: CallDetails = none,
+  ): Promise<Applied<unknown>> {
+    try {
+      let context = begin(options, proposeOptionNames, details)
+      checkCallOptions(options)
+      if (options.priority === 'high') context = { isHighPriority: true, ...context }
+      const requestId = details.requestId === undefined ? null : checkRequestId(details.requestId)
+
+      const refusal = (details.ignoresSplit === true ? null : split.refusal()) ?? proposals.refusal(context)
+      if (refusal !== null) return refusal
+
+      const operation = {
+        type: 'command',
+        requestId,
+        idempotencyKey: options.idempotencyKey ?? null,
+        command: encodeCommand(config, command),
+        version: versionOf(config, command),
+        caller: details.caller,
+        inputChecksum: details.inputChecksum,
+      } as const
+      return proposals.propose(operation, context)
+    } catch (error) {
+      const reason = error as Error
+      return Promise.reject(reason)
+    }
+  }
+
+  function read(query: unknown, options: ReadOptions = none, details: CallDetails = none): Promise<unknown> {
+    try {
+      const context = begin(options, readOptionNames, details)
+      return split.refusal() ?? reads.query(readTarget(options), context, query)
+    } catch (error) {
+      const reason = error as Error
+      return Promise.reject(reason)
+    }
+  }
+
+  function begin(options: CallOptions, names: readonly string[], details: CallDetails): RequestContext {
+    const context = beginRequest(node, options, names)
+    return details.failsIfMigrating === true ? { failsIfMigrating: true, ...context } : context
+  }
+
+  return { propose, read }
+}
+
+export function readTarget(options: ReadOptions): ReadTarget {
+  checkCallOptions(options)
+  const { consistency = 'linearizable' } = options
+  return consistency === 'local' ? 0 : consistency
+}
