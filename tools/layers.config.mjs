@@ -1,7 +1,7 @@
 // The layers described in docs/internals/architecture.md. Type imports count as dependencies.
 
 const base =
-  'core/(types|messages|errors|random|trace|validate|conf-state|entry-size|entry-list|log/log-reader)\\.ts'
+  'core/(types|messages|errors|random|trace|validate|conf-state|entry-size|entry-list|log/log-reader|quorum/majority)\\.ts'
 const core = 'core/[^/]+\\.ts'
 const interfaces = '(storage/storage|storage/snapshot-store|transport/(cluster-)?transport)\\.ts'
 

@@ -9,6 +9,7 @@ import type { MemberStatus } from '../node/operations/cluster-status.ts'
 import type { Reached, Survey } from './client.ts'
 import { formatDuration, formatTime, plural } from './terminal.ts'
 import { nextActivationOf } from './upgrade.ts'
+import { majoritySize } from '../core/quorum/majority.ts'
 
 export interface Finding {
   readonly problem: string
@@ -203,7 +204,7 @@ function newestOf(views: readonly Reached[]): Reached {
 function ofRollback(views: readonly Reached[], members: readonly MemberStatus[]): Finding[] {
   const voters = members.filter(({ role }) => role === 'voter')
   const shutOut = voters.filter(({ health }) => health === 'shut-out').map(({ name }) => name)
-  if (shutOut.length === 0 || 2 * shutOut.length < voters.length) return []
+  if (shutOut.length === 0 || voters.length - shutOut.length >= majoritySize(voters.length)) return []
   const { name } = newestOf(views)
   const recovery = `all members, and run \`quorate recover DIRECTORY\` on ${name}`
   const absent = members
@@ -254,7 +255,7 @@ function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding
     ]
   const voters = members.filter(({ role }) => role === 'voter')
   const down = voters.filter(({ isAlive }) => !isAlive).map(({ name }) => name)
-  if (2 * down.length >= voters.length) {
+  if (voters.length - down.length < majoritySize(voters.length)) {
     const recovery =
       'first save each survivor with `quorate backup FILE --local --endpoints ADDRESS`, because a stop may discard its disk. Then stop the survivors, compare them with `quorate inspect DIRECTORY`, and run `quorate recover DIRECTORY` on the one with the latest log. If no disk is left, run `quorate restore FILE DIRECTORY --name NAME` instead'
     return [

@@ -149,6 +149,7 @@ export function withoutFix(error: unknown): string {
     const suffix = isRaftError(error) && error.fix !== '' ? `. ${error.fix}` : null
     return suffix !== null && message.endsWith(suffix) ? message.slice(0, -suffix.length) : message
   } catch {
+    // Applications can throw any value, including one whose getters throw.
     return message
   }
 }
@@ -307,9 +308,9 @@ export class ResultCodecError extends RaftError {
 }
 
 /**
- * An earlier call with the same idempotency key was applied, but its stored result is from before the caller's `minVersion` of
- * the machine, or from after a migration that the called member lacks, so it may have another shape (`ERR_RESULT_OUTDATED`).
- * The command was not applied again.
+ * An earlier call with the same idempotency key was applied, but its stored result may not have the shape that the caller expects (`ERR_RESULT_OUTDATED`). The command was not applied again.
+ *
+ * The result is either from before the caller's `minVersion` of the machine, or from after a migration that the called member lacks.
  * @experimental
  */
 export class ResultOutdatedError extends RaftError {

@@ -5,75 +5,87 @@
  * remaining behavior can be compared with etcd/raft message by message. Nothing here is exported from the package.
  *
  * Each deviation names the test of its behavior, relative to test/core. It also has a script in
- * test/datadriven/etcd/interaction/deviations that shows what etcd/raft does instead.
+ * test/datadriven/etcd/interaction/deviations that shows what etcd/raft does instead, except for `readerCompletesQuorum`, because the scripts have no command that reads.
  */
 
 /** The default: every deviation is enabled. */
 export const allDeviations = {
   /**
    * Safety. A leader ignores responses that a follower sent before it was removed and added again (ADR 0005).
+   *
    * Test: features/replication-sessions.test.ts
    */
   replicationSessions: true,
   /**
    * Safety. A follower that extends the leader's lease persists its term first and grants no vote until the lease
    * expires (ADR 0006).
+   *
    * Test: features/read-index-lease.test.ts
    */
   followerLease: true,
   /**
    * Safety. With asynchronous writes, a candidate requests votes only once its term and log are durable (ADR 0008).
+   *
    * Test: features/async-storage.test.ts
    */
   durableVoteRequests: true,
   /**
    * Safety. A Ready with a snapshot has `mustSync`, because the follower acknowledges the snapshot after the
    * write. In etcd/raft, the application must know to sync it regardless.
+   *
    * Test: ready.test.ts
    */
   durableSnapshot: true,
   /**
    * Liveness. The commit index is synced before a configuration change is applied, so a restart cannot bring back a
    * removed voter (ADR 0004).
+   *
    * Test: features/durable-membership.test.ts
    */
   durableConfChange: true,
   /**
    * Liveness. A removed leader keeps replicating, and steps down only after the remaining voters know of its removal
    * (ADR 0004). etcd/raft steps down immediately.
+   *
    * Test: features/step-down-on-removal.test.ts
    */
   deferredStepDown: true,
   /**
    * Liveness. Vote requests and responses carry the sender's last committed entry, as in raft-rs (ADR 0004).
+   *
    * Test: features/commit-by-vote.test.ts
    */
   commitByVote: true,
   /**
    * Liveness. A higher term alone does not reset the election timer (figure 2).
+   *
    * Test: paper/figure-2-rules.test.ts
    */
   keepElectionTimer: true,
   /**
    * Liveness. A voter whose campaign is refused at its election timeout forgets its leader (ADR 0004).
    * etcd/raft only restarts the timer, so the voter ignores vote requests as if the leader were active.
+   *
    * Test: features/voter-that-cannot-campaign.test.ts
    */
   forgetLeaderOnTimeout: true,
   /**
    * Liveness. Appends, heartbeats and vote requests with a stale term receive a response with the current term
    * (figure 2). etcd/raft ignores MsgVote, and also the others unless `preVote` or `checkQuorum` is set.
+   *
    * Test: raft/step.test.ts
    */
   respondToStaleTerm: true,
   /**
    * Liveness. A dropped proposal to leave a joint configuration is retried every election timeout. etcd/raft retries
    * only when another entry is applied.
+   *
    * Test: raft/tick.test.ts
    */
   retryAutoLeave: true,
   /**
    * Liveness. A leadership transfer has its own timer, so repeated transfers cannot postpone the quorum check.
+   *
    * Test: raft/transfer.test.ts
    */
   separateTransferTimer: true,
@@ -81,27 +93,32 @@ export const allDeviations = {
    * Liveness. The leader repeats MsgTimeoutNow whenever the target of a transfer responds to a heartbeat, and the target
    * repeats its vote requests every heartbeat interval. etcd/raft sends each once, so if one is lost or the target cannot
    * campaign yet, the cluster drops proposals for an election timeout.
+   *
    * Test: features/transfer.test.ts
    */
   repeatTransferMessages: true,
   /**
    * Liveness. A probe that is repeated after a heartbeat response has no entries. etcd/raft sends them again each time,
    * which is faster than a slow link can carry them.
+   *
    * Test: raft/replication.test.ts
    */
   emptyRepeatedProbe: true,
   /**
    * Performance. An asynchronous write that only advances the commit index needs no fsync, even if it has responses for peers.
+   *
    * Test: ready.test.ts
    */
   lazyCommitWrite: true,
   /**
    * Performance. A leader sends all proposals made between two Readys in one MsgApp per follower (ADR 0007).
+   *
    * Test: features/coalesced-appends.test.ts
    */
   coalesceAppends: true,
   /**
    * Performance. A follower's read needs no heartbeat round if it and the leader are a quorum (ADR 0006).
+   *
    * Test: features/follower-reads.test.ts
    */
   readerCompletesQuorum: true,

@@ -102,7 +102,7 @@ export class MemNetwork {
     const [sender, receiver] = [this.#aliases(from), this.#aliases(to)]
     return (
       [...sender, ...receiver].some((node) => this.#isolated.has(node)) ||
-      this.#cuts.some((cut) => sender.includes(cut[0]) && receiver.includes(cut[1]))
+      this.#cuts.some(([source, target]) => sender.includes(source) && receiver.includes(target))
     )
   }
 

@@ -125,7 +125,7 @@ test('malformed, oversized and excess requests leave the member unaffected', asy
     onTestFinished(() => void socket.destroy())
     const names = { cluster: 'quorate', host: '', name: '', toName: '' }
     socket.write(
-      encodeHello({ ...versions, ...names, stream: 'admin', from: 0, to: 0, incarnation: 0, port: 0 }),
+      encodeHello({ ...versions, ...names, stream: 'admin', from: 0, to: 0, instanceId: 0, port: 0 }),
     )
     await once(socket, 'data')
     return socket

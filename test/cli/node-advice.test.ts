@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { WalStorage } from 'quorate/wal'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { readMetadata } from '../../src/node/cluster/metadata.ts'
-import { Admin } from '../../src/node/operations/admin.ts'
+import { LeaderAdmin } from '../../src/node/operations/leader-admin.ts'
 import { counter } from '../server/nodes.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { Deployment } from './deployment.ts'
@@ -545,10 +545,10 @@ test('a member whose rejoin was interrupted is removed, so that an upgrade is ac
   await a.restart({ stateMachine: { ...counter(), version: 2 } })
 
   // Turns the next change into the first half of a rejoin.
-  const change = vi.spyOn(Admin.prototype, 'changeMembership')
+  const change = vi.spyOn(LeaderAdmin.prototype, 'change')
   onTestFinished(() => change.mockRestore())
-  change.mockImplementationOnce(async function (this: Admin, removal, confIndex, context) {
-    return (await this.changeAsLeader({ ...removal, isReplaced: true }, confIndex, context)).members
+  change.mockImplementationOnce(function (this: LeaderAdmin, removal, confIndex, context) {
+    return this.change({ ...removal, isReplaced: true }, confIndex, context)
   })
   await a.instance.barrier()
   await a.instance.changeMembership({ remove: 'b' })

@@ -5,7 +5,7 @@ import { describe, expect } from 'vitest'
 import { z } from 'zod'
 import { withInternals } from '../../src/node/api/internals.ts'
 import { start } from '../machines/cluster.ts'
-import { clusterTest } from '../support/driver-cluster.ts'
+import { clusterTest } from '../support/node-cluster.ts'
 import { connectTo, loseNextResult } from './cluster.ts'
 
 const machines = {

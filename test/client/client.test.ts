@@ -4,7 +4,7 @@ import { defineMachine, locks, map, scheduler } from 'quorate/machines'
 import { describe, expect, vi } from 'vitest'
 import { z } from 'zod'
 import { accessOf, start, take } from '../machines/cluster.ts'
-import { clusterTest } from '../support/driver-cluster.ts'
+import { clusterTest } from '../support/node-cluster.ts'
 import { connectTo, loseNextResult } from './cluster.ts'
 
 const counter = defineMachine({

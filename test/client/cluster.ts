@@ -6,9 +6,9 @@ import { startClient } from '../../src/client/client.ts'
 import { defaultLimits } from '../../src/node/api/internals.ts'
 import { ClientNetwork, type Server } from '../../tools/sim/node/machines/client-network.ts'
 import { accessOf } from '../machines/cluster.ts'
-import type { TestCluster } from '../support/driver-cluster.ts'
+import type { NodeCluster } from '../support/node-cluster.ts'
 
-export function serverOf(cluster: TestCluster, id: number, version = 1): Server {
+export function serverOf(cluster: NodeCluster, id: number, version = 1): Server {
   const node = cluster.node(id) as unknown as MachineNode<Machines>
   const { clock, logs } = cluster.host(id)
   const log = (level: 'info' | 'warn' | 'error', message: string, fields = {}): boolean =>
@@ -18,7 +18,7 @@ export function serverOf(cluster: TestCluster, id: number, version = 1): Server 
 }
 
 /** Connects a client to the first of `ids`. It can reach the others afterwards. */
-export async function connectTo<M extends Machines>(cluster: TestCluster, machines: M, ids = [2, 1, 3]) {
+export async function connectTo<M extends Machines>(cluster: NodeCluster, machines: M, ids = [2, 1, 3]) {
   const clock = cluster.time.createClock()
   const reach = { ids: ids.slice(0, 1) }
   const servers = () => new Map(reach.ids.map((id) => [`host-${id}`, serverOf(cluster, id)]))

@@ -2,7 +2,7 @@ import { RefusedError } from 'quorate/cluster'
 import { defineMachine } from 'quorate/machines'
 import { describe, expect } from 'vitest'
 import { start } from '../machines/cluster.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { connectTo } from './cluster.ts'
 
 const machines = {
@@ -14,7 +14,7 @@ const machines = {
 }
 
 /** With a round trip of a second, the client completes about 256 calls per second, and the members are almost idle. */
-async function distantClient(cluster: TestCluster) {
+async function distantClient(cluster: NodeCluster) {
   await start(cluster, machines)
   const { client, network } = await connectTo(cluster, machines)
   await client.machines.counter.add()
@@ -32,7 +32,7 @@ const burst = (length: number, call: () => Promise<unknown>): Promise<string[]> 
   Promise.all(Array.from({ length }, () => outcomeOf(call())))
 
 /** Starts 800 calls per second, and returns their outcomes in the order of the calls. */
-async function offer(cluster: TestCluster, seconds: number, call: () => Promise<unknown>): Promise<string[]> {
+async function offer(cluster: NodeCluster, seconds: number, call: () => Promise<unknown>): Promise<string[]> {
   const bursts: Promise<string[]>[] = []
   for (let i = 0; i < 10 * seconds; i++) {
     bursts.push(burst(80, call))

@@ -2,7 +2,7 @@ import { locks, map } from 'quorate/machines'
 import { expect } from 'vitest'
 import type { ClientNetwork } from '../../tools/sim/node/machines/client-network.ts'
 import { start, take } from '../machines/cluster.ts'
-import { clusterTest } from '../support/driver-cluster.ts'
+import { clusterTest } from '../support/node-cluster.ts'
 import { connectTo } from './cluster.ts'
 
 const machines = {

@@ -20,7 +20,7 @@ import { Proposals } from '../../src/node/requests/proposals.ts'
 import { MemTransport } from '../../src/transport/mem-transport.ts'
 import { connectTo } from '../client/cluster.ts'
 import { start } from '../machines/cluster.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 
 const later = 'later' as never
 const machines = {
@@ -35,7 +35,7 @@ afterEach(() => void vi.restoreAllMocks())
 
 /** Adds the fields that `fieldsFor` returns to each object in the members' requests, responses and descriptions. */
 function rewrite(
-  cluster: TestCluster,
+  cluster: NodeCluster,
   fieldsFor: (object: Record<string, unknown>, key: string) => object,
 ): void {
   const revive = (key: string, value: unknown): unknown =>

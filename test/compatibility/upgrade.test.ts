@@ -8,7 +8,7 @@ import manifest from '../../package.json' with { type: 'json' }
 import { supportedFormatLevel } from '../../src/node/api/cluster-version.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { DiskMachine } from '../support/disk-machine.ts'
-import { clusterTest, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeOptions, type NodeCluster } from '../support/node-cluster.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { VersionedMachine } from '../support/versioned-machine.ts'
 import { commonOptions, list } from './application.ts'
@@ -24,7 +24,7 @@ const refusal = (cause: string) => ({
 const tooOld = refusal(`format level ${nextLevel}`)
 
 /** Restarts members one by one. Each then leads, writes a command and takes a snapshot. */
-async function deploy(cluster: TestCluster, ids: readonly number[], options: NodeOptions): Promise<void> {
+async function deploy(cluster: NodeCluster, ids: readonly number[], options: NodeOptions): Promise<void> {
   for (const id of ids) {
     const node = await cluster.restart(id, options)
     await node.barrier()

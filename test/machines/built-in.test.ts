@@ -1,13 +1,13 @@
 import { type Lock, locks, type MachineNode, map } from 'quorate/machines'
 import { describe, expect } from 'vitest'
 import { range } from '../node/helpers.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { accessOf, aborted, running, start, updateAll } from './cluster.ts'
 
 const hour = 3_600_000
 
 /** Sets all wall clocks, and waits for `ms` milliseconds. */
-function setClocks(cluster: TestCluster, offsetMs: number, ms: number): Promise<void> {
+function setClocks(cluster: NodeCluster, offsetMs: number, ms: number): Promise<void> {
   for (const id of cluster.ids) cluster.host(id).clock.wallOffsetMs = offsetMs
   return cluster.sleep(ms)
 }

@@ -7,7 +7,7 @@ import {
 } from 'quorate/machines'
 import type { MachineAccess } from '../../src/machines/access.ts'
 import { accessMachines } from '../../src/machines/machine-set.ts'
-import type { NodeOptions, TestCluster } from '../support/driver-cluster.ts'
+import type { NodeOptions, NodeCluster } from '../support/node-cluster.ts'
 
 const defaultTiming = { electionTimeoutMs: undefined, heartbeatIntervalMs: undefined }
 
@@ -24,12 +24,12 @@ export const shortTimeouts = { electionTimeoutMs: 150, heartbeatIntervalMs: 50 }
  *
  * The nodes have the default timing of `openNode`. With it, an idle second costs a fraction of the CPU time.
  */
-export async function start<M extends Machines>(cluster: TestCluster, machines: M, options?: NodeOptions) {
+export async function start<M extends Machines>(cluster: NodeCluster, machines: M, options?: NodeOptions) {
   await cluster.bootstrap(3, running(machines, { ...defaultTiming, ...options }))
   return (id: number) => (cluster.node(id) as unknown as MachineNode<M>).machines
 }
 
-export function accessOf(cluster: TestCluster, id: number): MachineAccess {
+export function accessOf(cluster: NodeCluster, id: number): MachineAccess {
   return accessMachines(cluster.node(id), cluster.host(id).machine)
 }
 

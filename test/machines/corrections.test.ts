@@ -2,7 +2,7 @@
 
 import { defineMachine, type Machines, type Migration, type Table, table } from 'quorate/machines'
 import { expect } from 'vitest'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { running, start } from './cluster.ts'
 
 type State = { prices: Table<number>; fired: string[]; fee?: number }
@@ -35,7 +35,7 @@ const faulty: Migration<State> = { name: 'cents', rows: { prices: fail } }
 const cents: Migration<State> = { name: 'cents', rows: { prices: (price) => 100 * price } }
 const mills: Migration<State> = { name: 'mills', rows: { prices: (price) => 10 * price } }
 
-async function deploy(cluster: TestCluster, machines: Machines, ids = cluster.ids): Promise<void> {
+async function deploy(cluster: NodeCluster, machines: Machines, ids = cluster.ids): Promise<void> {
   for (const id of ids) {
     await cluster.stop(id)
     await (await cluster.start(id, running(machines))).barrier()
@@ -43,7 +43,7 @@ async function deploy(cluster: TestCluster, machines: Machines, ids = cluster.id
   await cluster.sleep(2000)
 }
 
-const problems = (cluster: TestCluster) =>
+const problems = (cluster: NodeCluster) =>
   cluster.ids.map((id) => cluster.node(id).metrics().machines[0]?.problem)
 
 for (const [outcome, original] of [

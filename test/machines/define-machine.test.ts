@@ -3,7 +3,7 @@ import { defineMachine, map, table } from 'quorate/machines'
 import { startTestCluster } from 'quorate/testing'
 import { expect, expectTypeOf, test, vi } from 'vitest'
 import { z } from 'zod'
-import { clusterTest } from '../support/driver-cluster.ts'
+import { clusterTest } from '../support/node-cluster.ts'
 import { accessOf, start } from './cluster.ts'
 
 const bank = defineMachine({

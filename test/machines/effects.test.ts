@@ -3,7 +3,7 @@ import { CommandRejectedError } from 'quorate/cluster'
 import { defineMachine, map, table, type MachineNode } from 'quorate/machines'
 import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { accessOf, running, shortTimeouts, start } from './cluster.ts'
 import { inNewSession } from '../node/sessions.ts'
 
@@ -25,7 +25,7 @@ function release(fee: number, initial = 0) {
 
 const checksumIntervalMs = 100
 
-function mismatches(cluster: TestCluster): unknown[] {
+function mismatches(cluster: NodeCluster): unknown[] {
   return cluster.ids.flatMap((id) => cluster.host(id).eventsOf('stateMismatch'))
 }
 
@@ -181,7 +181,7 @@ clusterTest('a command whose effect is too large is rejected, and changes nothin
 })
 
 /** Returns a machine whose commands block the leader. */
-function slow(cluster: TestCluster) {
+function slow(cluster: NodeCluster) {
   const block = (ms: number): void => {
     const leaders = cluster.ids.map((id) => cluster.node(id).status()).filter(({ role }) => role === 'leader')
     const id = leaders.sort((a, b) => b.term - a.term)[0]?.id as number

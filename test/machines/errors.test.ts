@@ -5,7 +5,7 @@ import { CommandRejectedError, defineMachine, HandlerError, map, table } from 'q
 import { describe, expect } from 'vitest'
 import { z } from 'zod'
 import { connectTo } from '../client/cluster.ts'
-import { clusterTest } from '../support/driver-cluster.ts'
+import { clusterTest } from '../support/node-cluster.ts'
 import { accessOf, start } from './cluster.ts'
 
 const failure = (call: Promise<unknown>): Promise<unknown> => call.catch((error: unknown) => error)

@@ -2,7 +2,7 @@ import { getEventListeners } from 'node:events'
 import { type Followed, map, type MapClient } from 'quorate/machines'
 import { expect } from 'vitest'
 import { connectTo } from '../client/cluster.ts'
-import { clusterTest } from '../support/driver-cluster.ts'
+import { clusterTest } from '../support/node-cluster.ts'
 import { start, updateAll } from './cluster.ts'
 
 async function next(stream: AsyncIterator<Followed<number>>) {

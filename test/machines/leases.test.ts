@@ -1,6 +1,6 @@
 import { type JobRun, type Lock, locks, type MachineClients, scheduler } from 'quorate/machines'
 import { describe, expect } from 'vitest'
-import { clusterTest } from '../support/driver-cluster.ts'
+import { clusterTest } from '../support/node-cluster.ts'
 import { aborted, start } from './cluster.ts'
 import { overload, startSlow } from './overload.ts'
 

@@ -4,16 +4,16 @@ import { type HeldLock, type LockMode, locks, type LocksClient } from 'quorate/m
 import { describe, expect } from 'vitest'
 import { RefusedError } from '../../src/common/errors.ts'
 import { range } from '../node/helpers.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { accessOf, aborted, start } from './cluster.ts'
 
-async function startLocks(cluster: TestCluster): Promise<(id: number) => LocksClient> {
+async function startLocks(cluster: NodeCluster): Promise<(id: number) => LocksClient> {
   const on = await start(cluster, { locks: locks() })
   return (id) => on(id).locks
 }
 
 /** Queues a request for each word, such as `2s` for a shared one of node 2. Its place in the result is filled when it is granted. */
-async function queue(cluster: TestCluster, on: (id: number) => LocksClient, requests: string) {
+async function queue(cluster: NodeCluster, on: (id: number) => LocksClient, requests: string) {
   const held: (HeldLock | undefined)[] = []
   const controllers = requests.split(' ').map(() => new AbortController())
   for (const [i, word] of requests.split(' ').entries()) {
@@ -168,7 +168,7 @@ describe('a forced release', () => {
 
 describe("one member's requests", () => {
   /** Each disturbs the order in which the requests of node 3 reach the queue. `call` makes the requests. */
-  const disturbances: Record<string, (cluster: TestCluster, call: () => void) => Promise<void>> = {
+  const disturbances: Record<string, (cluster: NodeCluster, call: () => void) => Promise<void>> = {
     'nothing happens': (cluster, call) => cluster.sleep(0).then(call),
     async 'some are refused at first'(cluster, call) {
       refuse(cluster, (count) => count < 12 && count % 3 === 0)
@@ -186,7 +186,7 @@ describe("one member's requests", () => {
     },
   }
 
-  function refuse(cluster: TestCluster, isRefused: (count: number) => boolean): void {
+  function refuse(cluster: NodeCluster, isRefused: (count: number) => boolean): void {
     const { node } = accessOf(cluster, 3)
     const propose = node.propose.bind(node)
     let count = 0

@@ -3,7 +3,7 @@ import { map } from 'quorate/machines'
 import { expect } from 'vitest'
 import { RefusedError } from '../../src/common/errors.ts'
 import { connectTo } from '../client/cluster.ts'
-import { clusterTest } from '../support/driver-cluster.ts'
+import { clusterTest } from '../support/node-cluster.ts'
 import { start } from './cluster.ts'
 
 const machines = { values: map<number>() }

@@ -1,7 +1,7 @@
 import { defineMachine, type MachineNode, map, type Migration, type Table, table } from 'quorate/machines'
 import { expect } from 'vitest'
 import { connectTo } from '../client/cluster.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { accessOf, running, start } from './cluster.ts'
 
 type Account = { euros: number } | { cents: number }
@@ -37,18 +37,18 @@ const [before, after] = [
 ]
 
 /** Starts a cluster with 1,000 accounts, whose migration takes many steps. */
-async function startBank(cluster: TestCluster) {
+async function startBank(cluster: NodeCluster) {
   const on = await start(cluster, release(), { maxCommandBytes: 2000, checksumIntervalMs: 100 })
   for (let first = 0; first < 1000; first += 100) await on(1).bank.open(first, 100)
   return on
 }
 
-async function rollOut(cluster: TestCluster, migration: Migration<State>): Promise<void> {
+async function rollOut(cluster: NodeCluster, migration: Migration<State>): Promise<void> {
   for (const id of cluster.ids) await cluster.restart(id, running(release(migration)))
 }
 
 /** Waits until the members have confirmed another attempt, and it has succeeded. */
-function migrated(cluster: TestCluster): Promise<void> {
+function migrated(cluster: NodeCluster): Promise<void> {
   return cluster.until(() =>
     cluster.ids.every((id) => accessOf(cluster, id).find('bank').upgrade.requiredVersion === 2),
   )
@@ -173,7 +173,7 @@ clusterTest(
 )
 
 /** Rolls out a migration that fails, and resolves with the message of that failure. */
-async function failMigration(cluster: TestCluster, migration: Migration<State>): Promise<string> {
+async function failMigration(cluster: NodeCluster, migration: Migration<State>): Promise<string> {
   const failure = () =>
     cluster.ids.flatMap((id) => cluster.host(id).warnings).find((message) => message.includes('has failed'))
   await rollOut(cluster, migration)

@@ -13,7 +13,7 @@ import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { packResult, unpackResult } from '../../src/node/state/results.ts'
 import { connectTo } from '../client/cluster.ts'
 import { sessionCommand } from '../node/sessions.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { accessOf, running, start, take } from './cluster.ts'
 
 const amountOf = (euros: number, version: number) => (version < 2 ? { euros } : { cents: 100 * euros })
@@ -50,11 +50,11 @@ const outdated = { code: 'ERR_RESULT_OUTDATED', applied: 'yes', machine: 'bank',
 const oldItem = { event: { euros: 5 }, version: 1 }
 const newItem = { event: { cents: 700 }, version: 2 }
 
-async function deploy(cluster: TestCluster, machines: Machines, ids = cluster.ids): Promise<void> {
+async function deploy(cluster: NodeCluster, machines: Machines, ids = cluster.ids): Promise<void> {
   for (const id of ids) await (await cluster.restart(id, running(machines))).barrier()
 }
 
-function migrated(cluster: TestCluster): Promise<void> {
+function migrated(cluster: NodeCluster): Promise<void> {
   return cluster.until(() => cluster.ids.every((id) => accessOf(cluster, id).find('bank').dataVersion === 2))
 }
 
@@ -63,7 +63,7 @@ function history(machine: { watch(options: object): AsyncIterator<Watched<unknow
 }
 
 /** Each returns a node that has obtained its state in that way. */
-const sources: Record<string, (cluster: TestCluster) => Promise<number>> = {
+const sources: Record<string, (cluster: NodeCluster) => Promise<number>> = {
   'the rollout': () => Promise.resolve(2),
   async 'a replay of the log'(cluster) {
     await deploy(cluster, second, [2])

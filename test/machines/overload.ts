@@ -2,11 +2,11 @@ import { defineMachine, type Machines } from 'quorate/machines'
 import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import { outcomeOf } from '../node/helpers.ts'
-import type { TestCluster } from '../support/driver-cluster.ts'
+import type { NodeCluster } from '../support/node-cluster.ts'
 import { shortTimeouts, start } from './cluster.ts'
 
 /** Like `start`, with a further machine `slow`, of whose commands the leader evaluates 50 per second. */
-export function startSlow<M extends Machines>(cluster: TestCluster, machines: M) {
+export function startSlow<M extends Machines>(cluster: NodeCluster, machines: M) {
   const slow = defineMachine({
     state: () => ({}),
     commands: { work: () => cluster.host(1).clock.advance(20) },
@@ -19,7 +19,7 @@ export function startSlow<M extends Machines>(cluster: TestCluster, machines: M)
 }
 
 /** Offers four times as many commands as the leader can evaluate, for four seconds. */
-export async function overload(cluster: TestCluster, slow: { work(): Promise<unknown> }): Promise<void> {
+export async function overload(cluster: NodeCluster, slow: { work(): Promise<unknown> }): Promise<void> {
   let refused = 0
   for (let i = 0; i < 800; i++) {
     void outcomeOf(slow.work()).then((outcome) => (refused += Number(outcome === 'overloaded')))

@@ -7,7 +7,7 @@ import { MachineSet } from '../../src/machines/machine-set.ts'
 import { History } from '../../src/machines/watch/history.ts'
 import { defaultMaxDataBytes } from '../../src/server/heap.ts'
 import { connectTo } from '../client/cluster.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { retainedBytes } from '../support/gc.ts'
 import { accessOf, running, start } from './cluster.ts'
 
@@ -35,12 +35,12 @@ function notes(migrations: Record<number, Migration<State>> = {}) {
 
 const maxDataBytes = 10_000
 const refused = { code: 'ERR_REFUSED', reason: 'quota-exceeded', applied: 'no' }
-const sizeOn = (cluster: TestCluster, id: number) =>
+const sizeOn = (cluster: NodeCluster, id: number) =>
   cluster
     .node(id)
     .metrics()
     .machines.reduce((sum, { dataBytes }) => sum + dataBytes, 0)
-const warningsOn = (cluster: TestCluster, id: number) =>
+const warningsOn = (cluster: NodeCluster, id: number) =>
   cluster.host(id).warnings.filter((message) => message.includes('80% of the quota')).length
 
 clusterTest('the quota covers all machines, their timers and the effects in flight', async (cluster) => {
@@ -115,7 +115,7 @@ clusterTest('a follower only warns of its own quota, also after a replay or a re
 })
 
 /** Restarts all members with the migration, and returns its failure. */
-async function migrate(cluster: TestCluster, migration: Migration<State>, quota: number) {
+async function migrate(cluster: NodeCluster, migration: Migration<State>, quota: number) {
   const options = running({ notes: notes({ 2: migration }) }, { maxDataBytes: quota })
   for (const id of cluster.ids) await (await cluster.restart(id, options)).barrier()
   await cluster.sleep(5000)

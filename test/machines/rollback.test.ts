@@ -12,7 +12,7 @@ import {
 import { expect, test } from 'vitest'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { connectTo } from '../client/cluster.ts'
-import { clusterTest, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeOptions, type NodeCluster } from '../support/node-cluster.ts'
 import { accessOf, running, start } from './cluster.ts'
 
 type User = { plan?: string }
@@ -55,7 +55,7 @@ function longMigration() {
   return { progress, migration }
 }
 
-async function startUsers(cluster: TestCluster) {
+async function startUsers(cluster: NodeCluster) {
   const on = await start(cluster, release())
   await on(1).users.add('ann')
   await on(1).admins.add('ann')
@@ -64,7 +64,7 @@ async function startUsers(cluster: TestCluster) {
 }
 
 /** A rolling restart, followed by enough time for an activation. */
-async function deploy(cluster: TestCluster, machines: Machines, ids = cluster.ids, options?: NodeOptions) {
+async function deploy(cluster: NodeCluster, machines: Machines, ids = cluster.ids, options?: NodeOptions) {
   for (const id of ids) {
     await cluster.stop(id)
     await (await cluster.start(id, running(machines, options))).barrier()
@@ -72,14 +72,14 @@ async function deploy(cluster: TestCluster, machines: Machines, ids = cluster.id
   await cluster.sleep(2000)
 }
 
-const migrationsOf = (cluster: TestCluster, id: number) =>
+const migrationsOf = (cluster: NodeCluster, id: number) =>
   accessOf(cluster, id)
     .statuses()
     .flatMap(({ migration }) => migration ?? [])
-const machinesOf = (cluster: TestCluster, id: number) =>
+const machinesOf = (cluster: NodeCluster, id: number) =>
   (cluster.node(id) as unknown as MachineNode<ReturnType<typeof release>>).machines
 
-async function expectRolledBack(cluster: TestCluster): Promise<void> {
+async function expectRolledBack(cluster: NodeCluster): Promise<void> {
   for (const id of cluster.ids) {
     const { users, admins } = machinesOf(cluster, id)
     for (const one of [users, admins]) expect([await one.get('ann'), await one.add('bob')]).toEqual([{}, 1])

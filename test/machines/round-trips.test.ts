@@ -4,14 +4,14 @@ import { readFileSync } from 'node:fs'
 import { defineMachine, type Followed, locks, map, table } from 'quorate/machines'
 import { expect } from 'vitest'
 import { connectTo } from '../client/cluster.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { start, updateAll } from './cluster.ts'
 
 const roundTripMs = 100
 const machines = { values: map<number>(), locks: locks() }
 
 /** Returns the duration of an operation in round trips, to the nearest half. */
-async function roundTrips(cluster: TestCluster, operation: () => Promise<unknown>): Promise<number> {
+async function roundTrips(cluster: NodeCluster, operation: () => Promise<unknown>): Promise<number> {
   await cluster.sleep(5 * roundTripMs)
   const startedAt = cluster.time.now
   await operation()

@@ -5,7 +5,7 @@ import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { concatChunks } from '../../src/common/chunks.ts'
 import { wallEpoch } from '../../tools/sim/common/env/virtual-clock.ts'
 import { range } from '../node/helpers.ts'
-import { clusterTest, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeOptions, type NodeCluster } from '../support/node-cluster.ts'
 import { aborted, start } from './cluster.ts'
 
 const machines = { jobs: scheduler(), locks: locks() }
@@ -19,7 +19,7 @@ const calendar = (...slots: number[]) => ({
 })
 
 /** Starts three nodes, and returns helpers for the job `a`. Times are in seconds since the start of the test. */
-async function setUp(cluster: TestCluster, nodeOptions?: NodeOptions) {
+async function setUp(cluster: NodeCluster, nodeOptions?: NodeOptions) {
   const on = await start(cluster, machines, nodeOptions)
   const runs: { id: number; slot: number; attempt: number; at: number }[] = []
   const info = async (id = 1) => (await on(id).jobs.list())[0] as JobInfo
@@ -53,7 +53,7 @@ async function setUp(cluster: TestCluster, nodeOptions?: NodeOptions) {
 
 const all = [1, 2, 3]
 
-function setClocks(cluster: TestCluster, offsetMs: number, ms: number): Promise<void> {
+function setClocks(cluster: NodeCluster, offsetMs: number, ms: number): Promise<void> {
   for (const id of cluster.ids) cluster.host(id).clock.wallOffsetMs = offsetMs
   return cluster.sleep(ms)
 }

@@ -20,7 +20,7 @@ import { z as z3 } from 'zod/v3'
 import { hasAsyncFunction } from '../../src/machines/api/async-schema.ts'
 import { toIssues } from '../../src/machines/api/issues.ts'
 import { connectTo } from '../client/cluster.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { start } from './cluster.ts'
 
 const state = () => ({ runs: 0 })
@@ -43,13 +43,13 @@ function machinesWith(schema: StandardSchema) {
 }
 
 /** Returns the machines of the leader, of a follower, and of a client of that follower. */
-async function startCallers<M extends Machines>(cluster: TestCluster, machines: M) {
+async function startCallers<M extends Machines>(cluster: NodeCluster, machines: M) {
   const on = await start(cluster, machines)
   return [on(1), on(2), (await connectTo(cluster, machines)).machines] as const
 }
 
 /** Passes the input in every possible way, checks that nothing is appended, and returns the errors. */
-async function errorsOf(cluster: TestCluster, schema: StandardSchema, input: unknown): Promise<UsageError[]> {
+async function errorsOf(cluster: NodeCluster, schema: StandardSchema, input: unknown): Promise<UsageError[]> {
   const errors = []
   for (const { echo, values } of await startCallers(cluster, machinesWith(schema))) {
     // A client opens its session with its first command.

@@ -7,13 +7,13 @@ import { recoverCluster } from '../../src/node/operations/recover.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { connectTo } from '../client/cluster.ts'
 import { outcomeOf, stallDisk, track } from '../node/helpers.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { aborted, start } from './cluster.ts'
 
 const machines = { values: map<number>(), locks: locks(), jobs: scheduler() }
 const join = ['host-1']
 
-async function renewAlone(cluster: TestCluster, how: string) {
+async function renewAlone(cluster: NodeCluster, how: string) {
   const on = await start(cluster, machines)
   await on(1).values.set('kept', 1)
   const backup = await concatChunks(cluster.node(1).backup())
@@ -30,18 +30,18 @@ async function renewAlone(cluster: TestCluster, how: string) {
   return on
 }
 
-async function renew(cluster: TestCluster, how = 'restore') {
+async function renew(cluster: NodeCluster, how = 'restore') {
   const on = await renewAlone(cluster, how)
   await cluster.start(4, { name: 'n4', join })
   await untilHealth(cluster, 'ready')
   return on
 }
 
-function untilHealth(cluster: TestCluster, health: string, hosts = [1, 4]): Promise<void> {
+function untilHealth(cluster: NodeCluster, health: string, hosts = [1, 4]): Promise<void> {
   return cluster.until(() => hosts.every((host) => cluster.node(host).health() === health))
 }
 
-async function split(cluster: TestCluster, hosts?: number[]): Promise<void> {
+async function split(cluster: NodeCluster, hosts?: number[]): Promise<void> {
   for (const host of [2, 3]) await cluster.start(host)
   await untilHealth(cluster, 'split', hosts)
 }

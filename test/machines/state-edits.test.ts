@@ -3,7 +3,7 @@
 import { defineMachine, type Machines, map, type Migration, type Table, table } from 'quorate/machines'
 import { expect } from 'vitest'
 import { connectTo } from '../client/cluster.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { accessOf, running, start } from './cluster.ts'
 
 type State = Record<string, unknown>
@@ -24,16 +24,16 @@ function release(initial: () => State, migration?: Migration<State>, version = 2
   return { app, other: map<number>() }
 }
 
-async function deploy(cluster: TestCluster, machines: Machines, ids = cluster.ids): Promise<void> {
+async function deploy(cluster: NodeCluster, machines: Machines, ids = cluster.ids): Promise<void> {
   for (const id of ids) await (await cluster.restart(id, running(machines))).barrier()
   await cluster.sleep(2000)
 }
 
-const reported = (cluster: TestCluster) =>
+const reported = (cluster: NodeCluster) =>
   accessOf(cluster, 2)
     .statuses()
     .flatMap(({ warnings }) => warnings)
-const logged = (cluster: TestCluster) => cluster.host(2).warnings.filter((message) => /\bapp\b/.test(message))
+const logged = (cluster: NodeCluster) => cluster.host(2).warnings.filter((message) => /\bapp\b/.test(message))
 
 clusterTest('all members read one initial value, although no command has run', async (cluster) => {
   let calls = 0

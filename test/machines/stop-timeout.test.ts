@@ -3,7 +3,7 @@
 import { locks, type MachineNode, scheduler } from 'quorate/machines'
 import { describe, expect } from 'vitest'
 import { connectTo } from '../client/cluster.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { aborted, start } from './cluster.ts'
 
 const machines = { jobs: scheduler(), locks: locks() }
@@ -11,7 +11,7 @@ type Clients = MachineNode<typeof machines>['machines']
 const never = () => new Promise(() => {})
 
 /** Starts the work in `stuck`, which never ends, and a holder that releases its lock when it is aborted. */
-async function startWork(cluster: TestCluster, on: Clients, stuck: readonly string[]) {
+async function startWork(cluster: NodeCluster, on: Clients, stuck: readonly string[]) {
   const job = { isRunning: false, abortedAt: NaN }
   if (stuck.includes('job')) {
     on.jobs.schedule('a', { everyMs: 1000 }, ({ signal }) => {
@@ -28,7 +28,7 @@ async function startWork(cluster: TestCluster, on: Clients, stuck: readonly stri
   return job
 }
 
-async function durationOf(cluster: TestCluster, call: () => Promise<void>): Promise<number> {
+async function durationOf(cluster: NodeCluster, call: () => Promise<void>): Promise<number> {
   const startedAt = cluster.time.now
   await call()
   return Math.round(cluster.time.now - startedAt)
@@ -87,7 +87,7 @@ describe('stop', () => {
 })
 
 describe('close', () => {
-  async function setUp(cluster: TestCluster) {
+  async function setUp(cluster: NodeCluster) {
     const on = await start(cluster, machines)
     const { client } = await connectTo(cluster, machines)
     return { on, client, job: await startWork(cluster, client.machines, ['job', 'holder']) }

@@ -7,7 +7,7 @@ import {
   table,
 } from 'quorate/machines'
 import { expect, onTestFinished, test } from 'vitest'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { running } from './cluster.ts'
 
 interface State {
@@ -38,7 +38,7 @@ function release(part: object): Machines {
 }
 
 /** Has a member run the handler, and returns the errors that were thrown or logged. */
-async function runHandler(cluster: TestCluster, part: object): Promise<string> {
+async function runHandler(cluster: NodeCluster, part: object): Promise<string> {
   const one = () =>
     (cluster.node(1) as never as { machines: { one: Record<string, () => unknown> } }).machines.one
   cluster.initialMembers = [1]

@@ -5,7 +5,7 @@ import { type CommandContext, defineMachine, map, type Table, table, type TableR
 import { expect, test, vi } from 'vitest'
 import { MachineSet } from '../../src/machines/machine-set.ts'
 import { concatChunks } from '../../src/common/chunks.ts'
-import { clusterTest } from '../support/driver-cluster.ts'
+import { clusterTest } from '../support/node-cluster.ts'
 import { start, take, updateAll } from './cluster.ts'
 
 const entry = { term: 1, revision: 1, version: 1, elapsed: 0, timestamp: 0 }

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { defineMachine, table, type TimerOptions } from 'quorate/machines'
 import { expect, test } from 'vitest'
 import { MachineSet } from '../../src/machines/machine-set.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { accessOf, running, start, take } from './cluster.ts'
 import { overload, startSlow } from './overload.ts'
 
@@ -146,7 +146,7 @@ function fail(): never {
   throw new Error('no such table')
 }
 
-const failing = (cluster: TestCluster, id: number) => accessOf(cluster, id).statuses()[0]?.failingTimers
+const failing = (cluster: NodeCluster, id: number) => accessOf(cluster, id).statuses()[0]?.failingTimers
 
 clusterTest('timers whose handler fails are reported, and fire after a correction', async (cluster) => {
   const on = await start(cluster, holds(fail))

@@ -10,7 +10,7 @@ import { encodeEffect } from '../../src/machines/replica/effect.ts'
 import { type Effects, effectsOf } from '../../src/node/state/effects.ts'
 import { ClientConnection } from '../../src/server/client-service.ts'
 import { connectTo, serverOf } from '../client/cluster.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { accessOf, running, start, take } from './cluster.ts'
 
 function raise(value: unknown): never {
@@ -24,7 +24,7 @@ const outcomeOf = (call: Promise<unknown>) =>
     (error: unknown) => ({ error }),
   )
 
-async function expectServing(cluster: TestCluster): Promise<void> {
+async function expectServing(cluster: NodeCluster): Promise<void> {
   for (const id of cluster.ids) await cluster.node(id).barrier()
 }
 

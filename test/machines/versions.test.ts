@@ -3,7 +3,7 @@
 import { defineMachine, type MachineNode, type Machines, map, table } from 'quorate/machines'
 import { expect } from 'vitest'
 import { connectTo } from '../client/cluster.ts'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { accessOf, running, start } from './cluster.ts'
 
 type Account = { euros?: number; cents?: number }
@@ -31,7 +31,7 @@ function release(convert?: (row: Account) => Account, minVersion?: number) {
   return { bank, other: map<number>() }
 }
 
-async function deploy(cluster: TestCluster, machines: Machines, ids = cluster.ids): Promise<void> {
+async function deploy(cluster: NodeCluster, machines: Machines, ids = cluster.ids): Promise<void> {
   for (const id of ids) await (await cluster.restart(id, running(machines))).barrier()
 }
 

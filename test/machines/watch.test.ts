@@ -2,7 +2,7 @@ import { getEventListeners } from 'node:events'
 import { defineMachine, type MachineNode, map } from 'quorate/machines'
 import { startTestCluster } from 'quorate/testing'
 import { describe, expect } from 'vitest'
-import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { start, take } from './cluster.ts'
 
 const snapshots = { everyEntries: 4, trailingEntries: 0, minRatio: 0 }
@@ -142,7 +142,7 @@ describe('a watcher without a position', () => {
     Promise.all(Array.from({ length: count }, (_, i) => on(1).values.set('old', i)))
 
   /** Each returns the id of a member that has yet to apply `count` changes. */
-  const situations: Record<string, (cluster: TestCluster, on: On, count: number) => Promise<number>> = {
+  const situations: Record<string, (cluster: NodeCluster, on: On, count: number) => Promise<number>> = {
     async 'has just joined'(cluster, on, count) {
       await write(on, count)
       await cluster.start(4)

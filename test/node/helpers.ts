@@ -5,7 +5,7 @@ import { encodeRequest } from '../../src/node/cluster/request-envelope.ts'
 import type { RpcRequest } from '../../src/node/cluster/rpc.ts'
 import { encodeEnvelope } from '../../src/node/state/envelope.ts'
 import { deferred } from '../../src/common/async.ts'
-import { type Host, ListMachine, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
+import { type Host, ListMachine, type NodeCluster, type TestNode } from '../support/node-cluster.ts'
 
 /** Returns `[0, 1, ..., length - 1]`. */
 export function range(length: number): number[] {
@@ -44,7 +44,7 @@ export function fill(node: TestNode, count: number, size = 0): Promise<unknown[]
 }
 
 /** Crashes a follower and compacts the log of the leader, node 1, so that the follower needs a snapshot. */
-export async function leaveBehind(cluster: TestCluster, id: NodeId, count = 20, size = 0): Promise<void> {
+export async function leaveBehind(cluster: NodeCluster, id: NodeId, count = 20, size = 0): Promise<void> {
   cluster.crash(id)
   // The leader retains the log for a follower that has responded recently.
   await cluster.sleep(400)
@@ -53,7 +53,7 @@ export async function leaveBehind(cluster: TestCluster, id: NodeId, count = 20, 
 }
 
 /** Restarts a follower behind the leader's log, and resolves while it is restoring. Returns a function that ends the restore. */
-export async function holdInRestore(cluster: TestCluster, id: NodeId): Promise<() => void> {
+export async function holdInRestore(cluster: NodeCluster, id: NodeId): Promise<() => void> {
   await leaveBehind(cluster, id)
   await cluster.start(id)
   const { machine } = cluster.host(id)
@@ -99,7 +99,7 @@ export class SlowMachine extends ListMachine {
 
 /** Returns an array that collects the later messages of one type. They are dropped if `deliver` is false. */
 export function recordMessages<Type extends TransportMessage['type']>(
-  cluster: TestCluster,
+  cluster: NodeCluster,
   type: Type,
   deliver = true,
 ): Extract<TransportMessage, { type: Type }>[] {
@@ -109,7 +109,7 @@ export function recordMessages<Type extends TransportMessage['type']>(
 }
 
 /** Returns an array that collects the later requests of one type. */
-export function recordRequests<Type extends RpcRequest['type']>(cluster: TestCluster, type: Type) {
+export function recordRequests<Type extends RpcRequest['type']>(cluster: NodeCluster, type: Type) {
   const requests: RpcRequest[] = []
   cluster.intercept = (request, send) => {
     if (request.type === type) requests.push(request)
@@ -119,7 +119,7 @@ export function recordRequests<Type extends RpcRequest['type']>(cluster: TestClu
 }
 
 /** Delivers requests of one type, and loses their responses and those of all polls. */
-export function loseResponses(cluster: TestCluster, type: RpcRequest['type']): void {
+export function loseResponses(cluster: NodeCluster, type: RpcRequest['type']): void {
   cluster.intercept = async (request, send) => {
     const response = await send()
     if (request.type === type || request.type === 'poll') throw new Error('connection reset')

@@ -1,5 +1,5 @@
 import type { CallDetails } from '../../src/node/operations/node-calls.ts'
-import type { TestNode } from '../support/driver-cluster.ts'
+import type { TestNode } from '../support/node-cluster.ts'
 
 /** Returns the details with which a member proposes a command of a client. */
 export function sessionCommand(session: number, sequence = 1, acknowledged = 0): CallDetails {

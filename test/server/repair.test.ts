@@ -8,7 +8,7 @@ import { MemberDirectory } from '../../src/server/repair.ts'
 import { SimulatedFileSystem } from '../../tools/sim/common/env/file-system.ts'
 import { VirtualTime } from '../../tools/sim/common/env/virtual-clock.ts'
 import { type Contents, DiskMachine } from '../support/disk-machine.ts'
-import { ListMachine, type TestNode } from '../support/driver-cluster.ts'
+import { ListMachine, type TestNode } from '../support/node-cluster.ts'
 import { bootstrapCluster } from './nodes.ts'
 
 type Options = Partial<

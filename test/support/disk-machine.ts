@@ -1,6 +1,6 @@
 import { deserialize, serialize } from 'node:v8'
 import type { DurableStateMachine } from 'quorate/cluster'
-import { ListMachine } from './driver-cluster.ts'
+import { ListMachine } from './node-cluster.ts'
 
 export interface Contents {
   items: unknown[]

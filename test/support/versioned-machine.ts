@@ -1,5 +1,5 @@
 import type { ApplyContext, VersionContext } from 'quorate/cluster'
-import { ListMachine } from './driver-cluster.ts'
+import { ListMachine } from './node-cluster.ts'
 
 /** A list whose snapshot format changes with each version. The command `vN` needs version N, and stops earlier code. */
 export class VersionedMachine extends ListMachine {

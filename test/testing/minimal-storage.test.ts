@@ -5,7 +5,7 @@ import { storageSuite } from 'quorate/testing'
 import { describe, expect, test } from 'vitest'
 import { toAsyncStorage } from '../../src/node/api/options.ts'
 import { deferred } from '../../src/common/async.ts'
-import { clusterTest, ListMachine, TestCluster } from '../support/driver-cluster.ts'
+import { clusterTest, ListMachine, NodeCluster } from '../support/node-cluster.ts'
 import {
   asynchronousStorage,
   Disk,
@@ -21,7 +21,7 @@ const late: Open = (disk, wait) => asynchronousStorage(disk, 'late', wait)
 const noDelay = () => Promise.resolve()
 const ids = [1, 2, 3]
 
-async function crashRepeatedly(cluster: TestCluster, open: Open, seed: number): Promise<void> {
+async function crashRepeatedly(cluster: NodeCluster, open: Open, seed: number): Promise<void> {
   const random = seededRandom(seed)
   const pick = () => 1 + Math.floor(3 * random())
   const disks = new Map(ids.map((id) => [id, new Disk()]))
@@ -76,7 +76,7 @@ async function crashRepeatedly(cluster: TestCluster, open: Open, seed: number): 
 }
 
 /** Starts node 3 on `storage`, and isolates it until it needs the leader's snapshot. */
-async function isolateFollower(cluster: TestCluster, storage: MinimalStorage): Promise<void> {
+async function isolateFollower(cluster: NodeCluster, storage: MinimalStorage): Promise<void> {
   cluster.host(3).options = { storage }
   const leader = await cluster.bootstrap(3, { snapshots: { trailingEntries: 0 } })
   cluster.network.isolate(3)
@@ -109,7 +109,7 @@ describe.each<[string, Open]>([
   })
 
   test.each([1, 2, 3])('keeps the acknowledged commands of nodes that crash, with seed %i', (seed) =>
-    new TestCluster(seed).run((cluster) => crashRepeatedly(cluster, open, seed)),
+    new NodeCluster(seed).run((cluster) => crashRepeatedly(cluster, open, seed)),
   )
 
   clusterTest("is not given a snapshot that the leader's has superseded", async (cluster) => {

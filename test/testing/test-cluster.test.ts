@@ -2,7 +2,7 @@ import type { StateMachine } from 'quorate/cluster'
 import { defineMachine } from 'quorate/machines'
 import { startTestCluster } from 'quorate/testing'
 import { expect, onTestFinished, test } from 'vitest'
-import { clusterTest } from '../support/driver-cluster.ts'
+import { clusterTest } from '../support/node-cluster.ts'
 import { until } from '../support/recorder.ts'
 
 function counter(): StateMachine<number, number, null, number> {

@@ -2,7 +2,7 @@ import { Cron } from 'croner'
 import { scheduler } from 'quorate/machines'
 import { expect } from 'vitest'
 import { start } from '../../../test/machines/cluster.ts'
-import { clusterTest } from '../../../test/support/driver-cluster.ts'
+import { clusterTest } from '../../../test/support/node-cluster.ts'
 
 // Virtual time starts at midnight in UTC on January 1, 2030, which is 05:30 in India.
 clusterTest('runs the slots of a cron expression in its time zone', async (cluster) => {

@@ -49,8 +49,9 @@ export async function runAttempt(context: ClientContext, attempt: Attempt): Prom
   let result: Result | undefined
   const fail = (outcome: Outcome, err: unknown): void => {
     if (result !== undefined) return
-    result = [outcome, describeCause(err)]
-    context.log('warn', `an attempt of the job ${name} has failed: ${result[1]}`, { ...fields, err })
+    const message = describeCause(err)
+    result = [outcome, message]
+    context.log('warn', `an attempt of the job ${name} has failed: ${message}`, { ...fields, err })
     controller.abort(err)
   }
   const loseLease = (): void => {

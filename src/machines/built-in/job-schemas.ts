@@ -16,11 +16,11 @@ export function jobSchemas(): Record<keyof JobCommands, []> {
   const isTime: Check = (value) => typeof value === 'number' && Math.abs(value) <= 8.64e15
   const isText: Check = (value) => typeof value === 'string' && value.length <= maxErrorLength
   const isBoolean: Check = (value) => typeof value === 'boolean'
-  const isCount = positiveInteger[1]
+  const isCount = positiveInteger.accepts
   const schedule = shape({ description: isText, after: isTime, next: orNull(isTime) })
   const skipped = shape({ outcome: oneOf('skipped'), from: isTime, to: isTime, reason: isText })
   const step = shape({ revision: isCount, skipped: orNull(skipped), slot: orNull(isTime), schedule })
-  const claim = shape({ id: isText, member: isText, ttlMs: leaseTime[1], maxAttempts: isCount })
+  const claim = shape({ id: isText, member: isText, ttlMs: leaseTime.accepts, maxAttempts: isCount })
   const grant = shape({ slot: isTime, attempt: isCount, token: isCount })
   const outcome = oneOf('completed', 'failed', 'interrupted', 'not-started')
   return {

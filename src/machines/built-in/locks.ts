@@ -114,7 +114,10 @@ export interface LocksClient {
   forceRelease(name: string, options?: { readonly token?: number | undefined }): Promise<number>
 }
 
-const lockMode: Rule = ['"exclusive" or "shared"', (value) => value === 'exclusive' || value === 'shared']
+const lockMode: Rule = {
+  expected: '"exclusive" or "shared"',
+  accepts: (value) => value === 'exclusive' || value === 'shared',
+}
 
 /**
  * Returns a machine of exclusive and shared locks, with fair waiting, automatic renewal and fencing tokens.
@@ -137,10 +140,15 @@ const lockMode: Rule = ['"exclusive" or "shared"', (value) => value === 'exclusi
  * @experimental
  */
 export function locks(): Machine<LocksClient> {
-  const token = schema<number>(...positiveInteger)
+  const token = schema<number>(positiveInteger.expected, positiveInteger.accepts)
   const claim = schema<Claim>('a mode, a member, a lease and whether to wait', (value) => {
     const { mode, member, ttlMs, wait } = Object(value) as Partial<Claim>
-    return lockMode[1](mode) && typeof member === 'string' && leaseTime[1](ttlMs) && boolean[1](wait)
+    return (
+      lockMode.accepts(mode) &&
+      typeof member === 'string' &&
+      leaseTime.accepts(ttlMs) &&
+      boolean.accepts(wait)
+    )
   })
   return defineMachine({
     kind: 'locks',

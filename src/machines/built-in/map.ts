@@ -95,7 +95,7 @@ const maxUpdates = 1000
 const maxPageEntries = 10_000
 const maxPageBytes = 2 ** 20
 
-const anyValue = ['any value', () => true] as const
+const anyValue = { expected: 'any value', accepts: () => true }
 
 /**
  * Returns a replicated map, with compare-and-set, atomic updates of several keys, expiry and watch.
@@ -120,7 +120,7 @@ export function map<Value, Input = Value>(
 ): Machine<MapClient<Value, Input>, { values: Table<Value> }> {
   checkOptions(options, {
     schema: anyValue,
-    history: ['an object', (value) => typeof value === 'object'],
+    history: { expected: 'an object', accepts: (value) => typeof value === 'object' },
   })
   if (options.schema !== undefined) assertSchema('schema', options.schema)
   const valueSchema = options.schema ?? schema<Value>('a value', (value) => value !== undefined)

@@ -123,15 +123,18 @@ function checkArguments(name: string, options: ScheduleOptions, run: unknown): v
     )
   checkOptions(options, {
     everyMs: positiveInteger,
-    cron: [
-      "an object with a method nextRun(), such as `new Cron('0 9 * * *')` of the croner package",
-      (value) => typeof (value as Calendar | null)?.nextRun === 'function',
-    ],
-    missed: ['"recent", "latest" or "all"', (value) => ['recent', 'latest', 'all'].includes(value as string)],
-    timeoutMs: [
-      'a number from 1 to 2,073,600,000',
-      (value) => typeof value === 'number' && value >= 1 && value <= 24 * 86_400_000,
-    ],
+    cron: {
+      expected: "an object with a method nextRun(), such as `new Cron('0 9 * * *')` of the croner package",
+      accepts: (value) => typeof (value as Calendar | null)?.nextRun === 'function',
+    },
+    missed: {
+      expected: '"recent", "latest" or "all"',
+      accepts: (value) => ['recent', 'latest', 'all'].includes(value as string),
+    },
+    timeoutMs: {
+      expected: 'a number from 1 to 2,073,600,000',
+      accepts: (value) => typeof value === 'number' && value >= 1 && value <= 24 * 86_400_000,
+    },
     maxAttempts: positiveInteger,
     ttlMs: leaseTime,
   })

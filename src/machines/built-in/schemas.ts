@@ -14,7 +14,12 @@ export const text: StandardSchema<string> = /* @__PURE__ */ schema(
   (value) => typeof value === 'string',
 )
 
-export type Rule = readonly [expected: string, isValid: (value: unknown) => boolean]
+export interface Rule {
+  /** Describes the valid values. */
+  readonly expected: string
+  readonly accepts: (value: unknown) => boolean
+}
+
 type Rules = Readonly<Record<string, Rule>>
 
 /** @throws OptionsError if an option is unknown, or is set and breaks its rule */
@@ -26,24 +31,24 @@ export function checkOptions(options: unknown, rules: Rules): void {
     const rule = Object.hasOwn(rules, name) ? rules[name] : undefined
     if (rule === undefined)
       throw new OptionsError(name, null, redacted, `The valid options are ${Object.keys(rules).join(', ')}`)
-    if (value !== undefined && !rule[1](value)) throw new OptionsError(name, rule[0], value)
+    if (value !== undefined && !rule.accepts(value)) throw new OptionsError(name, rule.expected, value)
   }
 }
 
-export const positiveInteger: Rule = [
-  'an integer >= 1',
-  (value) => Number.isSafeInteger(value) && (value as number) >= 1,
-]
-export const leaseTime: Rule = [
-  'a number from 100 to 86,400,000',
-  (value) => typeof value === 'number' && value >= 100 && value <= 86_400_000,
-]
-export const string: Rule = ['a string', (value) => typeof value === 'string']
-export const boolean: Rule = ['true or false', (value) => typeof value === 'boolean']
-export const abortSignal: Rule = [
-  'an AbortSignal',
-  (value) => typeof (value as AbortSignal | null)?.throwIfAborted === 'function',
-]
+export const positiveInteger: Rule = {
+  expected: 'an integer >= 1',
+  accepts: (value) => Number.isSafeInteger(value) && (value as number) >= 1,
+}
+export const leaseTime: Rule = {
+  expected: 'a number from 100 to 86,400,000',
+  accepts: (value) => typeof value === 'number' && value >= 100 && value <= 86_400_000,
+}
+export const string: Rule = { expected: 'a string', accepts: (value) => typeof value === 'string' }
+export const boolean: Rule = { expected: 'true or false', accepts: (value) => typeof value === 'boolean' }
+export const abortSignal: Rule = {
+  expected: 'an AbortSignal',
+  accepts: (value) => typeof (value as AbortSignal | null)?.throwIfAborted === 'function',
+}
 
 /** Returns a schema for an optional object of options. It throws like {@link checkOptions}. */
 export function optionsSchema<T>(rules: Rules): StandardSchema<T> {

@@ -53,7 +53,7 @@ export function setTimer(transaction: Transaction, key: string, when: TimerOptio
 
 /** Keeps a timer whose handler has failed, with a delay that doubles at each failure. */
 export function retryTimer(transaction: Transaction, key: string, error: string, now: ClusterTime): void {
-  const failures = transaction.table<Timer>('timers').get(key)?.[2] ?? 0
+  const [, , failures = 0] = transaction.table<Timer>('timers').get(key) ?? []
   const backoffMs = Math.min(maxBackoffMs, firstBackoffMs * 2 ** failures)
   replaceTimer(transaction, key, ['retries', now.elapsed + backoffMs, failures + 1, error.slice(0, 200)])
 }
@@ -76,7 +76,8 @@ function assertRetryFits(key: string, maxEffectBytes: number): void {
 function replaceTimer(transaction: Transaction, key: string, timer: Timer): void {
   clearTimer(transaction, key)
   transaction.table<Timer>('timers').set(key, timer)
-  transaction.table(timer[0]).set(sortable(timer[1]) + key, timer[1])
+  const [index, dueAt] = timer
+  transaction.table(index).set(sortable(dueAt) + key, dueAt)
 }
 
 export function clearTimer(transaction: Transaction, key: string): void {
@@ -84,7 +85,8 @@ export function clearTimer(transaction: Transaction, key: string): void {
   const timer = timers.get(key)
   if (timer === undefined) return
   timers.delete(key)
-  transaction.table(timer[0]).delete(sortable(timer[1]) + key)
+  const [index, dueAt] = timer
+  transaction.table(index).delete(sortable(dueAt) + key)
 }
 
 function firstTimer(store: Store, index: Index): { key: string; dueAt: number } | undefined {
@@ -104,7 +106,7 @@ export function firstDueAt(store: Store, clock: keyof ClusterTime, retriesResume
 export function failingTimers(store: Store): FailingTimers | null {
   const key = firstTimer(store, 'retries')?.key
   if (key === undefined) return null
-  const error = (parseValue(store.rows('timers').get(key) as string) as Timer)[3] as string
+  const [, , , error = ''] = parseValue(store.rows('timers').get(key) as string) as Timer
   return { count: store.rows('retries').size, key: key.slice(0, 100), error }
 }
 

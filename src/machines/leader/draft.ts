@@ -66,13 +66,15 @@ export class MachineDraft implements Draft {
 
   evaluate(call: MachineCall, entry: ApplyContext, caller?: VersionRange): Uint8Array {
     if (!isCall(call)) throw new RefusedError('undecodable-command', 'The command is not a call of a machine')
-    if (call.length === 0) return this.#fireTimers(entry)
-    const instance = this.#instances.get(call[0] as string)
-    if (instance !== undefined && call.length === 1)
+    const [name, method] = call
+    if (name === undefined) return this.#fireTimers(entry)
+
+    const instance = this.#instances.get(name)
+    if (instance !== undefined && method === undefined)
       return this.#initialize(instance, entry) ?? this.#migrate(instance, entry)
-    if (instance?.machine.commands.has(call[1] as string) === true)
-      return this.#runCommand(instance, call[1] as string, call.slice(2), entry, caller)
-    throw new RefusedError('unknown-command', `The leader's release has no command ${call[0]}.${call[1]}`)
+    if (method !== undefined && instance?.machine.commands.has(method) === true)
+      return this.#runCommand(instance, method, call.slice(2), entry, caller)
+    throw new RefusedError('unknown-command', `The leader's release has no command ${name}.${method}`)
   }
 
   #runCommand(
@@ -105,7 +107,8 @@ export class MachineDraft implements Draft {
       if (this.#isLate()) throw this.#tooSlow(label)
       return this.#effectOfError(instance, label, error)
     }
-    if (!isExempt(machine) && this.#exceedsQuota(instance, candidate.change[2], entry))
+    const [, , writes] = candidate.change
+    if (!isExempt(machine) && this.#exceedsQuota(instance, writes, entry))
       throw new RefusedError(
         'quota-exceeded',
         `${label} would grow the data of the machines beyond the quota of ${this.#limits.maxDataBytes} bytes`,
@@ -238,7 +241,7 @@ export class MachineDraft implements Draft {
     const { version, term } = entry
     const { clock, maxEffectBytes, maxDataBytes } = this.#limits
     const rows = this.#current(instance)
-    const finish = (outcome: MigrationOutcome, type: Change[1], writes: Change[2]): Uint8Array =>
+    const finish = (outcome: MigrationOutcome, type: Change[1], writes: readonly Write[]): Uint8Array =>
       this.#commit(instance, toCandidate(toOutcome(outcome), [name, type, writes, []]))
     const fail = (attempt: Attempt, problem: string, error?: unknown, fix?: string): Uint8Array => {
       const message = `The migration of ${name} to version ${attempt.version} has failed: ${problem}`
@@ -258,16 +261,18 @@ export class MachineDraft implements Draft {
     const reached = instance.versionToRecord(rows.store)
     if (reached !== null) return finish('idle', 'discard', versionWrites(reached))
     if (next === null) return encodeEffect(toOutcome('idle'), [])
-    if (next[0] > upgrade.confirmedVersion(term))
-      throw new RefusedError('version-not-active', `The members have yet to confirm version ${next[0]}`)
+
+    const [nextVersion, migration] = next
+    if (nextVersion > upgrade.confirmedVersion(term))
+      throw new RefusedError('version-not-active', `The members have yet to confirm version ${nextVersion}`)
     // Members with the faulty release confirm the same version, but could not run on the result of another migration.
     const failure = failureOf(rows.store)
-    if (failure?.version === next[0] && failure.name !== next[1].name)
+    if (failure?.version === nextVersion && failure.name !== migration.name)
       return fail(
         failure,
         `it was started as ${JSON.stringify(failure.name)}, which the leader's release lacks`,
       )
-    const label = `The migration of ${name} to version ${next[0]}`
+    const label = `The migration of ${name} to version ${nextVersion}`
     const step = (): Candidate => {
       const endsAt = clock.now() + timeSliceMs
       // An effect escapes its rows, and a converted row may be larger than the old one.

@@ -92,11 +92,13 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<St
     if (record[0] === 'end') return { machines, requiredVersion }
     if (record[0] === 'required') requiredVersion = record[1]
     else if (record[0] === 'machine') {
-      machine = { store: new Store(), staged: null, events: [], lastEvent: record[2] }
-      machines.set(record[1], machine)
+      const [, name, lastEvent] = record
+      machine = { store: new Store(), staged: null, events: [], lastEvent }
+      machines.set(name, machine)
     } else if (machine !== undefined && (record[0] === 'rows' || record[0] === 'staged')) {
-      const store = record[0] === 'rows' ? machine.store : (machine.staged ??= new Store())
-      store.apply(record[2].map(([key, text]) => [record[1], key, text]))
+      const [type, table, rows] = record
+      const store = type === 'rows' ? machine.store : (machine.staged ??= new Store())
+      store.apply(rows.map(([key, text]) => [table, key, text]))
     } else if (machine !== undefined && record[0] === 'events') machine.events.push(...record[1])
     else if (!isFirst)
       throw unsupportedFormatError(

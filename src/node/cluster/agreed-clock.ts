@@ -11,6 +11,7 @@ import type { EventQueue } from '../api/events.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Applier } from '../state/applier.ts'
 import type { Reports } from './reports.ts'
+import { majoritySize } from '../../core/quorum/majority.ts'
 
 type Options = Config<'id' | 'clock' | 'log' | 'storage' | 'electionTimeoutMs' | 'heartbeatIntervalMs'>
 
@@ -150,7 +151,7 @@ export class AgreedClock {
     const samples = voters.flatMap((voter) =>
       voter === id ? { low: own, high: own } : (this.#samples.get(voter) ?? []),
     )
-    const quorum = (voters.length >> 1) + 1
+    const quorum = majoritySize(voters.length)
     // A cluster often starts with one voter, and a restarted node passes through that configuration while it replays its
     // log. If that voter's clock is wrong, its agreement with itself must not count for the larger cluster.
     const isReplaying = quorum === 1 && applier.index < this.#lastIndexAtStart

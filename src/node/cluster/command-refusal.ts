@@ -32,10 +32,10 @@ export function addRefusal(refusals: CommandRefusal[], position: number, error: 
   }
   if (!(error instanceof RefusedError || error instanceof HandlerError)) throw error
   const message = withoutFix(error).slice(0, maxRefusalLength)
-  const known = refusals.find((refusal) => refusal[1] === message)
-  if (known === undefined) refusals.push([error.reason, message, [position], error.code])
-  else known[2].push(position)
-  return known === undefined ? message.length : 0
+  const [, , positions] = refusals.find(([, known]) => known === message) ?? []
+  if (positions === undefined) refusals.push([error.reason, message, [position], error.code])
+  else positions.push(position)
+  return positions === undefined ? message.length : 0
 }
 
 export function errorOfRefusal([reason, message, , code, issues]: CommandRefusal, leader: string): Error {

@@ -27,7 +27,7 @@ export function adoptMembership(options: Config<'id'>, parts: Parts): void {
   const before = peers.update(membership)
   // The membership with which a node starts is not a change, and most snapshots contain none.
   const isChange = confIndex !== before.confIndex || isJoint(confState) !== isJoint(before.confState)
-  if (isChange && lifecycle.isActive) {
+  if (isChange && lifecycle.hasCore) {
     monitor.membershipChanged(before, membership, index)
     events.enqueue('membershipChanged', {
       confState,
@@ -37,7 +37,7 @@ export function adoptMembership(options: Config<'id'>, parts: Parts): void {
     })
   }
   if (!removed.has(options.id)) return
-  if (lifecycle.isActive) lifecycle.markRemoved()
+  if (lifecycle.hasCore) lifecycle.markRemoved()
   // The application cannot listen for `removed` until the node has started.
   else void tasks.nextPass().then(() => lifecycle.markRemoved())
 }

@@ -16,11 +16,12 @@ import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'
 import type { MemberReport } from './member-report.ts'
 import type { Reports } from './reports.ts'
+import { majoritySize } from '../../core/quorum/majority.ts'
 
 type Options = Config<'id' | 'clock' | 'autopilot' | 'electionTimeoutMs'>
 
 interface Parts {
-  readonly lifecycle: Pick<Lifecycle, 'isActive' | 'isRemoved'>
+  readonly lifecycle: Pick<Lifecycle, 'hasCore' | 'isRemoved'>
   readonly core: Pick<CoreHandle, 'leader' | 'leaderTerm' | 'status'>
   readonly applier: Pick<Applier, 'membership'>
   readonly reports: Pick<Reports, 'latest' | 'silenceMs' | 'hasStopped'>
@@ -89,13 +90,13 @@ export class Liveness {
     const { voters } = applier.membership.confState
     const since = clock.now() - noQuorumTimeouts * electionTimeoutMs
     const active = voters.filter((id) => id === self || this.lastSeen(id) > since)
-    return core.leader === self && 2 * active.length <= voters.length
+    return core.leader === self && active.length < majoritySize(voters.length)
   }
 
   /** Records whether the node has an active leader now. */
   onTimer(): void {
-    const { isActive, isRemoved } = this.#parts.lifecycle
-    if (!isActive || isRemoved) return
+    const { hasCore, isRemoved } = this.#parts.lifecycle
+    if (!hasCore || isRemoved) return
     const hasLeader = this.activeLeader !== null
     this.#leaderlessSince = hasLeader ? null : (this.#leaderlessSince ?? this.#options.clock.now())
   }

@@ -88,8 +88,8 @@ export class Monitor {
   }
 
   onTimer(): void {
-    const { isActive, isRemoved } = this.#parts.lifecycle
-    if (!isActive || isRemoved) return
+    const { hasCore, isRemoved } = this.#parts.lifecycle
+    if (!hasCore || isRemoved) return
     this.#reportBlockedLoop()
     this.#reportQuorum()
     this.#reportLostPeers()

@@ -9,7 +9,7 @@ import { revokedBy } from '../state/membership.ts'
 type Options = Config<'id' | 'storage' | 'transport' | 'limits'>
 
 interface Parts {
-  readonly lifecycle: Pick<Lifecycle, 'onActive'>
+  readonly lifecycle: Pick<Lifecycle, 'onCoreNeeded'>
   readonly applier: Pick<Applier, 'index' | 'membership'>
 }
 
@@ -22,7 +22,7 @@ export class Revocations {
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
-    parts.lifecycle.onActive(() => this.#load())
+    parts.lifecycle.onCoreNeeded(() => this.#load())
   }
 
   /**

@@ -164,7 +164,8 @@ export class RpcClient {
         unansweredSince = Math.min(unansweredSince, now)
       }
     } finally {
-      this.#pending.delete(id[1])
+      const [, sequence] = id
+      this.#pending.delete(sequence)
       original?.controller.abort()
       poll?.controller.abort()
     }

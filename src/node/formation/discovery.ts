@@ -80,22 +80,19 @@ export function describeCluster({ transport }: Config<'transport'>, parts: Parts
   if (typeof transport.advertisedAddress === 'string') addresses.set(id, transport.advertisedAddress)
   const members = membersOf({ ...membership, addresses })
   const staysOut = lifecycle.isRemoved || lifecycle.shutOut !== null
-  const isRunning = lifecycle.isActive && !staysOut && !lifecycle.hasStopped()
-  const description =
-    isRunning && cluster !== null && members.length > 0
-      ? {
-          id,
-          leader: liveness.activeLeader,
-          cluster,
-          members: listMembers(id, members, cluster, liveness.activeLeader),
-        }
-      : {
-          advertised: transport.advertisedAddress ?? null,
-          joinedAs: isRunning && cluster !== null ? id : undefined,
-          initialMembers: cluster === null ? initialMembers : null,
-          inviter: parts.formation.inviter,
-        }
-  return encodeResponse(description satisfies Description | NonMember)
+  const isRunning = lifecycle.hasCore && !staysOut && !lifecycle.hasStopped()
+  if (isRunning && cluster !== null && members.length > 0) {
+    const leader = liveness.activeLeader
+    const listed = listMembers(id, members, cluster, leader)
+    return encodeResponse({ id, leader, cluster, members: listed } satisfies Description)
+  }
+
+  return encodeResponse({
+    advertised: transport.advertisedAddress ?? null,
+    joinedAs: isRunning && cluster !== null ? id : undefined,
+    initialMembers: cluster === null ? initialMembers : null,
+    inviter: parts.formation.inviter,
+  } satisfies NonMember)
 }
 
 /**

@@ -66,7 +66,7 @@ export class MessageFilter {
   authorize(peer: NodeId, fingerprint: unknown, incarnation: unknown): void {
     const { lifecycle, applier, peers, incarnations } = this.#parts
     if (
-      lifecycle.isStarted &&
+      lifecycle.handlesInput &&
       this.isSameCluster(peer, fingerprint) &&
       incarnations.accepts(peer, incarnation)
     )
@@ -83,8 +83,7 @@ export class MessageFilter {
   /** Returns whether this node and the peer are both part of the cluster with this fingerprint. */
   isSameCluster(peer: NodeId, fingerprint: unknown): boolean {
     const { lifecycle, applier, identity } = this.#parts
-    if (!lifecycle.isActive || lifecycle.shutOut !== null || applier.membership.removed.has(peer))
-      return false
+    if (!lifecycle.hasCore || lifecycle.shutOut !== null || applier.membership.removed.has(peer)) return false
     return fingerprint === identity.fingerprint
   }
 

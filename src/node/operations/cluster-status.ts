@@ -7,6 +7,7 @@ import type { Parts } from '../driver/parts.ts'
 import type { Config } from '../runtime/config.ts'
 import { membersOf } from '../state/membership.ts'
 import { leaderNameOf } from './status.ts'
+import { majoritySize } from '../../core/quorum/majority.ts'
 
 /** One member in {@link ClusterStatus}. What it has reported is up to two election timeouts old while it is alive. */
 export interface MemberStatus extends Member {
@@ -115,7 +116,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
   const toleranceOf = (voters: readonly NodeId[], survivors: readonly MemberStatus[]): number =>
     Math.min(
       survivors.filter((member) => voters.includes(member.id) && works(member)).length -
-        (Math.floor(voters.length / 2) + 1),
+        majoritySize(voters.length),
       isLeaderless ? -1 : Infinity,
     )
   const { voters, votersOutgoing } = membership.confState

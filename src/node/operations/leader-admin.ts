@@ -28,6 +28,7 @@ import {
   withPromotion,
 } from '../state/membership.ts'
 import { stateOf } from './status.ts'
+import { majoritySize } from '../../core/quorum/majority.ts'
 
 type Options = Config<'id' | 'clock' | 'log' | 'storage' | 'transport' | 'electionTimeoutMs' | 'autopilot'>
 type Parts = Pick<
@@ -390,7 +391,7 @@ export class LeaderAdmin {
     const hasQuorum = (): boolean => {
       this.#assertLeader()
       const inactive = [...voters].filter((voter) => !liveness.countsTowardQuorum(voter))
-      if (2 * inactive.length < voters.size) return true
+      if (voters.size - inactive.length >= majoritySize(voters.size)) return true
       if (clock.now() < deadline) return false
       const problem = `The new configuration would have no quorum, because these voters are inactive: ${inactive.map((id) => this.#nameOf(id)).join(', ')}`
       throw this.#refusal('quorum-at-risk', problem)
@@ -433,7 +434,9 @@ export class LeaderAdmin {
       }
       tasks.wake()
     }
-    if (2 * pending.size < voters.length) return
+
+    const hasQuorum = (): boolean => voters.length - pending.size >= majoritySize(voters.length)
+    if (hasQuorum()) return
     for (const voter of pending) void ask(voter)
     const toError = ({ message, cause }: Cancellation): Error =>
       new OutcomeUnknownError(
@@ -442,7 +445,7 @@ export class LeaderAdmin {
         null,
         'Keep the removed nodes running until the other members no longer list them',
       )
-    await tasks.until(() => 2 * pending.size < voters.length, context, toError).finally(() => pending.clear())
+    await tasks.until(hasQuorum, context, toError).finally(() => pending.clear())
   }
 
   // Refusals.

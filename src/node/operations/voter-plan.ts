@@ -5,6 +5,7 @@
 
 import type { NodeId } from '../../core/types.ts'
 import type { Departure } from '../runtime/lifecycle.ts'
+import { majoritySize } from '../../core/quorum/majority.ts'
 
 /** What the leader knows about one member. */
 export interface MemberFacts {
@@ -111,7 +112,7 @@ function chooseVoters(facts: ClusterFacts): readonly MemberFacts[] {
   if (working.length > 0)
     return [...working, ...withoutAbsent.filter((one) => !works(one)).slice(0, working.length - 1)]
   // Every member is departing or down. Unless a quorum is going to return, the leader keeps the data for a successor.
-  return 2 * staying.length > voters.length ? voters : voters.filter(({ id }) => id === leader)
+  return staying.length >= majoritySize(voters.length) ? voters : voters.filter(({ id }) => id === leader)
 }
 
 /** Returns the best voters among the members that are not leaving. `isReplaceable` selects the voters that should go. */
@@ -182,7 +183,7 @@ function canLead(member: MemberFacts): boolean {
 }
 
 function hasQuorum(voters: readonly MemberFacts[]): boolean {
-  return 2 * voters.filter(works).length > voters.length
+  return voters.filter(works).length >= majoritySize(voters.length)
 }
 
 function idsOf(members: readonly MemberFacts[]): readonly NodeId[] {

@@ -85,7 +85,7 @@ export class CoreHandle {
   }
 
   #active(): RawNode {
-    invariant(this.#raw !== null, 'the core is used only once the node is active')
+    invariant(this.#raw !== null, 'the core is used only after it was created')
     return this.#raw
   }
 

@@ -57,7 +57,7 @@ export class Loop {
 
   /** Schedules a pass after the other input of this turn of the event loop, so that it is all handled together. */
   wake(): void {
-    if (this.#isPassScheduled || !this.#lifecycle.isStarted) return
+    if (this.#isPassScheduled || !this.#lifecycle.handlesInput) return
     this.#isPassScheduled = true
     this.startTimer()
     this.defer(this.#runPass)
@@ -77,7 +77,7 @@ export class Loop {
   }
 
   setRate(rate: TimerRate): void {
-    if (rate === this.#rate || !this.#lifecycle.isStarted) return
+    if (rate === this.#rate || !this.#lifecycle.handlesInput) return
     this.#rate = rate
     if (rate === 'off') this.#cancelTimer()
     else if (rate === 'every-tick' || this.#timer === null) this.#setTimer()

@@ -74,7 +74,8 @@ export class WalIndex {
   }
 
   removeSegment(segment: Segment): void {
-    invariant(this.#unused.delete(segment), 'a segment with live data is kept')
+    invariant(this.#unused.has(segment), 'a segment with live data is kept')
+    this.#unused.delete(segment)
     this.segments.delete(segment.sequence)
   }
 

@@ -22,7 +22,7 @@ const maxReports = 64
 export class TransportContext {
   readonly options: ResolvedTcpOptions
   /** Tells this process from others with the same node id. */
-  readonly incarnation: number = randomInt(2 ** 48 - 1)
+  readonly instanceId: number = randomInt(2 ** 48 - 1)
   readonly addresses: AddressBook
   readonly registry: ConnectionRegistry
   /** The current credentials; `setTls` replaces them. */

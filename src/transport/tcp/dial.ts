@@ -23,8 +23,8 @@ export interface DialResult {
   readonly socket: Socket
   /** Bytes already read past the end of the handshake. */
   readonly head: Buffer
-  /** The peer's incarnation. */
-  readonly incarnation: number
+  /** Identifies the peer's transport instance. */
+  readonly instanceId: number
   /** The peer's name. */
   readonly name: string
 }
@@ -139,12 +139,12 @@ function clientHandshake(
   succeed: (result: DialResult) => void,
   fail: (error: unknown) => void,
 ): void {
-  const { options, credentials, listenAddress, name, incarnation } = context
+  const { options, credentials, listenAddress, name, instanceId } = context
   let altNames: string | null = ''
   readHandshake(
     socket,
     (handshake, head) => {
-      let peer: Pick<DialResult, 'incarnation' | 'name'>
+      let peer: Pick<DialResult, 'instanceId' | 'name'>
       try {
         peer = checkReply(context, target, handshake, altNames)
       } catch (error) {
@@ -173,7 +173,7 @@ function clientHandshake(
       id === null
         ? { from: 0, to: 0, toName: '', expected }
         : { from: context.self, to: id, toName: context.addresses.nameOf(id) ?? '', expected, clusterId }
-    socket.write(encodeHello({ ...versions, ...route, stream, incarnation, cluster, host, port, name }))
+    socket.write(encodeHello({ ...versions, ...route, stream, instanceId, cluster, host, port, name }))
   })
 }
 
@@ -182,7 +182,7 @@ function checkReply(
   { id, label }: Target,
   handshake: Buffer,
   altNames: string | null,
-): Pick<DialResult, 'incarnation' | 'name'> {
+): Pick<DialResult, 'instanceId' | 'name'> {
   const { cluster } = context.options
   const reply = decodeReply(handshake)
   if (reply.status !== 'accepted') {
@@ -213,7 +213,7 @@ function checkReply(
     )
   const error = validateIdentity(context, id, reply.name, altNames)
   if (error !== null) throw handshakeError(`Cannot connect to ${label}: ${error.problem}`, error.fix)
-  return { incarnation: reply.incarnation, name: reply.name }
+  return { instanceId: reply.instanceId, name: reply.name }
 }
 
 function asTransportError(

@@ -8,9 +8,9 @@
  *
  * The bodies in version 1 are:
  *
- *     hello     stream:u8 from:u64 to:u64 incarnation:u64 port:u16 host:text cluster:text name:text toName:text
+ *     hello     stream:u8 from:u64 to:u64 instanceId:u64 port:u16 host:text cluster:text name:text toName:text
  *               and optionally a JSON object, whose unknown fields are ignored
- *     accepted  from:u64 incarnation:u64 cluster:text name:text
+ *     accepted  from:u64 instanceId:u64 cluster:text name:text
  *     rejected  the reason in UTF-8
  *
  * `text` is a u8 length followed by UTF-8. The CRC covers all preceding bytes. Integers are little-endian.
@@ -70,7 +70,7 @@ export interface Hello extends VersionRange {
   readonly from: NodeId
   readonly to: NodeId
   /** Random for each process. */
-  readonly incarnation: number
+  readonly instanceId: number
   readonly cluster: string
   /** The dialer's listen address. An empty host means the source address of the connection. */
   readonly host: string
@@ -90,7 +90,7 @@ export type Reply =
       readonly status: 'accepted'
       readonly version: number
       readonly from: NodeId
-      readonly incarnation: number
+      readonly instanceId: number
       readonly cluster: string
       readonly name: string
     }
@@ -119,7 +119,7 @@ export function encodeHello(hello: Hello): Buffer {
   body[0] = streamTypes.indexOf(hello.stream)
   body.writeBigUInt64LE(BigInt(hello.from), 1)
   body.writeBigUInt64LE(BigInt(hello.to), 9)
-  body.writeBigUInt64LE(BigInt(hello.incarnation), 17)
+  body.writeBigUInt64LE(BigInt(hello.instanceId), 17)
   body.writeUInt16LE(hello.port, 25)
   const parts = [body, ...[hello.host, hello.cluster, hello.name, hello.toName].map(encodeText)]
   const fields = JSON.stringify({ expected: hello.expected, clusterId: hello.clusterId })
@@ -136,7 +136,7 @@ export function encodeReply(reply: Reply): Buffer {
     )
   const body = Buffer.alloc(16)
   body.writeBigUInt64LE(BigInt(reply.from), 0)
-  body.writeBigUInt64LE(BigInt(reply.incarnation), 8)
+  body.writeBigUInt64LE(BigInt(reply.instanceId), 8)
   return encodeEnvelope(
     reply.version,
     0,
@@ -174,14 +174,14 @@ export function decodeHello(bytes: Buffer): Hello | VersionRange {
     const { expected, clusterId } = JSON.parse(rest === '' ? '{}' : rest) as Partial<Hello>
     const stream = streamTypes[body[0] ?? 255]
     if (stream === undefined) throw new RangeError('unknown stream type')
-    const [from, to, incarnation] = [readU64(body, 1), readU64(body, 9), readU64(body, 17)]
+    const [from, to, instanceId] = [readU64(body, 1), readU64(body, 9), readU64(body, 17)]
     return {
       min,
       max,
       stream,
       from,
       to,
-      incarnation,
+      instanceId,
       port: body.readUInt16LE(25),
       host,
       cluster,
@@ -205,7 +205,7 @@ export function decodeReply(bytes: Buffer): Reply {
       status,
       version: bytes[4] ?? 0,
       from: readU64(body, 0),
-      incarnation: readU64(body, 8),
+      instanceId: readU64(body, 8),
       cluster,
       name,
     }
@@ -332,7 +332,7 @@ export function validateHello(
   hello: Hello | VersionRange,
   altNames: string | null,
 ): { readonly status: 'accepted'; readonly hello: Hello; readonly version: number } | Rejection {
-  const { options, name, self: id, incarnation, clusterId } = context
+  const { options, name, self: id, instanceId, clusterId } = context
   const version = Math.min(hello.max, versions.max)
   if (version < Math.max(hello.min, versions.min) || !('cluster' in hello))
     return rejection(
@@ -341,7 +341,7 @@ export function validateHello(
       'Run releases that share a protocol version',
     )
   // This precedes the other checks, which would report a wrong guess as a mistake of the operator.
-  if (hello.expected !== undefined && !isExpected(hello.expected, { id, incarnation, clusterId }))
+  if (hello.expected !== undefined && !isExpected(hello.expected, { id, incarnation: instanceId, clusterId }))
     return { status: 'node', error: connectionError(`Node ${name} is not the expected member`, '') }
   const hasNoId = ['discovery', 'admin', 'invitation', 'client'].includes(hello.stream)
   if (!(isName(hello.name) || (hasNoId && hello.name === '')) || !(hasNoId || isNodeId(hello.from)))
@@ -379,7 +379,7 @@ export function validateClusterId(
 }
 
 /** Checks that the dialer has reached the node that it meant to, and that this is another node. */
-function validateRoute({ incarnation, self, name }: TransportContext, hello: Hello): Rejection | null {
+function validateRoute({ instanceId, self, name }: TransportContext, hello: Hello): Rejection | null {
   // This is routine while a wiped member returns under a new id. Its old id stays in the configuration with the same
   // address until it is replaced, so the members keep dialing that id, and so may this node itself.
   if (hello.to !== self && hello.toName === name)
@@ -389,7 +389,7 @@ function validateRoute({ incarnation, self, name }: TransportContext, hello: Hel
     }
   const target = isName(hello.toName) ? hello.toName : hello.to
   if (hello.from === self)
-    return hello.incarnation === incarnation
+    return hello.instanceId === instanceId
       ? rejection('self', `Node ${name} connected to itself`, `Correct the address of node ${target}`)
       : rejection(
           'self',

@@ -68,9 +68,9 @@ export class Peer {
    * A connection to another process of the peer stays open, because the new process may be a copy. That does not apply to a
    * fallback address. This node may have reached a copy there while the member was restarting, and would never return.
    */
-  onInboundConnection(incarnation: number): void {
+  onInboundConnection(instanceId: number): void {
     const { addresses } = this.#context
-    const others = this.#streams.filter((stream) => (stream.incarnation ?? incarnation) !== incarnation)
+    const others = this.#streams.filter((stream) => (stream.instanceId ?? instanceId) !== instanceId)
     if (others.length > 0 && addresses.isOnFallback(this.id)) {
       addresses.forgetFailures(this.id)
       for (const stream of others)

@@ -262,8 +262,8 @@ export class Listener {
     if (result.status !== 'accepted') return this.#reject(socket, result)
     const { hello, version } = result
     const { cluster } = context.options
-    const { self: from, name, incarnation } = context
-    const reply = encodeReply({ status: 'accepted', version, from, incarnation, cluster, name })
+    const { self: from, name, instanceId } = context
+    const reply = encodeReply({ status: 'accepted', version, from, instanceId, cluster, name })
     if (hello.stream === 'admin') return this.#administer(socket, head, reply, altNames)
     if (context.isAdminOnly) {
       const problem = `This port of node ${name} serves only the quorate command`
@@ -397,12 +397,12 @@ interface InboundConnection {
   readonly peer: NodeId
   readonly name: string
   readonly stream: StreamType
-  readonly incarnation: number
+  readonly instanceId: number
   readonly connection: Connection
 }
 
 /** The limit for the processes that claim one id, including those whose connections are half-open. */
-const maxIncarnations = 3
+const maxInstances = 3
 
 /**
  * The accepted connections: one per process and stream type. If several processes claim one id, the node decides which of
@@ -421,10 +421,10 @@ export class InboundConnections {
 
   /** Adds a connection, and closes the previous one of that process and type. */
   add(hello: Hello, socket: Socket, head: Buffer): void {
-    const { from: peer, name, stream, incarnation } = hello
+    const { from: peer, name, stream, instanceId } = hello
     const rivals = [...this.#connections].filter((other) => other.peer === peer && other.stream === stream)
     // At the limit, the latest process makes room, so that copies cannot disconnect the one that was there first.
-    const replaced = rivals.find((other) => other.incarnation === incarnation) ?? rivals[maxIncarnations - 1]
+    const replaced = rivals.find((other) => other.instanceId === instanceId) ?? rivals[maxInstances - 1]
     if (replaced !== undefined) this.#remove(replaced)
     const { maxMessageBytes, maxSnapshotBytes, pingIntervalMs, frameTimeoutMs } = this.#context.options
     const isSnapshot = stream === 'snapshot'
@@ -459,7 +459,7 @@ export class InboundConnections {
       connection,
       this.#activeRequests,
     )
-    const inbound: InboundConnection = { peer, name, stream, incarnation, connection }
+    const inbound: InboundConnection = { peer, name, stream, instanceId, connection }
     this.#connections.add(inbound)
     this.#context.registry.add(
       { peer, name, type: isSnapshot ? 'inbound-snapshot' : 'inbound', connection },
@@ -473,7 +473,7 @@ export class InboundConnections {
    * source of the other, which observes its source in turn when it is dialed.
    */
   #sendSources({ peer, connection }: InboundConnection): void {
-    const connected = new Set(Array.from(this.#connections, ({ incarnation }) => incarnation))
+    const connected = new Set(Array.from(this.#connections, ({ instanceId }) => instanceId))
     const observed = this.#context.addresses.observedSources()
     const sources = observed.filter(({ id, incarnation }) => id !== peer && connected.has(incarnation))
     if (sources.length > 0) connection.send(FrameType.sources, [encodeSources(sources)])

@@ -16,6 +16,7 @@ import type { MemberProcess } from './member-process.ts'
 /** The IP address from which a process of a member has connected, with the port on which it listens. */
 export interface Source extends PeerAddress {
   readonly id: NodeId
+  /** The `instanceId` of its transport, under the name that it has in JSON on the wire. */
   readonly incarnation: number
 }
 

@@ -16,7 +16,7 @@ type StreamState =
       readonly name: 'open'
       readonly connection: Connection
       readonly openedAt: number
-      readonly incarnation: number
+      readonly instanceId: number
       readonly peerName: string
     }
   | { readonly name: 'backoff'; readonly timer: NodeJS.Timeout }
@@ -81,9 +81,9 @@ export class Stream {
     return state.name === 'dialing' ? state.batch.bytes : 0
   }
 
-  /** The incarnation of the connected peer, or `null` while disconnected. */
-  get incarnation(): number | null {
-    return this.#state.name === 'open' ? this.#state.incarnation : null
+  /** The instance id of the connected peer, or `null` while disconnected. */
+  get instanceId(): number | null {
+    return this.#state.name === 'open' ? this.#state.instanceId : null
   }
 
   /** The name of the connected peer, or `null` while disconnected. */
@@ -206,7 +206,7 @@ export class Stream {
     this.#mustSendClusterId = this.#type !== 'snapshot' && this.#context.clusterId === null
   }
 
-  #onOpen({ socket, head, incarnation, name }: DialResult, batch: FrameBatch): void {
+  #onOpen({ socket, head, instanceId, name }: DialResult, batch: FrameBatch): void {
     const { maxMessageBytes, pingIntervalMs, frameTimeoutMs } = this.#context.options
     const connectionOptions = {
       limits: responseLimits(maxMessageBytes),
@@ -228,7 +228,7 @@ export class Stream {
     }
     const connection = new Connection(socket, connectionOptions, callbacks, batch, head)
     this.#reportedUnreachable = false
-    this.#state = { name: 'open', connection, openedAt: performance.now(), incarnation, peerName: name }
+    this.#state = { name: 'open', connection, openedAt: performance.now(), instanceId, peerName: name }
     this.#context.registry.add({ peer: this.#peer, name, type: 'outbound', connection }, socket)
   }
 

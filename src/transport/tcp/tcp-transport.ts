@@ -339,10 +339,10 @@ export class TcpTransport implements Transport, ClusterTransport {
 
   #onAccept(hello: Hello, remoteAddress: string): void {
     const { addresses } = this.#context
-    const { from: id, incarnation, host, port } = hello
-    const source = { id, incarnation, host: remoteAddress.replace(/^::ffff:/i, ''), port }
+    const { from: id, instanceId, host, port } = hello
+    const source = { id, incarnation: instanceId, host: remoteAddress.replace(/^::ffff:/i, ''), port }
     addresses.setAdvertised(id, host === '' || isWildcard(host) ? source : { host, port })
-    this.#peers.get(id)?.onInboundConnection(incarnation)
+    this.#peers.get(id)?.onInboundConnection(instanceId)
     addresses.setObserved(source)
   }
 

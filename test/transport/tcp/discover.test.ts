@@ -158,7 +158,7 @@ describe('a listener that stalls', () => {
     status: 'accepted',
     version: 1,
     from: 1,
-    incarnation: 1,
+    instanceId: 1,
     cluster: 'test',
     name: 'app-0',
   })

@@ -115,7 +115,7 @@ export async function fuzzDialer(numRuns: number): Promise<void> {
     status: 'accepted',
     version: 1,
     from: 2,
-    incarnation: 5,
+    instanceId: 5,
     cluster: 'test',
     name: '2',
   })

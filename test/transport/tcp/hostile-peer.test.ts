@@ -54,7 +54,7 @@ test('a peer has at most 4,096 unanswered requests, however small they are', asy
 test('a fourth process with the same id disconnects the third', async () => {
   const node = await startNode(1, { peers: new Map([[2, local(1)]]), pingIntervalMs: 60_000 })
   const clients: RawClient[] = []
-  for (const incarnation of [1, 2, 3, 4]) clients.push(await connectAsPeer(node, { incarnation }))
+  for (const instanceId of [1, 2, 3, 4]) clients.push(await connectAsPeer(node, { instanceId }))
   await until(() => clients.some(({ isClosed }) => isClosed), 'a connection to be closed')
   expect(clients.map(({ isClosed }) => isClosed)).toEqual([false, false, true, false])
 })

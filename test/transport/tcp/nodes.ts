@@ -19,7 +19,7 @@ export const hello: Hello = {
   stream: 'control',
   from: 2,
   to: 1,
-  incarnation: 5,
+  instanceId: 5,
   cluster: 'test',
   host: '',
   port: 0,

@@ -1,0 +1,134 @@
+/**
+ * Decides which requests are refused at the two ends of a queue: when they arrive, and when they are about to start
+ * (docs/internals/overload.md). It needs only the throughput, and not whether the state machine, a disk or a link limits it.
+ *
+ * A request is never refused while it waits in between. The throughput is an estimate, and a single pause of the network can
+ * lower it. Applying it to the whole queue would then refuse most of a burst that has plenty of time to finish.
+ */
+
+import { overloadedError, type RefusedError } from '../../common/errors.ts'
+import type { Config } from '../runtime/config.ts'
+import type { RequestContext } from '../../common/waiters.ts'
+
+/** As in BBR's startup, the capacity is known once the best throughput has not risen by this factor for `steadyIntervals`. */
+const growthFactor = 1.25
+const steadyIntervals = 2
+/** The estimate is the best throughput in this many intervals, so that a pause does not lower it. */
+const maxSamples = 4
+/** A new request must fit with this margin, because the estimate is optimistic. */
+const arrivalMargin = 1.25
+/** The margin for starting a request. One that starts and then times out wastes capacity, and has an unknown outcome. */
+const startMargin = 1.5
+/** Requests exceed the capacity if this many arrive per completed one. Callers that wait for their responses never do. */
+const excessFactor = 1.1
+
+export class LoadShedder {
+  readonly #options: Config<'clock' | 'limits'>
+  /** The current interval, or `null` if no request has had to wait recently. */
+  #interval: { readonly startedAt: number; work: number; arrivals: number } | null = null
+  /** The work per millisecond in the latest intervals. */
+  #samples: readonly number[] = []
+  /** The work per millisecond, or `Infinity` while there is no estimate. */
+  #rate = Infinity
+  #saturatedAt = 0
+  #refusedAt = -Infinity
+  /** The time for which requests have been arriving faster than they complete. */
+  #excessMs = 0
+  /** Shared by the refusals of one interval, because creating an error is slow. */
+  #error: RefusedError | null = null
+
+  constructor(options: Config<'clock' | 'limits'>) {
+    this.#options = options
+  }
+
+  /**
+   * Records that a request has to wait for capacity. The throughput is measured only then: one client that waits for each
+   * response may complete 500 commands per second on a cluster that can do 100,000.
+   */
+  saturated(): void {
+    this.#saturatedAt = this.#options.clock.now()
+    this.#interval ??= { startedAt: this.#saturatedAt, work: 0, arrivals: 0 }
+  }
+
+  /** Records completed work. */
+  completed(work: number): void {
+    const interval = this.#interval
+    if (interval === null) return
+    const now = this.#options.clock.now()
+    const ms = now - interval.startedAt
+    interval.work += work
+    if (ms < this.#intervalMs) return
+    if (interval.startedAt - this.#saturatedAt > 2 * this.#intervalMs) return this.reset()
+    this.#interval = { startedAt: now, work: 0, arrivals: 0 }
+    this.#excessMs = interval.arrivals > excessFactor * interval.work ? this.#excessMs + this.#intervalMs : 0
+    this.#samples = [...this.#samples, interval.work / ms].slice(-maxSamples)
+    const best = Math.max(...this.#samples)
+    const isSteady = best < growthFactor * Math.max(0, ...this.#samples.slice(0, -steadyIntervals))
+    if (isSteady || this.#rate < Infinity) this.#rate = best
+    this.#error = null
+  }
+
+  /** Forgets the estimate. */
+  reset(): void {
+    this.#interval = null
+    this.#samples = []
+    this.#rate = Infinity
+    this.#excessMs = 0
+  }
+
+  /**
+   * Returns an error if a new request should not wait for the work `ahead` of it, or else `null`.
+   * @param queued - the part of `ahead` that counts toward `maxStandingQueue`
+   */
+  errorAtArrival(context: RequestContext, ahead: number, queued: number): RefusedError | null {
+    if (this.#interval === null) return null
+    this.#interval.arrivals++
+    // All earlier work is done, and the next may be much cheaper. After a refusal, however, the callers are about to retry.
+    if (ahead === 0 && this.#options.clock.now() - this.#refusedAt > 2 * this.#intervalMs) this.reset()
+    return this.#errorIfStanding(context, queued) ?? this.errorIfLate(context, arrivalMargin * ahead)
+  }
+
+  /**
+   * Returns an error if a request should not start, or else `null`.
+   *
+   * It always starts if nothing is running. Only completed work corrects the estimate. After a period of very slow requests,
+   * every later one would otherwise be refused, however fast it is.
+   * @param running - the work in progress
+   * @param joining - further work that is about to start
+   */
+  errorAtStart(context: RequestContext, running: number, joining = 0): RefusedError | null {
+    return running === 0 ? null : this.errorIfLate(context, startMargin * (running + joining))
+  }
+
+  /** Returns an error if the work `ahead` of a request is expected to last beyond its deadline, or else `null`. */
+  errorIfLate({ deadline }: RequestContext, ahead: number): RefusedError | null {
+    const waitMs = ahead / this.#rate
+    if (waitMs === 0) return null
+    const leftMs = deadline - this.#options.clock.now()
+    if (waitMs <= leftMs) return null
+    this.saturated()
+    this.#refusedAt = this.#saturatedAt
+    return (this.#error ??= overloadedError(
+      `The request cannot complete within its timeout, because it would wait about ${Math.ceil(waitMs)} ms for earlier ones, and has ${Math.max(0, Math.floor(leftMs))} ms left`,
+      Math.max(this.#intervalMs, waitMs - leftMs),
+    ))
+  }
+
+  /**
+   * A long queue absorbs a burst, but is of no use under a lasting overload, which only keeps it full (CoDel, RFC 8289). On a
+   * fast node it then holds so many objects that garbage collection takes most of the time, so a standing queue is kept short.
+   * An overload counts as a burst for half of a request's timeout, so that a caller can choose to wait through a long one.
+   */
+  #errorIfStanding({ timeoutMs }: RequestContext, queued: number): RefusedError | null {
+    const { maxStandingQueue, maxBacklogMs } = this.#options.limits
+    if (this.#excessMs < Math.max(maxBacklogMs, timeoutMs / 2) || queued < maxStandingQueue) return null
+    return (this.#error ??= overloadedError(
+      `Cannot accept the request, because requests have been arriving faster than they complete for ${this.#excessMs} ms`,
+      maxBacklogMs,
+    ))
+  }
+
+  get #intervalMs(): number {
+    return this.#options.limits.maxBacklogMs / 4
+  }
+}
