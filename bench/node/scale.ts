@@ -2,6 +2,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { UnavailableError } from '../../test/support/compile.ts'
+import { bundledScript } from '../build.ts'
 import { median } from '../statistics.ts'
 import {
   type Command,
@@ -13,7 +14,6 @@ import {
   WorkerError,
 } from '../worker.ts'
 import { Cluster } from './cluster.ts'
-import { bundledScript } from '../build.ts'
 import { parseStatus } from './protocol.ts'
 import { freeAddresses, withWorkspace } from './workspace.ts'
 

@@ -2,14 +2,13 @@
 
 import { MemStorage, type NodeId, type Random, type RaftOptions, seededRandom } from 'quorate'
 import { invariants } from 'quorate/testing'
-
 import { Elections } from './elections.ts'
 import { EventFeed, type Events } from './events.ts'
+import { ExpectationError } from './expect.ts'
 import { networkPublisher } from './network-events.ts'
-import { tracePublisher } from './trace-events.ts'
 import { Network } from './network.ts'
 import { DemoNode } from './node.ts'
-import { ExpectationError } from './expect.ts'
+import { tracePublisher } from './trace-events.ts'
 
 export interface ClusterOptions {
   /** The initial voters. */

@@ -1,12 +1,11 @@
 /** Steps shared by the scenarios: narration, checks, elections and writes. */
 
 import type { LogIndex, NodeId, Term } from 'quorate'
-
 import type { Cluster } from './cluster.ts'
 import { type Command, formatCommand } from './command.ts'
-import type { DemoNode } from './node.ts'
 import { ExpectationError, waitUntil } from './expect.ts'
 import { formatList, pluralize } from './format.ts'
+import type { DemoNode } from './node.ts'
 
 export class ScenarioContext {
   readonly cluster: Cluster

@@ -2,7 +2,6 @@
 
 import { EventEmitter } from 'eventemitter3'
 import type { ElectionReason, LogIndex, NodeId, PeerMessage, RoleName, Term, TraceEvent } from 'quorate'
-
 import type { LossReason } from './network.ts'
 
 /** Fields common to all events. `term` is the node's term at that tick. */

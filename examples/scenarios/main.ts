@@ -1,7 +1,6 @@
 /** Entry point of `npm run demo`. */
 
 import { styleText } from 'node:util'
-
 import { exitOnClosedPipe } from '../arguments.ts'
 import { runCli } from './cli.ts'
 import { scenarios } from './scenarios/index.ts'

@@ -1,7 +1,6 @@
 /** Converts network activity to cluster events. */
 
 import type { Entry, HeartbeatContext, NodeId, PeerMessage } from 'quorate'
-
 import type { EventFeed, EventBase } from './events.ts'
 import type { NetworkObserver } from './network.ts'
 

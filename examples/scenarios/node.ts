@@ -15,7 +15,6 @@ import {
   type Status,
   type TransferResult,
 } from 'quorate'
-
 import { type Command, encodeCommand } from './command.ts'
 import { KvStore } from './kv-store.ts'
 import { type Read, PendingReads } from './reads.ts'

@@ -1,7 +1,6 @@
 /** Tracks linearizable reads until the leader confirms them and the store catches up (thesis §6.4). */
 
 import type { DropReason, LogIndex, NodeId, ReadIndexResult, ReadState } from 'quorate'
-
 import type { KvStore } from './kv-store.ts'
 
 /** `result` is set when the read completes. If a message is lost, it stays `null` and the caller must retry. */

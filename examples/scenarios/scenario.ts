@@ -1,12 +1,11 @@
 /** The scenario interface and runner. */
 
 import { RaftError } from 'quorate'
-
 import { Cluster, type ClusterOptions } from './cluster.ts'
-import type { Events } from './events.ts'
-import type { DemoNode } from './node.ts'
 import { ScenarioContext } from './context.ts'
+import type { Events } from './events.ts'
 import { ExpectationError } from './expect.ts'
+import type { DemoNode } from './node.ts'
 import type { RealTimeContext } from './real-time.ts'
 
 /** A narrated script that checks its own outcome. */

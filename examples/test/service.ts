@@ -5,8 +5,8 @@ import { dirname, join, resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { build } from 'esbuild'
 import { expect, onTestFailed, onTestFinished } from 'vitest'
-import { TestProcess } from '../../test/support/processes.ts'
 import { freePorts } from '../../test/support/ports.ts'
+import { TestProcess } from '../../test/support/processes.ts'
 import { temporaryDirectory } from '../../test/support/temporary.ts'
 
 export const pollOptions = { timeout: 60_000, interval: 20 }

@@ -1,6 +1,7 @@
 /** The commands for a running cluster. */
 
 import { setTimeout } from 'node:timers/promises'
+import { describeUpgrade } from '../node/api/cluster-version.ts'
 import { isVoterCount } from '../node/api/members.ts'
 import type { MemberView } from '../server/admin-protocol.ts'
 import { saveBackup } from './backup-file.ts'
@@ -12,7 +13,6 @@ import { CommandError, toCommandError, usageError } from './errors.ts'
 import { formatStatus } from './status.ts'
 import { plural, style, table, wrap } from './terminal.ts'
 import { nextActivationOf } from './upgrade.ts'
-import { describeUpgrade } from '../node/api/cluster-version.ts'
 
 export const clusterCommands: Commands = {
   status: {

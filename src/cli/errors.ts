@@ -1,7 +1,7 @@
 /** Turns any error into one line and an exit code. */
 
-import { isRaftError } from '../core/errors.ts'
 import { withoutFix } from '../common/errors.ts'
+import { isRaftError } from '../core/errors.ts'
 import type { AdminFailure } from '../server/admin-protocol.ts'
 
 export const exitCodes = { success: 0, failure: 1, cannotRun: 2, interrupted: 130 } as const

@@ -1,6 +1,11 @@
 /** The commands that print the stored data of machines, from a running cluster or from a backup. */
 
 import { statSync } from 'node:fs'
+import { ChunkReader } from '../common/chunks.ts'
+import { parseValue } from '../common/codecs.ts'
+import { TimeSlice } from '../common/time-slice.ts'
+import { isRaftError } from '../core/errors.ts'
+import { isObject } from '../core/validate.ts'
 import {
   listTables,
   maxPageRows,
@@ -9,17 +14,12 @@ import {
   type StoredRow,
   type TableInfo,
 } from '../machines/data/rows.ts'
-import { readSnapshot, type StoredMachine } from '../machines/replica/snapshot.ts'
 import type { TableRange } from '../machines/data/table.ts'
-import { TimeSlice } from '../common/time-slice.ts'
 import { tableMarker } from '../machines/data/transaction.ts'
-import { isRaftError } from '../core/errors.ts'
-import { isObject } from '../core/validate.ts'
-import { parseValue } from '../common/codecs.ts'
+import { readSnapshot, type StoredMachine } from '../machines/replica/snapshot.ts'
 import { decodeBackup } from '../node/snapshots/backup-format.ts'
 import { initialMembership } from '../node/state/membership.ts'
 import { readHeader } from '../node/state/snapshot-format.ts'
-import { ChunkReader } from '../common/chunks.ts'
 import { readBackup } from './backup-file.ts'
 import { Client } from './client.ts'
 import { type Commands, connectionOptions, type Invocation, type OptionName } from './command.ts'

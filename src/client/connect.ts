@@ -1,18 +1,18 @@
 /** Connects a client to the members of a cluster over TCP. */
 
 import { hostname } from 'node:os'
-import { type Client, startClient } from './client.ts'
-import type { ClientTransport } from './member-connection.ts'
+import { systemClock, systemRandom } from '../common/clock.ts'
+import { createLog, type Logger } from '../common/logger.ts'
 import { OptionsError, redacted, unknownOptionError } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
 import type { Machines } from '../machines/api/definition.ts'
-import { createLog, type Logger } from '../common/logger.ts'
-import { systemClock, systemRandom } from '../common/clock.ts'
 import { addressesOf, isAddress, parseAddress } from '../transport/tcp/address.ts'
 import { dialMember } from '../transport/tcp/client-stream.ts'
 import { TransportContext } from '../transport/tcp/context.ts'
 import { checkName, checkSecure, resolveTcpOptions } from '../transport/tcp/options.ts'
 import { type TlsFiles, TlsLoader } from '../transport/tcp/tls-files.ts'
+import { type Client, startClient } from './client.ts'
+import type { ClientTransport } from './member-connection.ts'
 
 /** Options of {@link connect}. */
 export interface ConnectOptions<M extends Machines> {

@@ -1,9 +1,9 @@
 /** One connection of a client. It waits until its member is ready, and ends once the member no longer is. */
 
-import { parseValue } from '../common/codecs.ts'
-import { RefusedError } from '../common/errors.ts'
 import { type Deferred, deferred } from '../common/async.ts'
 import type { Clock } from '../common/clock.ts'
+import { parseValue } from '../common/codecs.ts'
+import { RefusedError } from '../common/errors.ts'
 import {
   type Channel,
   type ChannelError,

@@ -3,11 +3,11 @@
  * first that succeeds ends the rest. Each address is then retried by itself, so one that drops packets delays no other.
  */
 
-import type { Random } from '../core/random.ts'
-import { RefusedError, withoutFix } from '../common/errors.ts'
-import type { Log } from '../common/logger.ts'
 import { type Deferred, deferred, settlesWithin } from '../common/async.ts'
 import type { Clock } from '../common/clock.ts'
+import { RefusedError, withoutFix } from '../common/errors.ts'
+import type { Log } from '../common/logger.ts'
+import type { Random } from '../core/random.ts'
 import { type ClientTransport, electionGraceMs, MemberConnection } from './member-connection.ts'
 import type { ChannelError, MemberSource, MemberStatus } from './protocol.ts'
 

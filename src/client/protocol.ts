@@ -3,15 +3,6 @@
  * encoding of the default codec. The member responds to requests, and pushes its status and the events of watchers.
  */
 
-import {
-  argumentError,
-  describeCause,
-  isRaftError,
-  OptionsError,
-  RaftError,
-  UsageError,
-} from '../core/errors.ts'
-import { PositionError } from '../machines/api/errors.ts'
 import { parseValue, stringifyValue } from '../common/codecs.ts'
 import {
   CommandRejectedError,
@@ -23,6 +14,15 @@ import {
 } from '../common/errors.ts'
 import type { Health } from '../common/health.ts'
 import type { ClusterTime } from '../common/state-machine.ts'
+import {
+  argumentError,
+  describeCause,
+  isRaftError,
+  OptionsError,
+  RaftError,
+  UsageError,
+} from '../core/errors.ts'
+import { PositionError } from '../machines/api/errors.ts'
 import type { Consistency } from '../node/operations/node-calls.ts'
 import type { RequestId } from '../node/state/envelope.ts'
 import type { MemberProcess } from '../transport/tcp/member-process.ts'

@@ -1,11 +1,11 @@
 /** A watcher of a client. While its queue is full, it leaves the subscription, so that it delays no other watcher. */
 
+import type { Clock } from '../common/clock.ts'
+import { parseValue } from '../common/codecs.ts'
+import type { VersionRange } from '../common/version-range.ts'
 import { withoutBarrier, type Watched, type WatchOptions } from '../machines/api/watch.ts'
 import { WatchStream } from '../machines/watch/watch-stream.ts'
 import { checkWatchOptions } from '../machines/watch/watchers.ts'
-import { parseValue } from '../common/codecs.ts'
-import type { VersionRange } from '../common/version-range.ts'
-import type { Clock } from '../common/clock.ts'
 import type { Calls } from './calls.ts'
 import { eventWindow, type PushedEvent } from './protocol.ts'
 import type { Subscriber, Subscription } from './subscription.ts'

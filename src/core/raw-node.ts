@@ -1,6 +1,5 @@
 /** The public interface of the Raft core. */
 
-import { checkMessage } from './validate-message.ts'
 import {
   argumentError,
   asRaftError,
@@ -26,6 +25,7 @@ import { type Ready, ReadyCycle } from './ready.ts'
 import { type Status, statusOf } from './status.ts'
 import type { ConfChangeRefusal, DropReason, ElectionRefusal } from './trace.ts'
 import type { ConfChangeEntry, ConfChangeProposal, ConfState, LogIndex, NodeId, Term } from './types.ts'
+import { checkMessage } from './validate-message.ts'
 import { checkBoolean, checkBytes, checkId, copyConfChange } from './validate.ts'
 
 /** Result of {@link RawNode.propose}. Test `index`, `forwarded` or `dropped` to narrow it. */

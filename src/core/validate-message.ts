@@ -3,6 +3,7 @@
  * protocol code can assume that its input is well formed.
  */
 
+import { isMember } from './conf-state.ts'
 import { describeValue, MessageError } from './errors.ts'
 import type {
   Message,
@@ -17,7 +18,6 @@ import type {
   StorageResponse,
 } from './messages.ts'
 import { leaderOf, type Raft } from './raft/state.ts'
-import { isMember } from './conf-state.ts'
 import type { EntryId, Term } from './types.ts'
 import {
   validateEntryPayload,

@@ -1,15 +1,15 @@
 /** Gives the `quorate` command and clients access to the machines of a member, by their names and without their types. */
 
-import { argumentError, describeValue } from '../core/errors.ts'
 import { RefusedError } from '../common/errors.ts'
+import type { TimeSlice } from '../common/time-slice.ts'
 import type { VersionRange } from '../common/version-range.ts'
+import { argumentError, describeValue } from '../core/errors.ts'
+import type { CallDetails } from '../node/operations/node-calls.ts'
 import type { MachineHandle } from './api/call.ts'
 import { callMethod, type MachineCallOptions } from './api/client.ts'
 import { assertCaller, dataRefusal } from './replica/compatibility.ts'
 import type { Instance } from './replica/instance.ts'
 import type { MachineStatus } from './replica/status.ts'
-import type { TimeSlice } from '../common/time-slice.ts'
-import type { CallDetails } from '../node/operations/node-calls.ts'
 
 export interface MachineInfo {
   readonly name: string

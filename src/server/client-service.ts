@@ -1,14 +1,5 @@
 /** The member's side of the connection of a client. It trusts nothing that the client sends. */
 
-import { argumentError, describeCause, describeValue } from '../core/errors.ts'
-import { assertInteger } from '../core/validate.ts'
-import { findMigration, type MachineAccess } from '../machines/access.ts'
-import type { WatchOptions } from '../machines/api/watch.ts'
-import { parseValue, stringifyValue } from '../common/codecs.ts'
-import { overloadedError, withoutFix } from '../common/errors.ts'
-import type { StartedNode } from '../node/operations/start.ts'
-import type { RaftNode } from '../node/raft-node.ts'
-import type { VersionRange } from '../common/version-range.ts'
 import {
   type Channel,
   type ChannelListener,
@@ -24,6 +15,15 @@ import {
   type Request,
   resultError,
 } from '../client/protocol.ts'
+import { parseValue, stringifyValue } from '../common/codecs.ts'
+import { overloadedError, withoutFix } from '../common/errors.ts'
+import type { VersionRange } from '../common/version-range.ts'
+import { argumentError, describeCause, describeValue } from '../core/errors.ts'
+import { assertInteger } from '../core/validate.ts'
+import { findMigration, type MachineAccess } from '../machines/access.ts'
+import type { WatchOptions } from '../machines/api/watch.ts'
+import type { StartedNode } from '../node/operations/start.ts'
+import type { RaftNode } from '../node/raft-node.ts'
 import { EventPublisher } from './event-publisher.ts'
 
 export interface ServingMember {

@@ -2,9 +2,9 @@
 
 import { statfsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { withoutFix } from '../common/errors.ts'
 import { OptionsError, redacted } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
-import { withoutFix } from '../common/errors.ts'
 import { WalError } from '../storage/fs/wal-error.ts'
 import { type WalOptions, WalStorage } from '../storage/wal/index.ts'
 import { checkCluster, checkName } from '../transport/tcp/options.ts'

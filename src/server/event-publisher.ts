@@ -11,12 +11,12 @@ import {
   eventWindow,
   type Progress,
 } from '../client/protocol.ts'
+import { overloadedError } from '../common/errors.ts'
+import type { TimeSlice } from '../common/time-slice.ts'
+import type { WatchOptions } from '../machines/api/watch.ts'
 import { Cursor, type Feed } from '../machines/watch/cursor.ts'
 import type { StoredEvent } from '../machines/watch/history.ts'
-import type { TimeSlice } from '../common/time-slice.ts'
 import { checkWatchOptions } from '../machines/watch/watchers.ts'
-import type { WatchOptions } from '../machines/api/watch.ts'
-import { overloadedError } from '../common/errors.ts'
 
 const maxWatcherBytes = 32 * 2 ** 20
 const watcherOverhead = 512

@@ -2,15 +2,15 @@
 
 import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
-import { isRaftError, OptionsError, unknownOptionError, redacted } from '../core/errors.ts'
-import { memberIds } from '../core/conf-state.ts'
-import { isObject } from '../core/validate.ts'
 import { systemClock } from '../common/clock.ts'
+import { createLog, type Log } from '../common/logger.ts'
 import { isDurable } from '../common/state-machine.ts'
+import { memberIds } from '../core/conf-state.ts'
+import { isRaftError, OptionsError, unknownOptionError, redacted } from '../core/errors.ts'
+import { isObject } from '../core/validate.ts'
+import { nodeOptionNames, type RaftNodeOptions, resolveNodeOptions } from '../node/api/options.ts'
 import { isEmpty } from '../node/cluster/metadata.ts'
 import { finalConfState } from '../node/formation/sole-member.ts'
-import { createLog, type Log } from '../common/logger.ts'
-import { nodeOptionNames, type RaftNodeOptions, resolveNodeOptions } from '../node/api/options.ts'
 import type { Embedding } from '../node/operations/start.ts'
 import { RaftNode } from '../node/raft-node.ts'
 import { effectsOf } from '../node/state/effects.ts'
@@ -20,6 +20,7 @@ import { MemStorage } from '../storage/mem-storage.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
 import type { ClusterTransport } from '../transport/cluster-transport.ts'
 import { TcpTransport } from '../transport/tcp/tcp-transport.ts'
+import { TlsLoader } from '../transport/tcp/tls-files.ts'
 import { AdminService } from './admin-service.ts'
 import {
   type DirectoryOptions,
@@ -35,7 +36,6 @@ import { type NetworkOptions, tcpOptionNames, resolveAddresses } from './network
 import { MemberDirectory } from './repair.ts'
 import { serveClients } from './serve-clients.ts'
 import { watchDirectory } from './watch-directory.ts'
-import { TlsLoader } from '../transport/tcp/tls-files.ts'
 
 type NodeOptions = RaftNodeOptions<never, unknown, never, unknown>
 

@@ -12,6 +12,7 @@ import type {
   Term,
 } from '../core/types.ts'
 import { bootstrapBatch, type InitialMembership } from './bootstrap-batch.ts'
+import type { Storage, WriteBatch } from './storage.ts'
 import {
   checkBatch,
   checkCompact,
@@ -22,7 +23,6 @@ import {
   checkLocalSnapshot,
   type LogBounds,
 } from './validate.ts'
-import type { Storage, WriteBatch } from './storage.ts'
 
 /** Entry slots that stay allocated after compaction: enough for a typical snapshot interval. */
 const maxRetainedCapacity = 16_384

@@ -1,14 +1,14 @@
 /** The `quorate` command against nodes on real sockets. */
 
 import { readdirSync, statSync, truncateSync } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { stripVTControlCharacters } from 'node:util'
-import { writeFile } from 'node:fs/promises'
 import { restoreBackup } from 'quorate/node'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { decodeBackup, encodeBackup } from '../../src/node/snapshots/backup-format.ts'
 import { commands } from '../../src/cli/run.ts'
+import { decodeBackup, encodeBackup } from '../../src/node/snapshots/backup-format.ts'
 import { bootstrapCluster, counter, freeAddress, Member, type Node, untilMembers } from '../server/nodes.ts'
 import { type CommandOptions, quorate, runCommand } from '../support/command.ts'
 import { temporaryDirectory } from '../support/temporary.ts'

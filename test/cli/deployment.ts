@@ -2,8 +2,8 @@
 
 import { rmSync } from 'node:fs'
 import type { TransportMessage } from 'quorate'
-import { expect, onTestFinished, vi } from 'vitest'
 import type { ClusterTransport } from 'quorate/cluster'
+import { expect, onTestFinished, vi } from 'vitest'
 import { systemClock } from '../../src/common/clock.ts'
 import {
   counter,

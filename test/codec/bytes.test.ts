@@ -1,6 +1,6 @@
-import { describe, expect, test } from 'vitest'
-import { CodecError, decodeEntry, decodeMessage, encodeEntry, encodeMessage } from 'quorate/codec'
 import type { Entry, PeerMessage } from 'quorate'
+import { CodecError, decodeEntry, decodeMessage, encodeEntry, encodeMessage } from 'quorate/codec'
+import { describe, expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../src/codec/bytes.ts'
 import { entriesOf, entry } from '../support/entries.ts'
 

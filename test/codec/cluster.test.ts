@@ -1,6 +1,6 @@
-import { expect, test } from 'vitest'
 import type { PeerMessage } from 'quorate'
 import { MessageCodec, type MessageCodecOptions } from 'quorate/codec'
+import { expect, test } from 'vitest'
 import { Cluster } from '../support/cluster.ts'
 import { SafetyChecker } from '../support/safety.ts'
 

@@ -1,4 +1,3 @@
-import { describe, expect, test } from 'vitest'
 import {
   CodecError,
   decodeConfChange,
@@ -15,6 +14,7 @@ import {
   encodeMessage,
   encodeSnapshot,
 } from 'quorate/codec'
+import { describe, expect, test } from 'vitest'
 import { bytes } from '../support/entries.ts'
 import { canonical, jointChange, snapshot, nonCanonical } from './etcd-expected.ts'
 import { goldenLines, hex, unhex } from './helpers.ts'

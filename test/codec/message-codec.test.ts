@@ -1,6 +1,6 @@
-import { describe, expect, test } from 'vitest'
 import { OptionsError, type PeerMessage } from 'quorate'
 import { CodecError, decodeMessage, encodeMessage, MessageCodec } from 'quorate/codec'
+import { describe, expect, test } from 'vitest'
 import { difference } from '../../src/testing/assert.ts'
 import { everyMessage } from '../../src/testing/transport-suite/messages.ts'
 

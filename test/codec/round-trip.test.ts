@@ -1,8 +1,6 @@
 import { deepStrictEqual } from 'node:assert'
 import fc from 'fast-check'
 import type { PeerMessage } from 'quorate'
-import { describe, expect, test } from 'vitest'
-import { entrySize } from '../../src/core/entry-size.ts'
 import {
   decodeConfChange,
   decodeConfChangeV2,
@@ -18,6 +16,8 @@ import {
   encodeMessage,
   encodeSnapshot,
 } from 'quorate/codec'
+import { describe, expect, test } from 'vitest'
+import { entrySize } from '../../src/core/entry-size.ts'
 import { everyMessage } from '../../src/testing/transport-suite/messages.ts'
 import { anyConfState, anyEntry, anyHardState, anyMessage, anySnapshot } from './arbitrary.ts'
 

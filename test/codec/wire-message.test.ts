@@ -1,4 +1,3 @@
-import { describe, expect, test } from 'vitest'
 import {
   CodecError,
   decodeConfState,
@@ -7,6 +6,7 @@ import {
   decodeMessage,
   encodeEntry,
 } from 'quorate/codec'
+import { describe, expect, test } from 'vitest'
 import { padVarint, unhex, varint } from './helpers.ts'
 
 describe('varints', () => {

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { afterAll, expect } from 'vitest'
-import { clusterTest, ListMachine } from '../support/node-cluster.ts'
 import { range } from '../node/helpers.ts'
+import { clusterTest, ListMachine } from '../support/node-cluster.ts'
 
 const requests = new AsyncLocalStorage<string>()
 

@@ -2,8 +2,8 @@ import { MemNetwork, MemStorage, MemTransport } from 'quorate'
 import { RaftNode } from 'quorate/cluster'
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../src/common/clock.ts'
-import { ListMachine } from '../support/node-cluster.ts'
 import { fill } from '../node/helpers.ts'
+import { ListMachine } from '../support/node-cluster.ts'
 
 test('with the system clock, the event loop runs between slow commands', async () => {
   const stateMachine = new ListMachine()

@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events'
 import { expect } from 'vitest'
-import { clusterTest } from '../support/node-cluster.ts'
 import { outcomeOf, range, rejectionOf, track } from '../node/helpers.ts'
+import { clusterTest } from '../support/node-cluster.ts'
 
 clusterTest('requests that share a signal share one listener, and are all aborted', async (cluster) => {
   const node = await cluster.bootstrap(1)

@@ -4,7 +4,6 @@ import { cpSync, createReadStream, readdirSync, readFileSync, statSync } from 'n
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { gunzipSync } from 'node:zlib'
-
 import { decodeMessage, encodeMessage } from 'quorate/codec'
 import { inspectLog, openNode, recoverCluster, restoreBackup } from 'quorate/node'
 import { WalStorage } from 'quorate/wal'

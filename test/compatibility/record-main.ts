@@ -22,12 +22,12 @@ import { encodeEnvelope, packEntries } from '../../src/node/state/envelope.ts'
 import { dialMember } from '../../src/transport/tcp/client-stream.ts'
 import { TransportContext } from '../../src/transport/tcp/context.ts'
 import { resolveTcpOptions } from '../../src/transport/tcp/options.ts'
+import { sessionCommand } from '../node/sessions.ts'
 import { quorate } from '../support/command.ts'
 import { freePorts } from '../support/ports.ts'
 import { TcpProxy } from '../support/tcp-proxy.ts'
 import { commonOptions, type Connection, list, machines, migratedMachines } from './application.ts'
 import { operations } from './operations.ts'
-import { sessionCommand } from '../node/sessions.ts'
 
 const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
 const folder = fileURLToPath(new URL(`fixtures/${process.argv[2] ?? version}`, import.meta.url))

@@ -1,6 +1,5 @@
 import { MemStorage, OptionsError, RawNode } from 'quorate'
 import { expect, test } from 'vitest'
-
 import { deviationsOf, etcdCompat } from '../../src/core/deviations.ts'
 
 test('every deviation is enabled by default and disabled by etcdCompat', () => {

@@ -2,8 +2,8 @@ import { runInNewContext } from 'node:vm'
 import { type ConfChange, type ConfChangeEntry, LogLostError, MemStorage, RawNode } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { bytes, confState, entriesOf } from '../support/entries.ts'
-import { message } from '../support/messages.ts'
 import { catchError } from '../support/invalid-input.ts'
+import { message } from '../support/messages.ts'
 import { TestNode } from '../support/test-node.ts'
 
 const addNode = (nodeId: number): ConfChange => ({ version: 1, type: 'AddNode', nodeId, context: null })

@@ -2,11 +2,11 @@
 
 import { type LogReader, MemStorage, RawNode, StorageError } from 'quorate'
 import { describe, expect, test } from 'vitest'
-import { bytes, confState, entriesOf, entry, snapshotAt } from '../support/entries.ts'
 import { emptyConfState } from '../../src/core/conf-state.ts'
+import { bytes, confState, entriesOf, entry, snapshotAt } from '../support/entries.ts'
 import { faultyReader, readerOf } from '../support/faulty-storage.ts'
-import { message, rejection } from '../support/messages.ts'
 import { catchError } from '../support/invalid-input.ts'
+import { message, rejection } from '../support/messages.ts'
 import { TestNode } from '../support/test-node.ts'
 
 type Method = keyof LogReader

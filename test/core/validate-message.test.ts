@@ -2,8 +2,8 @@ import { MemStorage, type Message, MessageError } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { describeValue } from '../../src/core/errors.ts'
 import { bytes, confState, entry, snapshotAt } from '../support/entries.ts'
-import { message, messageTypes, rejection } from '../support/messages.ts'
 import { catchError, expectRejected, type InvalidCall } from '../support/invalid-input.ts'
+import { message, messageTypes, rejection } from '../support/messages.ts'
 import { TestNode } from '../support/test-node.ts'
 
 describe('valid messages', () => {

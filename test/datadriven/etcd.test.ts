@@ -7,7 +7,6 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-
 import { allDeviations, onlyDeviations } from '../../src/core/deviations.ts'
 import { parseScript } from '../../tools/etcd/conformance/datadriven.ts'
 import { commandNames, interactionHandler } from '../../tools/etcd/conformance/interaction-commands.ts'

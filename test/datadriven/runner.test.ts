@@ -4,7 +4,6 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
-
 import { withDeviations } from '../../src/core/deviations.ts'
 import { nodeOptionNames } from '../../tools/etcd/conformance/add-nodes.ts'
 import {

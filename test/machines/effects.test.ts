@@ -3,9 +3,9 @@ import { CommandRejectedError } from 'quorate/cluster'
 import { defineMachine, map, table, type MachineNode } from 'quorate/machines'
 import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
+import { inNewSession } from '../node/sessions.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { accessOf, running, shortTimeouts, start } from './cluster.ts'
-import { inNewSession } from '../node/sessions.ts'
 
 function release(fee: number, initial = 0) {
   return {

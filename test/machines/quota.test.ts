@@ -7,8 +7,8 @@ import { MachineSet } from '../../src/machines/machine-set.ts'
 import { History } from '../../src/machines/watch/history.ts'
 import { defaultMaxDataBytes } from '../../src/server/heap.ts'
 import { connectTo } from '../client/cluster.ts'
-import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { retainedBytes } from '../support/gc.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { accessOf, running, start } from './cluster.ts'
 
 type State = { rows: Table<string> }

@@ -1,10 +1,10 @@
 /** Scenarios and assertions that several RaftNode test files share. */
 
 import type { NodeId, TransportMessage } from 'quorate'
+import { deferred } from '../../src/common/async.ts'
 import { encodeRequest } from '../../src/node/cluster/request-envelope.ts'
 import type { RpcRequest } from '../../src/node/cluster/rpc.ts'
 import { encodeEnvelope } from '../../src/node/state/envelope.ts'
-import { deferred } from '../../src/common/async.ts'
 import { type Host, ListMachine, type NodeCluster, type TestNode } from '../support/node-cluster.ts'
 
 /** Returns `[0, 1, ..., length - 1]`. */

@@ -25,8 +25,8 @@ import type {
 } from 'quorate'
 import { type ClusterTransport, RaftNode, type StateMachine } from 'quorate/cluster'
 import { openNode } from 'quorate/node'
-import type { ProgressState } from '../../src/core/tracker/progress.ts'
 import type { Role } from '../../src/core/raft/role.ts'
+import type { ProgressState } from '../../src/core/tracker/progress.ts'
 
 declare const term: Term
 declare const index: LogIndex

@@ -21,9 +21,9 @@ import {
 import { invariants } from 'quorate/testing'
 import { WalStorage } from 'quorate/wal'
 import { test, vi } from 'vitest'
-import type { FileSystem } from '../../src/storage/fs/file-system.ts'
 import { decodeRequest } from '../../src/node/cluster/request-envelope.ts'
 import type { RpcRequest } from '../../src/node/cluster/rpc.ts'
+import type { FileSystem } from '../../src/storage/fs/file-system.ts'
 import { SimulatedFileSystem } from '../../tools/sim/common/env/file-system.ts'
 import { type VirtualClock, VirtualTime } from '../../tools/sim/common/env/virtual-clock.ts'
 

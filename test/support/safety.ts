@@ -4,8 +4,8 @@
  */
 
 import type { Entry, LogIndex, NodeId, PeerMessage, RoleName, Snapshot, Term, TraceEvent } from 'quorate'
-import { type Observer, type Server, snapshotCommands } from './server.ts'
 import { text } from './entries.ts'
+import { type Observer, type Server, snapshotCommands } from './server.ts'
 
 /** The term and content of the entry at one index. */
 interface EntrySummary {

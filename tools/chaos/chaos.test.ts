@@ -1,8 +1,8 @@
 import type { AddressInfo } from 'node:net'
 import { fastify } from 'fastify'
 import { seededRandom } from 'quorate'
-import { checkLinearizability } from './linearizability/index.ts'
 import { expect, onTestFinished, test } from 'vitest'
+import { checkLinearizability } from './linearizability/index.ts'
 import { passed } from './run.ts'
 import { Workload } from './workload.ts'
 

@@ -2,7 +2,6 @@
 
 import { fork } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
-import { createProgram, integerArg, seedArg } from '../../examples/arguments.ts'
 import {
   basePortOption,
   electionOption,
@@ -13,6 +12,7 @@ import {
   type TimingOptions,
 } from '../../examples/apps/kv/cli/options.ts'
 import { runProgram } from '../../examples/apps/kv/cli/program.ts'
+import { createProgram, integerArg, seedArg } from '../../examples/arguments.ts'
 import { freeBasePort } from '../../test/support/ports.ts'
 import { Kv } from './kv.ts'
 import { membersFlag, type SetLinks } from './proxy.ts'

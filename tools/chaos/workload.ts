@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Consistency } from 'quorate/cluster'
-import { HistoryRecorder } from './linearizability/index.ts'
 import type { Address } from '../../examples/apps/kv/address.ts'
 import {
   keyPath,
@@ -9,6 +8,7 @@ import {
   NodeClient,
   NoResponseError,
 } from '../../examples/apps/kv/client.ts'
+import { HistoryRecorder } from './linearizability/index.ts'
 
 /** Keys are retired after this many operations, which bounds the linearizability search. */
 const operationsPerKey = 300

@@ -3,9 +3,9 @@
 import { availableParallelism } from 'node:os'
 import { Option } from 'commander'
 import { createProgram, integerArg, seedArg } from '../../examples/arguments.ts'
-import { machineKinds } from './node/config.ts'
 import { minSeedsForCoverage, missingCoverage, type SeedOptions } from './batch.ts'
 import { failureLines } from './failure.ts'
+import { machineKinds } from './node/config.ts'
 import { type BatchOptions, runAll } from './pool.ts'
 import { reportLines } from './report.ts'
 

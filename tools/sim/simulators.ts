@@ -1,16 +1,16 @@
 /** A common interface to the simulators. */
 
-import * as fullStackConfig from './node/config.ts'
-import { builtInApplication } from './node/counters.ts'
-import { requiredCoverage as nodeCoverage } from './node/coverage.ts'
-import * as fullStack from './node/run.ts'
-import { sharesOf } from './node/shares.ts'
 import { nodeExemptions, rawNodeExemptions } from './common/exemptions.ts'
 import { randomConfig } from './core/config.ts'
 import { requiredCoverage } from './core/coverage.ts'
 import { faultKinds } from './core/faults/faults.ts'
 import { shrink } from './core/shrink.ts'
 import { simulateRawNode } from './core/simulate.ts'
+import * as fullStackConfig from './node/config.ts'
+import { builtInApplication } from './node/counters.ts'
+import { requiredCoverage as nodeCoverage } from './node/coverage.ts'
+import * as fullStack from './node/run.ts'
+import { sharesOf } from './node/shares.ts'
 
 export type SimulatorName = 'nodes' | 'raw-node'
 

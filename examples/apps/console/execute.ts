@@ -1,8 +1,8 @@
 /** Executes and completes input lines. */
 
 import { InputError, type CommandResult } from './command.ts'
-import { commands } from './commands/index.ts'
 import { findCommand } from './commands/help.ts'
+import { commands } from './commands/index.ts'
 import { splitCommands } from './quoting.ts'
 import type { Session } from './session.ts'
 

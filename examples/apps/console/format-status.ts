@@ -1,12 +1,11 @@
 /** The output of the `status` command. */
 
 import type { Entry, NodeId } from 'quorate'
-
 import type { Cluster } from '../../scenarios/cluster.ts'
 import { formatCommand } from '../../scenarios/command.ts'
-import { formatEntry } from '../../scenarios/trace-events.ts'
 import { formatNodes, formatTable } from '../../scenarios/format.ts'
 import type { DemoNode } from '../../scenarios/node.ts'
+import { formatEntry } from '../../scenarios/trace-events.ts'
 import type { Session } from './session.ts'
 
 const maxEntries = 4

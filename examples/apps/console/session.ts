@@ -1,5 +1,4 @@
 import type { NodeId } from 'quorate'
-
 import { Cluster } from '../../scenarios/cluster.ts'
 import type { ClusterEvent } from '../../scenarios/events.ts'
 import { formatEvent, type PrintableType, printableTypes } from './format-event.ts'

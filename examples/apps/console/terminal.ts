@@ -2,7 +2,6 @@
 
 import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
-
 import { InputError } from './command.ts'
 import { complete, execute } from './execute.ts'
 import type { Session } from './session.ts'

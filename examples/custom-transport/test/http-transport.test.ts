@@ -3,12 +3,12 @@ import { MemStorage, type NodeId, type TransportMessage } from 'quorate'
 import { RaftNode } from 'quorate/cluster'
 import { transportSuite } from 'quorate/testing'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { freePorts } from '../../../test/support/ports.ts'
+import { runExample } from '../../../test/support/processes.ts'
+import { Recorder, until } from '../../../test/support/recorder.ts'
 import { Credential } from '../credential.ts'
 import { HttpTransport, type HttpTransportOptions } from '../http-transport.ts'
 import { fromJson, toJson } from '../json-message.ts'
-import { freePorts } from '../../../test/support/ports.ts'
-import { Recorder, until } from '../../../test/support/recorder.ts'
-import { runExample } from '../../../test/support/processes.ts'
 
 async function freeAddresses(count: number): Promise<string[]> {
   return (await freePorts(count)).map((port) => `127.0.0.1:${port}`)

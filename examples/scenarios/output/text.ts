@@ -1,8 +1,8 @@
 /** The default output: numbered steps, the final state of each node, and the result. */
 
+import { pluralize, formatTable } from '../format.ts'
 import type { DemoNode } from '../node.ts'
 import type { Output, ScenarioResult } from '../scenario.ts'
-import { pluralize, formatTable } from '../format.ts'
 
 /** Writes one line. */
 export type Write = (line: string) => void

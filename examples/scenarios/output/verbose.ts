@@ -1,11 +1,10 @@
 /** The `--verbose` output: the default output, interleaved with every trace and message event. */
 
 import type { NodeId, RoleName, Term } from 'quorate'
-
 import type { Events } from '../events.ts'
 import type { Output } from '../scenario.ts'
-import { type Colorize, textOutput, type Write } from './text.ts'
 import { formatTrace } from './format-trace.ts'
+import { type Colorize, textOutput, type Write } from './text.ts'
 
 /** Logs lines such as `[node 2][term 3][follower] election timeout, becoming candidate`. */
 export function verboseOutput(write: Write, colorize: Colorize): Output {

@@ -1,7 +1,7 @@
 /** An election (§5.2) and one replicated write (§5.3). */
 
-import type { Scenario } from '../scenario.ts'
 import { pluralize } from '../format.ts'
+import type { Scenario } from '../scenario.ts'
 
 export const basic: Scenario = {
   name: 'basic',

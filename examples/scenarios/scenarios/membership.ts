@@ -1,12 +1,11 @@
 /** A running cluster grows and replaces a member through joint consensus (thesis §4.3). */
 
 import type { ConfChangeSingle, LogIndex, NodeId } from 'quorate'
-
-import type { DemoNode } from '../node.ts'
-import { ExpectationError, waitUntil } from '../expect.ts'
-import type { Scenario } from '../scenario.ts'
 import type { ScenarioContext } from '../context.ts'
+import { ExpectationError, waitUntil } from '../expect.ts'
 import { formatList, formatNodes } from '../format.ts'
+import type { DemoNode } from '../node.ts'
+import type { Scenario } from '../scenario.ts'
 
 export const membership: Scenario = {
   name: 'membership',

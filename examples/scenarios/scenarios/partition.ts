@@ -1,8 +1,8 @@
 /** During a partition, only the side with a majority commits entries (§5.4). */
 
 import { waitUntil } from '../expect.ts'
-import type { Scenario } from '../scenario.ts'
 import { pluralize, formatNodes } from '../format.ts'
+import type { Scenario } from '../scenario.ts'
 
 export const partition: Scenario = {
   name: 'partition',

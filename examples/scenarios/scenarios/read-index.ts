@@ -1,10 +1,10 @@
 /** ReadIndex serves linearizable reads without appending to the log (thesis §6.4). */
 
-import type { DemoNode } from '../node.ts'
+import type { ScenarioContext } from '../context.ts'
 import { waitUntil } from '../expect.ts'
+import type { DemoNode } from '../node.ts'
 import type { Read } from '../reads.ts'
 import type { Scenario } from '../scenario.ts'
-import type { ScenarioContext } from '../context.ts'
 
 export const readIndex: Scenario = {
   name: 'read-index',

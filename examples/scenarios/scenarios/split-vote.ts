@@ -2,8 +2,8 @@
 
 import type { Cluster } from '../cluster.ts'
 import { waitUntil } from '../expect.ts'
-import type { Scenario } from '../scenario.ts'
 import { formatList, formatNodes } from '../format.ts'
+import type { Scenario } from '../scenario.ts'
 
 export const splitVote: Scenario = {
   name: 'split-vote',

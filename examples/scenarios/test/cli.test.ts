@@ -1,17 +1,15 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-
 import { afterAll, beforeAll, expect, test } from 'vitest'
-
+import { runExample, TestProcess } from '../../../test/support/processes.ts'
+import { bundle } from '../../../tools/bundle.ts'
 import { runCli } from '../cli.ts'
 import { eventTypes } from '../events.ts'
 import { waitUntil } from '../expect.ts'
+import { textOutput } from '../output/text.ts'
 import { runScenario, type Scenario } from '../scenario.ts'
 import { scenarios } from '../scenarios/index.ts'
-import { textOutput } from '../output/text.ts'
-import { bundle } from '../../../tools/bundle.ts'
-import { runExample, TestProcess } from '../../../test/support/processes.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-scenarios-'))
 const main = join(folder, 'scenarios.mjs')

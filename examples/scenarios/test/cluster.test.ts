@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest'
-
 import { Cluster } from '../cluster.ts'
 import { waitUntil } from '../expect.ts'
 

@@ -3,9 +3,9 @@
  * consensus (thesis §4.3).
  */
 
+import { canonicalConfState, emptyConfState, isJoint, isMember } from '../conf-state.ts'
 import { ConfChangeError } from '../errors.ts'
 import type { ConfChange, ConfChangeSingle, ConfState, NodeId } from '../types.ts'
-import { canonicalConfState, emptyConfState, isJoint, isMember } from '../conf-state.ts'
 
 /** The result of a configuration change. */
 export interface ConfigStep {

@@ -6,6 +6,7 @@
  * `applying` is the last index returned in `Ready.committedEntries`; `applied` is the last one reported as applied.
  */
 
+import { countWithin } from '../entry-size.ts'
 import { invariant, InvariantError } from '../errors.ts'
 import {
   type ByteCount,
@@ -18,7 +19,6 @@ import {
   type Term,
 } from '../types.ts'
 import { CheckedReader, invalidStorageResult } from './checked-reader.ts'
-import { countWithin } from '../entry-size.ts'
 import type { LogReader } from './log-reader.ts'
 import { Unstable } from './unstable.ts'
 

@@ -6,6 +6,8 @@
  *     entries        4 5 6 7      offset = 4, offsetInProgress = 6: the writes of 4 and 5 are in flight
  */
 
+import { EntryList } from '../entry-list.ts'
+import { countWithin } from '../entry-size.ts'
 import { invariant } from '../errors.ts'
 import {
   type ByteCount,
@@ -16,8 +18,6 @@ import {
   type Snapshot,
   type Term,
 } from '../types.ts'
-import { EntryList } from '../entry-list.ts'
-import { countWithin } from '../entry-size.ts'
 
 /** Enough capacity for a typical Ready. */
 const maxSpareSlots = 1024

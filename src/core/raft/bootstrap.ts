@@ -2,10 +2,10 @@
 
 import { UsageError } from '../errors.ts'
 import type { ConfChangeEntry, NodeId } from '../types.ts'
+import { commitTo } from './commit.ts'
 import { applyConfChange } from './membership.ts'
 import { type Raft, trace } from './state.ts'
 import { becomeFollower } from './transitions.ts'
-import { commitTo } from './commit.ts'
 
 /** An initial voter, as passed to `RawNode.bootstrap`. */
 export interface BootstrapPeer {

@@ -1,13 +1,13 @@
 /** Leader election: campaigning, pre-vote and voting (§5.2, §5.4.1, thesis §9.6). */
 
+import { isVoter, voterIds } from '../conf-state.ts'
 import type { MsgPreVote, MsgPreVoteResp, MsgVote, MsgVoteResp } from '../messages.ts'
 import { jointVote } from '../quorum/joint.ts'
 import type { VoteResult } from '../quorum/majority.ts'
-import { isVoter, voterIds } from '../conf-state.ts'
-import { hasIndexesFor } from './proposal.ts'
-import { committedEntry } from './commit-by-vote.ts'
 import type { ElectionReason, ElectionRefusal, VoteRejectReason } from '../trace.ts'
 import type { EntryId, NodeId, Term } from '../types.ts'
+import { committedEntry } from './commit-by-vote.ts'
+import { hasIndexesFor } from './proposal.ts'
 import type { Candidate, PreCandidate } from './role.ts'
 import { leaderOf, type Raft, trace } from './state.ts'
 import { becomeCandidate, becomePreCandidate } from './transitions.ts'

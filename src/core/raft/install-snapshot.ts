@@ -1,7 +1,7 @@
 /** The follower's side of snapshot transfer (§7). */
 
-import type { MsgSnap } from '../messages.ts'
 import { isMember } from '../conf-state.ts'
+import type { MsgSnap } from '../messages.ts'
 import type { Snapshot } from '../types.ts'
 import { acknowledge } from './append-entries.ts'
 import { commitTo } from './commit.ts'

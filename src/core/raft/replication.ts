@@ -1,9 +1,9 @@
 /** The leader's side of log replication (§5.3). */
 
 import { payloadsSize } from '../entry-size.ts'
-import { emptyArray, type LogIndex } from '../types.ts'
 import type { MsgAppResp, MsgAppRespAccept, MsgAppRespReject } from '../messages.ts'
 import type { Progress } from '../tracker/progress.ts'
+import { emptyArray, type LogIndex } from '../types.ts'
 import { acknowledge } from './append-entries.ts'
 import { maybeCommit } from './commit.ts'
 import { resumeReadsAfterCommit } from './read-index.ts'

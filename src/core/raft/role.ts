@@ -4,8 +4,8 @@
  */
 
 import type { MsgPreVote, MsgVote, PeerMessage } from '../messages.ts'
-import type { ProgressMap } from '../tracker/progress-map.ts'
 import type { ElectionReason } from '../trace.ts'
+import type { ProgressMap } from '../tracker/progress-map.ts'
 import type { ByteCount, LogIndex, NodeId } from '../types.ts'
 import type { ReadOnly } from './read-only.ts'
 

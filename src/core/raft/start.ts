@@ -1,12 +1,12 @@
 /** Builds a node's initial state from its options and storage, on first start and on restart (figure 2). */
 
+import { canonicalConfState } from '../conf-state.ts'
 import { changeConfig } from '../confchange/changer.ts'
 import { ConfChangeError, OptionsError } from '../errors.ts'
 import { invalidStorageResult } from '../log/checked-reader.ts'
 import type { StoredConfState } from '../log/log-reader.ts'
 import { RaftLog } from '../log/raft-log.ts'
 import type { ResolvedRaftOptions } from '../options.ts'
-import { canonicalConfState } from '../conf-state.ts'
 import type { ConfState, HardState, LogIndex, Term } from '../types.ts'
 import { Outbox } from './outbox.ts'
 import type { Raft } from './state.ts'

@@ -3,8 +3,8 @@
  * records completed writes and applied entries.
  */
 
-import { LogLostError } from '../errors.ts'
 import { payloadsSize, entriesSize } from '../entry-size.ts'
+import { LogLostError } from '../errors.ts'
 import type {
   MsgPreVote,
   MsgPreVoteResp,
@@ -18,9 +18,9 @@ import type { EntryId, Snapshot, Term } from '../types.ts'
 import { respondToStaleLeader } from './append-entries.ts'
 import { stepCandidate } from './candidate.ts'
 import { learnCommitted } from './commit-by-vote.ts'
-import { leaderImpliedBy } from './heartbeat.ts'
 import { handleVoteRequest, rejectVote } from './election.ts'
 import { stepFollower } from './follower.ts'
+import { leaderImpliedBy } from './heartbeat.ts'
 import { stepLeader } from './leader.ts'
 import { appliedTo, installConfig } from './membership.ts'
 import { leaderOf, type Raft, trace } from './state.ts'

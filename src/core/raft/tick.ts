@@ -1,7 +1,7 @@
 /** The logical clock, which drives all timeouts of the core. */
 
-import { broadcastHeartbeat } from './heartbeat.ts'
 import { hup, isPromotable, requestVotes } from './election.ts'
+import { broadcastHeartbeat } from './heartbeat.ts'
 import { maybeLeaveJoint } from './membership.ts'
 import type { Candidate, Leader } from './role.ts'
 import { type Raft, trace } from './state.ts'

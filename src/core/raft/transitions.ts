@@ -1,8 +1,8 @@
 /** Role transitions (§5.1, figure 4). Only this module assigns `raft.role`. It sends no messages. */
 
 import { invariant, InvariantError } from '../errors.ts'
-import { ProgressMap } from '../tracker/progress-map.ts'
 import type { ElectionReason } from '../trace.ts'
+import { ProgressMap } from '../tracker/progress-map.ts'
 import type { NodeId, Term } from '../types.ts'
 import { ReadOnly } from './read-only.ts'
 import type { Leader, Role } from './role.ts'

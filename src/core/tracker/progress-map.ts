@@ -1,8 +1,8 @@
 /** Tracks the progress of all members on the leader, and computes quorums over it. */
 
+import { memberIds } from '../conf-state.ts'
 import { type JointConfig, jointIndex } from '../quorum/joint.ts'
 import { type ConfState, emptyArray, type LogIndex, type NodeId } from '../types.ts'
-import { memberIds } from '../conf-state.ts'
 import { type InflightLimits, Progress } from './progress.ts'
 
 /** One {@link Progress} per member of the configuration. */

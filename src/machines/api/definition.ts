@@ -1,16 +1,16 @@
 /** The definition of a machine, and the types that are inferred from it. */
 
-import { OptionsError } from '../../core/errors.ts'
-import { assertInteger, assertKnownOptions, isObject } from '../../core/validate.ts'
 import type { ApplyContext } from '../../common/state-machine.ts'
 import { assertMigrationKey } from '../../common/version-range.ts'
+import { OptionsError } from '../../core/errors.ts'
+import { assertInteger, assertKnownOptions, isObject } from '../../core/validate.ts'
+import type { TimerOptions } from '../data/timers.ts'
 import type { ClientContext, MachineClient } from './client.ts'
 import type { CallerSignatures, DeepReadonly, SchemasFor, HandlersFor } from './handler-types.ts'
-import type { HistoryOptions } from './watch.ts'
 import { type AnyMigration, functionsOf, type Migration } from './migration.ts'
 import { assertSchema, type MachineSchemas } from './schema.ts'
 import { assertSynchronous } from './synchronous.ts'
-import type { TimerOptions } from '../data/timers.ts'
+import type { HistoryOptions } from './watch.ts'
 
 /** The first argument of a command and of a timer handler. */
 export interface CommandContext<State, Event = unknown> extends ApplyContext {

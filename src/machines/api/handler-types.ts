@@ -1,7 +1,7 @@
 /** The types that check the handlers of a machine, and connect them to their schemas. They have no code. */
 
-import type { StandardSchema } from './schema.ts'
 import type { ReadonlyTable, Table } from '../data/table.ts'
+import type { StandardSchema } from './schema.ts'
 
 type Leaf = string | number | bigint | boolean | Date | Uint8Array | Error
 

@@ -2,8 +2,8 @@
 
 import type { ClientContext, CommonMethods } from '../api/client.ts'
 import { PositionError } from '../api/errors.ts'
-import type { TableRange } from '../data/table.ts'
 import { withoutBarrier } from '../api/watch.ts'
+import type { TableRange } from '../data/table.ts'
 import type { MapChange, MapPage } from './map-types.ts'
 import { abortSignal, boolean, checkOptions, string } from './schemas.ts'
 import { retry } from './waiting.ts'

@@ -1,7 +1,7 @@
 /** Computes the slots of a schedule, and the next step of a job. */
 
-import { OptionsError } from '../../core/errors.ts'
 import type { ClusterTime } from '../../common/state-machine.ts'
+import { OptionsError } from '../../core/errors.ts'
 import { isAhead, type Job, lastSlotOf, type Schedule, type SlotRecord, type Step } from './job-table.ts'
 
 /** A source of slots. A `Cron` of the croner package is one. */

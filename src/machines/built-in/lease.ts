@@ -1,7 +1,7 @@
 /** The requester's part of a lock: it waits for its turn, renews its lease, and notices when it may have lost the lock. */
 
-import { UsageError } from '../../core/errors.ts'
 import { RefusedError } from '../../common/errors.ts'
+import { UsageError } from '../../core/errors.ts'
 import type { ClientContext, MachineClient } from '../api/client.ts'
 import { LockLostError } from '../api/errors.ts'
 import type { LockEvents } from './lock-events.ts'

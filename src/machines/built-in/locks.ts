@@ -3,6 +3,7 @@
 import { UsageError } from '../../core/errors.ts'
 import { defineMachine, type Machine } from '../api/definition.ts'
 import { acquire, type HeldLock, type Lock } from './lease.ts'
+import { LockEvents } from './lock-events.ts'
 import {
   createLockTable,
   expireLease,
@@ -13,7 +14,6 @@ import {
   type Claim,
   type RequestPage,
 } from './lock-table.ts'
-import { LockEvents } from './lock-events.ts'
 import { RequestOrder } from './request-order.ts'
 import {
   abortSignal,

@@ -1,9 +1,9 @@
 /** Tables, as commands and queries see them. */
 
-import { argumentError } from '../../core/errors.ts'
-import { assertInteger, assertKnownOptions, checkBoolean, isObject } from '../../core/validate.ts'
 import { parseValue, stringifyRow } from '../../common/codecs.ts'
 import { withoutFix } from '../../common/errors.ts'
+import { argumentError } from '../../core/errors.ts'
+import { assertInteger, assertKnownOptions, checkBoolean, isObject } from '../../core/validate.ts'
 import { noRows, type ReadonlyTree, type Tree } from './store.ts'
 
 /** Selects consecutive rows of a table. */

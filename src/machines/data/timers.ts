@@ -5,9 +5,9 @@
  */
 
 import { encodeText } from '../../codec/bytes.ts'
-import { argumentError, unexpectedArgumentError } from '../../core/errors.ts'
 import { parseValue } from '../../common/codecs.ts'
 import type { ClusterTime } from '../../common/state-machine.ts'
+import { argumentError, unexpectedArgumentError } from '../../core/errors.ts'
 import type { Store } from './store.ts'
 import type { Transaction } from './transaction.ts'
 

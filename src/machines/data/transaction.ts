@@ -5,10 +5,10 @@
  * encoding of any value, and its rows are in the table `state.NAME`.
  */
 
-import { unexpectedArgumentError } from '../../core/errors.ts'
-import { isObject } from '../../core/validate.ts'
 import { parseValue, stringifyRow } from '../../common/codecs.ts'
 import { isPlainObject } from '../../common/plain-data.ts'
+import { unexpectedArgumentError } from '../../core/errors.ts'
+import { isObject } from '../../core/validate.ts'
 import { copyText } from './size.ts'
 import { noRows, type Store, type Write } from './store.ts'
 import { BufferedTable, type Table } from './table.ts'

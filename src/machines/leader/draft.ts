@@ -1,26 +1,18 @@
 /** Computes the effects of commands, timers and migrations on the leader, each from the state that the earlier ones have left. */
 
+import { timeSliceMs } from '../../common/clock.ts'
 import { HandlerError, quotaAdvice, RefusedError, withoutFix } from '../../common/errors.ts'
 import type { ApplyContext } from '../../common/state-machine.ts'
 import type { VersionRange } from '../../common/version-range.ts'
 import type { Draft, EvaluationLimits } from '../../node/state/effects.ts'
-import { timeSliceMs } from '../../common/clock.ts'
 import { isCall, type MachineCall } from '../api/call.ts'
-import { assertCaller, dataRefusal } from '../replica/compatibility.ts'
 import type { CommandContext } from '../api/definition.ts'
-import {
-  applyChange,
-  type Change,
-  encodeEffect,
-  type Outcome,
-  toFailure,
-  toOutcome,
-  toRejection,
-} from '../replica/effect.ts'
-import type { MachineRows, Store, Write } from '../data/store.ts'
 import { copyRejection, tooSlowError } from '../api/errors.ts'
-import { runHandler } from './handler.ts'
-import type { Instance } from '../replica/instance.ts'
+import { validateArguments } from '../api/schema.ts'
+import { refusePromise } from '../api/synchronous.ts'
+import { isExempt, quotaFactor, wouldExceed } from '../data/quota.ts'
+import type { MachineRows, Store, Write } from '../data/store.ts'
+import { type DueTimer, dueTimer, retryTimer } from '../data/timers.ts'
 import {
   type Attempt,
   failureOf,
@@ -31,10 +23,18 @@ import {
   toAttempt,
   versionWrites,
 } from '../releases/migrations.ts'
-import { validateArguments } from '../api/schema.ts'
-import { refusePromise } from '../api/synchronous.ts'
-import { isExempt, quotaFactor, wouldExceed } from '../data/quota.ts'
-import { type DueTimer, dueTimer, retryTimer } from '../data/timers.ts'
+import { assertCaller, dataRefusal } from '../replica/compatibility.ts'
+import {
+  applyChange,
+  type Change,
+  encodeEffect,
+  type Outcome,
+  toFailure,
+  toOutcome,
+  toRejection,
+} from '../replica/effect.ts'
+import type { Instance } from '../replica/instance.ts'
+import { runHandler } from './handler.ts'
 
 /** The outcome of the command that runs the next step of a migration. */
 type MigrationOutcome = 'idle' | 'staged' | 'published' | 'failed'

@@ -1,14 +1,14 @@
 /** Runs a command or a timer handler as a transaction. It changes no store, so an exception leaves nothing to undo. */
 
-import { argumentError, unexpectedArgumentError } from '../../core/errors.ts'
 import type { ApplyContext } from '../../common/state-machine.ts'
+import { argumentError, unexpectedArgumentError } from '../../core/errors.ts'
 import type { CommandContext, ResolvedMachine } from '../api/definition.ts'
-import { type Outcome, toOutcome } from '../replica/effect.ts'
-import { type EncodedEvent, encodeEvent } from '../watch/history.ts'
-import type { Write } from '../data/store.ts'
 import { refusePromise } from '../api/synchronous.ts'
+import type { Write } from '../data/store.ts'
 import { clearTimer, setTimer } from '../data/timers.ts'
 import type { Transaction } from '../data/transaction.ts'
+import { type Outcome, toOutcome } from '../replica/effect.ts'
+import { type EncodedEvent, encodeEvent } from '../watch/history.ts'
 
 export interface HandlerOutput {
   readonly outcome: Outcome

@@ -5,13 +5,13 @@
 
 import { settlesWithin } from '../../common/async.ts'
 import { timeSliceMs } from '../../common/clock.ts'
-import { Pipeline } from '../../common/pipeline.ts'
 import { OutcomeUnknownError, RefusedError } from '../../common/errors.ts'
+import { Pipeline } from '../../common/pipeline.ts'
 import type { ClusterTime } from '../../common/state-machine.ts'
 import type { NodeEnvironment } from '../../node/raft-node.ts'
 import { fireTimers, type MachineCall, type MachineHandle } from '../api/call.ts'
-import type { Instance } from '../replica/instance.ts'
 import { clocks, firstDueAt } from '../data/timers.ts'
+import type { Instance } from '../replica/instance.ts'
 
 /** The longest sleep, because the node's estimate of the time can jump ahead. The timestamp does with the wall clocks. */
 const maxSleepMs = { elapsed: 60_000, timestamp: 1000 }

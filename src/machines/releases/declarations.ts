@@ -5,8 +5,8 @@
  * edited since the field was initialized. The row `field/NAME` of `meta` therefore has the {@link Outline} from that time.
  */
 
-import { isObject } from '../../core/validate.ts'
 import { parseValue } from '../../common/codecs.ts'
+import { isObject } from '../../core/validate.ts'
 import type { Store, Write } from '../data/store.ts'
 import { isTable } from '../data/transaction.ts'
 

@@ -10,16 +10,16 @@
  * - `failure`: the latest attempt of the next migration, with the reason for its failure.
  */
 
-import { describeValue } from '../../core/errors.ts'
 import { parseValue, stringifyRow } from '../../common/codecs.ts'
 import { withoutFix } from '../../common/errors.ts'
-import { callRowFunction } from './row-function.ts'
+import { describeValue } from '../../core/errors.ts'
 import type { AnyMigration, RowConverters, StepContext } from '../api/migration.ts'
-import { deletionWrites, hasInitialized, initializedWrite } from './declarations.ts'
-import { Store, type Write } from '../data/store.ts'
 import { refusePromise } from '../api/synchronous.ts'
+import { Store, type Write } from '../data/store.ts'
 import { clearTimer, setTimer, type TimerEntry } from '../data/timers.ts'
 import { isTable, Transaction } from '../data/transaction.ts'
+import { deletionWrites, hasInitialized, initializedWrite } from './declarations.ts'
+import { callRowFunction } from './row-function.ts'
 
 /** The parts of a definition that determine the shape of its data. */
 export interface Shape {

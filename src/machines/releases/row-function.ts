@@ -4,8 +4,8 @@
  */
 
 import { isObject } from '../../core/validate.ts'
-import { refusePromise } from '../api/synchronous.ts'
 import type { RowFunction } from '../api/migration.ts'
+import { refusePromise } from '../api/synchronous.ts'
 
 /**
  * Returns the new row.

@@ -7,10 +7,10 @@
 
 import { RefusedError } from '../../common/errors.ts'
 import type { VersionRange } from '../../common/version-range.ts'
-import { findChangedField } from '../releases/declarations.ts'
 import type { MachineRows } from '../data/store.ts'
-import type { Instance } from './instance.ts'
+import { findChangedField } from '../releases/declarations.ts'
 import { dataVersion, failureOf } from '../releases/migrations.ts'
+import type { Instance } from './instance.ts'
 
 /**
  * Returns why the machine cannot run on the rows, or `null` if it can. With the reason `migrating`, the call waits.

@@ -7,12 +7,12 @@
  */
 
 import { decodeText } from '../../codec/bytes.ts'
-import { describeValue, unsupportedFormatError } from '../../core/errors.ts'
 import { parseValue, stringifyValue, textToBytes } from '../../common/codecs.ts'
 import { CommandRejectedError, HandlerError, withoutFix } from '../../common/errors.ts'
+import { describeValue, unsupportedFormatError } from '../../core/errors.ts'
 import type { EffectResult, ResultText } from '../../node/state/effects.ts'
-import type { EncodedEvent } from '../watch/history.ts'
 import type { Store, Write, MachineRows } from '../data/store.ts'
+import type { EncodedEvent } from '../watch/history.ts'
 
 /** The version of the format of effects and snapshots. */
 export const format = 4

@@ -1,18 +1,20 @@
 /** One machine on one replica: its applied rows and events, and the queries that read them. */
 
-import { describeCause } from '../../core/errors.ts'
 import { HandlerError } from '../../common/errors.ts'
 import { copyValue } from '../../common/plain-data.ts'
 import type { ApplyContext } from '../../common/state-machine.ts'
+import { describeCause } from '../../core/errors.ts'
 import type { EvaluationLimits } from '../../node/state/effects.ts'
 import type { Signatures } from '../api/client.ts'
-import { WaitingCursors } from '../watch/cursor.ts'
-import { fieldsOf, findChangedField, hasInitialized } from '../releases/declarations.ts'
 import type { QueryContext, ResolvedMachine } from '../api/definition.ts'
-import { applyChange, type Change } from './effect.ts'
-import { type MachineRows, Store, type Write } from '../data/store.ts'
 import { copyRejection, tooSlowError, withoutProperties } from '../api/errors.ts'
-import { History } from '../watch/history.ts'
+import type { AnyMigration } from '../api/migration.ts'
+import { validateArguments } from '../api/schema.ts'
+import { refusePromise } from '../api/synchronous.ts'
+import { type MachineRows, Store, type Write } from '../data/store.ts'
+import type { TimerEntry } from '../data/timers.ts'
+import { Transaction } from '../data/transaction.ts'
+import { fieldsOf, findChangedField, hasInitialized } from '../releases/declarations.ts'
 import {
   dataVersion,
   failureOf,
@@ -22,14 +24,12 @@ import {
   storedVersion,
   withInitialFields,
 } from '../releases/migrations.ts'
-import type { AnyMigration } from '../api/migration.ts'
 import type { MachineUpgrade } from '../releases/upgrade.ts'
+import { WaitingCursors } from '../watch/cursor.ts'
+import { History } from '../watch/history.ts'
+import { applyChange, type Change } from './effect.ts'
 import { RetryLimiter } from './retry-limiter.ts'
-import { validateArguments } from '../api/schema.ts'
 import type { StoredMachine } from './snapshot.ts'
-import { refusePromise } from '../api/synchronous.ts'
-import type { TimerEntry } from '../data/timers.ts'
-import { Transaction } from '../data/transaction.ts'
 
 /** The callbacks through which an instance reaches its node. */
 export interface InstanceOwner {

@@ -4,12 +4,12 @@
  */
 
 import { decodeText, encodeText } from '../../codec/bytes.ts'
-import { describeValue, unsupportedFormatError } from '../../core/errors.ts'
 import { ChunkReader, type Chunks, encodeUint32 } from '../../common/chunks.ts'
-import { assertFormat, format } from './effect.ts'
+import type { TimeSlice } from '../../common/time-slice.ts'
+import { describeValue, unsupportedFormatError } from '../../core/errors.ts'
 import { type MachineRows, Store } from '../data/store.ts'
 import type { StoredEvent } from '../watch/history.ts'
-import type { TimeSlice } from '../../common/time-slice.ts'
+import { assertFormat, format } from './effect.ts'
 
 export interface StoredMachine extends MachineRows {
   /** The retained events, the last of which has the sequence number `lastEvent`. */

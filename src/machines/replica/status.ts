@@ -2,11 +2,11 @@
 
 import { type RefusedError, withoutFix } from '../../common/errors.ts'
 import type { MachineMetrics } from '../../node/api/metrics.ts'
-import { dataRefusal } from './compatibility.ts'
-import { missingProperties, redeclaredFields, undeclaredFields } from '../releases/declarations.ts'
-import type { Instance } from './instance.ts'
-import { dataVersion, failureOf, progressOf, storedVersion } from '../releases/migrations.ts'
 import { type FailingTimers, failingTimers } from '../data/timers.ts'
+import { missingProperties, redeclaredFields, undeclaredFields } from '../releases/declarations.ts'
+import { dataVersion, failureOf, progressOf, storedVersion } from '../releases/migrations.ts'
+import { dataRefusal } from './compatibility.ts'
+import type { Instance } from './instance.ts'
 
 /** The state of one machine, as far as a member has applied it. */
 export interface MachineStatus {

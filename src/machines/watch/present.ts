@@ -1,8 +1,8 @@
 /** Finds the point at which a watcher starts on a member that may be far behind the cluster. */
 
+import type { Clock } from '../../common/clock.ts'
 import { RefusedError } from '../../common/errors.ts'
 import type { Revision } from '../../common/state-machine.ts'
-import type { Clock } from '../../common/clock.ts'
 import type { MachineHandle } from '../api/call.ts'
 
 const retryMs = 100

@@ -1,12 +1,12 @@
 /** Streams the events of one machine on a member. A watcher reads the history when its consumer asks for the next event. */
 
+import { checkSignal } from '../../common/async.ts'
+import type { TimeSlice } from '../../common/time-slice.ts'
 import { OptionsError } from '../../core/errors.ts'
 import { assertKnownOptions } from '../../core/validate.ts'
-import { checkSignal } from '../../common/async.ts'
+import { withoutBarrier, type Watched, type WatchOptions } from '../api/watch.ts'
 import { Cursor, type Feed } from './cursor.ts'
 import { eventOf, sequenceOf, type StoredEvent } from './history.ts'
-import { withoutBarrier, type Watched, type WatchOptions } from '../api/watch.ts'
-import type { TimeSlice } from '../../common/time-slice.ts'
 import { WatchStream } from './watch-stream.ts'
 
 /** What a watcher needs from the node. */

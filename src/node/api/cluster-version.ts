@@ -1,7 +1,7 @@
 /** The two numbers that decide what members may replicate (docs/internals/adr/0024-application-versions.md). */
 
-import { unsupportedFormatError } from '../../core/errors.ts'
 import { VersionError } from '../../common/errors.ts'
+import { unsupportedFormatError } from '../../core/errors.ts'
 
 /** Both numbers start at 1, and either may rise without the other. Only the version of machines can decrease. */
 export interface ClusterVersion {

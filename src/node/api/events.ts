@@ -1,13 +1,13 @@
 /** Events of RaftNode. They are delivered after the work that caused them, so listeners can call the node. */
 
 import { EventEmitter } from 'eventemitter3'
+import { deferred, promiseTry } from '../../common/async.ts'
+import type { Clock } from '../../common/clock.ts'
+import type { Health } from '../../common/health.ts'
 import { unexpectedArgumentError } from '../../core/errors.ts'
 import type { PeerMessage } from '../../core/messages.ts'
 import type { TraceEvent } from '../../core/trace.ts'
 import type { ConfState, Entry, LogIndex, NodeId, RoleName, Term } from '../../core/types.ts'
-import { deferred, promiseTry } from '../../common/async.ts'
-import type { Clock } from '../../common/clock.ts'
-import type { Health } from '../../common/health.ts'
 import type { Member } from './members.ts'
 
 /** Maps each event name to its payload. The experimental parts are diagnostics, which give members by id and may change in any release. */

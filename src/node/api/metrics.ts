@@ -1,7 +1,7 @@
 /** Counters and latencies for monitoring. */
 
-import type { LogIndex, NodeId, Term } from '../../core/types.ts'
 import type { Clock } from '../../common/clock.ts'
+import type { LogIndex, NodeId, Term } from '../../core/types.ts'
 
 /** Summarizes the durations of one kind of operation. */
 export interface Latency {

@@ -1,5 +1,17 @@
 /** Options of RaftNode, with their defaults and validation. */
 
+import { promiseTry } from '../../common/async.ts'
+import { type Clock, systemClock, systemRandom, ticksPerHeartbeat } from '../../common/clock.ts'
+import { bytesCodec, jsonCodec, pooledBytesCodec, withOwnInput } from '../../common/codecs.ts'
+import { createLog, type Log, type Logger } from '../../common/logger.ts'
+import {
+  type AnyStateMachine,
+  type Codec,
+  type DurableStateMachine,
+  durableMethods,
+  type StateMachine,
+} from '../../common/state-machine.ts'
+import { assertVersion } from '../../common/version-range.ts'
 import { emptyConfState } from '../../core/conf-state.ts'
 import { OptionsError } from '../../core/errors.ts'
 import { type RaftOptions, storageMethods } from '../../core/options.ts'
@@ -18,20 +30,8 @@ import {
 } from '../../core/validate.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import type { ClusterTransport, MinimalClusterTransport } from '../../transport/cluster-transport.ts'
-import { promiseTry } from '../../common/async.ts'
-import { type Clock, systemClock, systemRandom, ticksPerHeartbeat } from '../../common/clock.ts'
-import { bytesCodec, jsonCodec, pooledBytesCodec, withOwnInput } from '../../common/codecs.ts'
 import { defaultLimits, type Internals, internalsOf, type Limits } from './internals.ts'
-import { createLog, type Log, type Logger } from '../../common/logger.ts'
 import { defaultVoterCount, type InitialMember, isAddresses, isMemberName } from './members.ts'
-import {
-  type AnyStateMachine,
-  type Codec,
-  type DurableStateMachine,
-  durableMethods,
-  type StateMachine,
-} from '../../common/state-machine.ts'
-import { assertVersion } from '../../common/version-range.ts'
 
 /** Limits how long a request waits. */
 export interface CallOptions {

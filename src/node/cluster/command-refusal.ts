@@ -1,8 +1,8 @@
 /** The errors of the commands that a leader has not appended, as its response carries them. */
 
+import { HandlerError, type RefusalReason, RefusedError, withoutFix } from '../../common/errors.ts'
 import { argumentError, UsageError } from '../../core/errors.ts'
 import { isUint } from '../../core/validate.ts'
-import { HandlerError, type RefusalReason, RefusedError, withoutFix } from '../../common/errors.ts'
 
 type Issues = UsageError['issues']
 

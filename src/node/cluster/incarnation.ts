@@ -1,8 +1,8 @@
 /** One run of a member, and the relations between two runs (docs/internals/adr/0028-copies-of-a-member.md). */
 
+import type { Fields } from '../../common/fields.ts'
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId, isUint } from '../../core/validate.ts'
-import type { Fields } from '../../common/fields.ts'
 
 export interface Incarnation {
   /** Counts the election timeouts in which the member has written to its log, over all starts of its storage. */

@@ -10,9 +10,9 @@
  * member. While the original runs, it gets those hellos itself.
  */
 
+import { ShutOutError } from '../../common/errors.ts'
 import { isMember, memberIds } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
-import { ShutOutError } from '../../common/errors.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'

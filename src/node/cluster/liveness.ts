@@ -9,6 +9,7 @@
  */
 
 import { memberIds } from '../../core/conf-state.ts'
+import { majoritySize } from '../../core/quorum/majority.ts'
 import type { NodeId, Term } from '../../core/types.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
@@ -16,7 +17,6 @@ import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'
 import type { MemberReport } from './member-report.ts'
 import type { Reports } from './reports.ts'
-import { majoritySize } from '../../core/quorum/majority.ts'
 
 type Options = Config<'id' | 'clock' | 'autopilot' | 'electionTimeoutMs'>
 

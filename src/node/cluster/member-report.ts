@@ -1,12 +1,12 @@
 /** What each member periodically tells the others about itself (docs/reference/wire-format.md). */
 
+import type { Fields } from '../../common/fields.ts'
+import type { Health } from '../../common/health.ts'
 import type { LogIndex, NodeId } from '../../core/types.ts'
 import { isNodeId, isObject, isUint } from '../../core/validate.ts'
-import type { Health } from '../../common/health.ts'
 import { isMemberList, isMemberName, type Member, withKnownRole } from '../api/members.ts'
 import type { Departure } from '../runtime/lifecycle.ts'
 import { type Incarnation, isIncarnation } from './incarnation.ts'
-import type { Fields } from '../../common/fields.ts'
 
 export interface MemberReport {
   /** Never `split`, which would hide whether the member can vote. */

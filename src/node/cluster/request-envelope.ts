@@ -6,7 +6,6 @@
  */
 
 import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
-import { isUint } from '../../core/validate.ts'
 import {
   IncompleteChangeError,
   OutcomeUnknownError,
@@ -15,6 +14,7 @@ import {
   withoutFix,
 } from '../../common/errors.ts'
 import type { Fields } from '../../common/fields.ts'
+import { isUint } from '../../core/validate.ts'
 import { isMemberName } from '../api/members.ts'
 import { isRequestId, type RpcRequest, validators } from './rpc.ts'
 

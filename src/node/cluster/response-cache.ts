@@ -1,8 +1,8 @@
 /** The receiver's record of requests, which lets a sender recover from a lost message without a second execution. */
 
 import { decodeText } from '../../codec/bytes.ts'
-import type { NodeId, Term } from '../../core/types.ts'
 import { RefusedError } from '../../common/errors.ts'
+import type { NodeId, Term } from '../../core/types.ts'
 import type { Config } from '../runtime/config.ts'
 import type { RequestId, RpcResponses } from './rpc.ts'
 

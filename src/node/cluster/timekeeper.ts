@@ -6,8 +6,8 @@
  * agreed wall time, also backward. Without one, it continues from the last command as elapsed time does.
  */
 
-import type { LogIndex, Term } from '../../core/types.ts'
 import type { ClusterTime } from '../../common/state-machine.ts'
+import type { LogIndex, Term } from '../../core/types.ts'
 import type { Config } from '../runtime/config.ts'
 import type { AppliedTime, Applier } from '../state/applier.ts'
 import type { AgreedClock } from './agreed-clock.ts'

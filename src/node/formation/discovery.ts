@@ -1,21 +1,21 @@
 /** Finds out which cluster runs at the configured addresses. Unlike a hello, this needs no node ids. */
 
 import { encodeText } from '../../codec/bytes.ts'
+import { promiseTry, settlesWithin } from '../../common/async.ts'
+import { JoinError, withoutFix } from '../../common/errors.ts'
+import type { Fields } from '../../common/fields.ts'
 import { describeCause } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId } from '../../core/validate.ts'
-import { JoinError, withoutFix } from '../../common/errors.ts'
 import { type InitialMember, isMemberList, type Member } from '../api/members.ts'
 import { type Cluster, initialMemberOf, isCluster, isInitialMembers } from '../cluster/cluster-record.ts'
 import type { Identity } from '../cluster/identity.ts'
 import type { Liveness } from '../cluster/liveness.ts'
 import { decodeResponse, encodeResponse } from '../cluster/request-envelope.ts'
-import type { Fields } from '../../common/fields.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'
 import { membersOf } from '../state/membership.ts'
-import { promiseTry, settlesWithin } from '../../common/async.ts'
 
 interface Parts {
   readonly lifecycle: Lifecycle

@@ -1,9 +1,9 @@
 /** Decides which messages and requests a node accepts, and whether it sends any. */
 
+import { RefusedError } from '../../common/errors.ts'
 import { isMember } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { TransportMessage } from '../../transport/transport.ts'
-import { RefusedError } from '../../common/errors.ts'
 import type { Identity } from '../cluster/identity.ts'
 import type { Incarnations } from '../cluster/incarnations.ts'
 import type { Peers } from '../cluster/peers.ts'

@@ -1,10 +1,10 @@
 /** Keeps a cluster of one from running beside the cluster that its options name, as after restoring a backup on every member. */
 
+import { JoinError } from '../../common/errors.ts'
 import { memberIds } from '../../core/conf-state.ts'
 import type { LogReader } from '../../core/log/log-reader.ts'
 import { RawNode } from '../../core/raw-node.ts'
 import type { ConfState } from '../../core/types.ts'
-import { JoinError } from '../../common/errors.ts'
 import type { ResolvedNodeOptions } from '../api/options.ts'
 import { type Cluster, formatClusterId, isSameCluster } from '../cluster/cluster-record.ts'
 import type { Identity } from '../cluster/identity.ts'

@@ -1,13 +1,13 @@
 /** Describes all members from the reports that this node has of them. It keeps no state. */
 
-import type { NodeId, Term } from '../../core/types.ts'
 import type { Health } from '../../common/health.ts'
+import { majoritySize } from '../../core/quorum/majority.ts'
+import type { NodeId, Term } from '../../core/types.ts'
 import type { Member } from '../api/members.ts'
 import type { Parts } from '../driver/parts.ts'
 import type { Config } from '../runtime/config.ts'
 import { membersOf } from '../state/membership.ts'
 import { leaderNameOf } from './status.ts'
-import { majoritySize } from '../../core/quorum/majority.ts'
 
 /** One member in {@link ClusterStatus}. What it has reported is up to two election timeouts old while it is alive. */
 export interface MemberStatus extends Member {

@@ -1,9 +1,9 @@
 /** Encodes a command, and refuses one that would harm the cluster once it is in the log. */
 
-import { argumentError, describeCause, unexpectedArgumentError } from '../../core/errors.ts'
-import { isBytes } from '../../core/validate.ts'
 import { isBuiltIn } from '../../common/codecs.ts'
 import { CommandRejectedError } from '../../common/errors.ts'
+import { argumentError, describeCause, unexpectedArgumentError } from '../../core/errors.ts'
+import { isBytes } from '../../core/validate.ts'
 import type { Config } from '../runtime/config.ts'
 
 /**

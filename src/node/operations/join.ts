@@ -3,9 +3,9 @@
  * reused, but an id never is. See `runtime/states.ts`.
  */
 
+import { JoinError, RefusedError, withoutFix } from '../../common/errors.ts'
 import { OptionsError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
-import { JoinError, RefusedError, withoutFix } from '../../common/errors.ts'
 import { highestOf } from '../api/cluster-version.ts'
 import type { InitialMember } from '../api/members.ts'
 import type { ResolvedNodeOptions } from '../api/options.ts'

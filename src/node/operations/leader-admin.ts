@@ -1,7 +1,5 @@
 /** Membership changes and leadership transfers, which the leader carries out in several steps (thesis §3.10, thesis §4). */
 
-import { isJoint, isMember } from '../../core/conf-state.ts'
-import type { ConfState, EntryId, LogIndex, NodeId } from '../../core/types.ts'
 import {
   IncompleteChangeError,
   OutcomeUnknownError,
@@ -10,15 +8,18 @@ import {
   RefusedError,
   withoutFix,
 } from '../../common/errors.ts'
-import type { RpcResponses } from '../cluster/rpc.ts'
-import type { Parts as AllParts } from '../driver/parts.ts'
-import type { Config } from '../runtime/config.ts'
 import {
   type Cancellation,
   refusalError,
   type RequestContext,
   unknownOutcomeError,
 } from '../../common/waiters.ts'
+import { isJoint, isMember } from '../../core/conf-state.ts'
+import { majoritySize } from '../../core/quorum/majority.ts'
+import type { ConfState, EntryId, LogIndex, NodeId } from '../../core/types.ts'
+import type { RpcResponses } from '../cluster/rpc.ts'
+import type { Parts as AllParts } from '../driver/parts.ts'
+import type { Config } from '../runtime/config.ts'
 import {
   findMember,
   membersOf,
@@ -28,7 +29,6 @@ import {
   withPromotion,
 } from '../state/membership.ts'
 import { stateOf } from './status.ts'
-import { majoritySize } from '../../core/quorum/majority.ts'
 
 type Options = Config<'id' | 'clock' | 'log' | 'storage' | 'transport' | 'electionTimeoutMs' | 'autopilot'>
 type Parts = Pick<

@@ -1,16 +1,16 @@
 /** Submits commands and queries, for the public methods of a node and for its machines and clients. */
 
+import { checkCallOptions } from '../../common/call-options.ts'
+import type { VersionRange } from '../../common/version-range.ts'
+import type { RequestContext } from '../../common/waiters.ts'
 import type { CallOptions } from '../api/options.ts'
+import type { ReadTarget } from '../requests/reads.ts'
+import type { Applied } from '../state/command-executor.ts'
+import type { RequestId } from '../state/envelope.ts'
 import { beginRequest } from './call-options.ts'
 import { encodeCommand, versionOf } from './encode-command.ts'
 import { checkRequestId } from './sessions.ts'
 import type { StartedNode } from './start.ts'
-import { checkCallOptions } from '../../common/call-options.ts'
-import type { VersionRange } from '../../common/version-range.ts'
-import type { ReadTarget } from '../requests/reads.ts'
-import type { RequestContext } from '../../common/waiters.ts'
-import type { Applied } from '../state/command-executor.ts'
-import type { RequestId } from '../state/envelope.ts'
 
 /** The consistency level of a read. */
 export type Consistency =

@@ -1,3 +1,4 @@
+import { type Clock, systemClock, systemRandom } from '../../common/clock.ts'
 import { isJoint, isMember, memberIds } from '../../core/conf-state.ts'
 import { argumentError, OptionsError } from '../../core/errors.ts'
 import type { Random } from '../../core/random.ts'
@@ -6,9 +7,8 @@ import { assertNodeId, withDefaults } from '../../core/validate.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import { toAsyncStorage } from '../api/options.ts'
 import { readMetadata, renewIdentity } from '../cluster/metadata.ts'
-import { encodeEnvelope } from '../state/envelope.ts'
-import { type Clock, systemClock, systemRandom } from '../../common/clock.ts'
 import { finalConfState } from '../formation/sole-member.ts'
+import { encodeEnvelope } from '../state/envelope.ts'
 import { skipAhead } from './skip-ahead.ts'
 
 /** Three configuration changes and the entry that skips ahead. */

@@ -1,3 +1,5 @@
+import { ChunkReader, type Chunks, concatChunks } from '../../common/chunks.ts'
+import { type Clock, systemClock, systemRandom, timeSlices } from '../../common/clock.ts'
 import { argumentError, OptionsError } from '../../core/errors.ts'
 import type { Random } from '../../core/random.ts'
 import type { NodeId } from '../../core/types.ts'
@@ -11,8 +13,6 @@ import { isEmpty, renewIdentity } from '../cluster/metadata.ts'
 import { type BackupInfo, decodeBackup } from '../snapshots/backup-format.ts'
 import { initialMembership } from '../state/membership.ts'
 import { encodeHeader, readHeader } from '../state/snapshot-format.ts'
-import { ChunkReader, type Chunks, concatChunks } from '../../common/chunks.ts'
-import { type Clock, systemClock, systemRandom, timeSlices } from '../../common/clock.ts'
 import { skipAhead } from './skip-ahead.ts'
 
 /** Options of {@link restoreBackup}. */

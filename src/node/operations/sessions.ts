@@ -3,10 +3,10 @@
  * public API: applications retry with idempotency keys.
  */
 
+import { randomId } from '../../common/clock.ts'
 import { assertInteger, assertKnownOptions, checkInteger } from '../../core/validate.ts'
 import type { CallOptions } from '../api/options.ts'
 import type { RequestId, SessionId } from '../state/envelope.ts'
-import { randomId } from '../../common/clock.ts'
 import { beginRequest } from './call-options.ts'
 import type { StartedNode } from './start.ts'
 

@@ -1,11 +1,11 @@
 /** Stops a node, on request or after a failure, and releases what it uses. */
 
+import { detached } from '../../common/async-context.ts'
+import { deferred, settlesWithin } from '../../common/async.ts'
 import { ShutdownTimeoutError } from '../../common/errors.ts'
 import type { Driver } from '../driver/driver.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
 import type { Config } from '../runtime/config.ts'
-import { detached } from '../../common/async-context.ts'
-import { deferred, settlesWithin } from '../../common/async.ts'
 
 type Options = Config<'id' | 'name' | 'clock' | 'transport' | 'onStopped' | 'heartbeatIntervalMs'>
 type Parts = Pick<AllParts, 'lifecycle' | 'events' | 'tasks' | 'peers' | 'reports' | 'liveness'>

@@ -8,9 +8,9 @@
  * revisions and terms more slowly than these rates, so it stays below the position of every later restore or recovery.
  */
 
+import type { Clock } from '../../common/clock.ts'
 import { argumentError } from '../../core/errors.ts'
 import type { EntryId } from '../../core/types.ts'
-import type { Clock } from '../../common/clock.ts'
 
 const indexesPerMs = 1000
 const termsPerMs = 1

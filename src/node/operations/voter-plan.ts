@@ -3,9 +3,9 @@
  * pure function of what the leader has observed; `autopilot.ts` makes the observations and carries out the plan.
  */
 
+import { majoritySize } from '../../core/quorum/majority.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { Departure } from '../runtime/lifecycle.ts'
-import { majoritySize } from '../../core/quorum/majority.ts'
 
 /** What the leader knows about one member. */
 export interface MemberFacts {

@@ -1,9 +1,9 @@
 /** Appends entries to the log of a leader, or refuses all of them. */
 
-import type { EntryId, LogIndex, Term } from '../../core/types.ts'
 import { overloadedError, RefusedError } from '../../common/errors.ts'
-import { CommitLatency } from '../api/metrics.ts'
 import type { ClusterTime } from '../../common/state-machine.ts'
+import type { EntryId, LogIndex, Term } from '../../core/types.ts'
+import { CommitLatency } from '../api/metrics.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { Timekeeper } from '../cluster/timekeeper.ts'
 import type { Config } from '../runtime/config.ts'

@@ -1,8 +1,8 @@
 /** Estimates the time that this node needs to apply its log, and slows down the peers that would add to it. */
 
+import { overloadedError } from '../../common/errors.ts'
 import type { MsgApp } from '../../core/messages.ts'
 import type { LogIndex } from '../../core/types.ts'
-import { overloadedError } from '../../common/errors.ts'
 import { LatencyRecorder } from '../api/metrics.ts'
 import type { Config } from '../runtime/config.ts'
 import type { WriteQueue } from '../runtime/write-queue.ts'

@@ -3,9 +3,10 @@
  * entry and appends the result, and each node compares those results with its own.
  */
 
+import { promiseTry } from '../../common/async.ts'
+import { withoutFix } from '../../common/errors.ts'
 import { isMember } from '../../core/conf-state.ts'
 import type { LogIndex } from '../../core/types.ts'
-import { withoutFix } from '../../common/errors.ts'
 import type { EventQueue } from '../api/events.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { Config } from '../runtime/config.ts'
@@ -13,7 +14,6 @@ import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { AppliedBatch, Applier } from '../state/applier.ts'
 import type { ChecksumReport, Operation } from '../state/envelope.ts'
-import { promiseTry } from '../../common/async.ts'
 import type { Proposals } from './proposals.ts'
 
 type Options = Config<

@@ -1,5 +1,7 @@
 /** Runs application tasks while this node is the leader. */
 
+import { detached } from '../../common/async-context.ts'
+import { promiseTry } from '../../common/async.ts'
 import { describeCause } from '../../core/errors.ts'
 import type { Term } from '../../core/types.ts'
 import type { Split } from '../cluster/split.ts'
@@ -8,8 +10,6 @@ import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Applier } from '../state/applier.ts'
-import { detached } from '../../common/async-context.ts'
-import { promiseTry } from '../../common/async.ts'
 
 /** The argument of a {@link RaftNode.whileLeader} task. */
 export interface Leadership {

@@ -7,8 +7,8 @@
  */
 
 import { overloadedError, type RefusedError } from '../../common/errors.ts'
-import type { Config } from '../runtime/config.ts'
 import type { RequestContext } from '../../common/waiters.ts'
+import type { Config } from '../runtime/config.ts'
 
 /** As in BBR's startup, the capacity is known once the best throughput has not risen by this factor for `steadyIntervals`. */
 const growthFactor = 1.25

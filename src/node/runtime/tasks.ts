@@ -1,11 +1,11 @@
 /** The pending work of a node: what it is waiting for, and what it must wait for before it can stop. */
 
 import { settlesWithin } from '../../common/async.ts'
+import { type Cancellation, type RequestContext, Waiters } from '../../common/waiters.ts'
 import { Conditions } from './conditions.ts'
 import type { Config } from './config.ts'
 import type { Lifecycle } from './lifecycle.ts'
 import type { Loop } from './loop.ts'
-import { type Cancellation, type RequestContext, Waiters } from '../../common/waiters.ts'
 
 type Options = Config<'clock' | 'electionTimeoutMs' | 'limits'>
 type ToError = (cancellation: Cancellation) => Error

@@ -10,10 +10,10 @@
 
 import { decodeText, encodeText } from '../../codec/bytes.ts'
 import { crc32 } from '../../codec/crc32.ts'
+import { ChunkReader, type Chunks, encodeUint32 } from '../../common/chunks.ts'
+import { BackupError } from '../../common/errors.ts'
 import { unsupportedFormatError } from '../../core/errors.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
-import { BackupError } from '../../common/errors.ts'
-import { ChunkReader, type Chunks, encodeUint32 } from '../../common/chunks.ts'
 
 /** Describes the contents of a backup. */
 export interface BackupInfo {

@@ -1,6 +1,6 @@
 /** Executes one committed command: deduplicates it, passes it to the state machine, and caches its result. */
 
-import type { Term } from '../../core/types.ts'
+import { isThenable } from '../../common/async.ts'
 import { jsonCodec } from '../../common/codecs.ts'
 import {
   CommandRejectedError,
@@ -9,11 +9,11 @@ import {
   RefusedError,
   toStateMachineError,
 } from '../../common/errors.ts'
-import type { Codecs } from '../api/options.ts'
 import type { AnyStateMachine, ApplyContext, Revision } from '../../common/state-machine.ts'
-import type { Config } from '../runtime/config.ts'
-import { isThenable } from '../../common/async.ts'
 import type { VersionRange } from '../../common/version-range.ts'
+import type { Term } from '../../core/types.ts'
+import type { Codecs } from '../api/options.ts'
+import type { Config } from '../runtime/config.ts'
 import { type EffectResult, type Effects, effectsOf, isCurrent } from './effects.ts'
 import { checksumOf, type CommandOperation } from './envelope.ts'
 import {

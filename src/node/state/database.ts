@@ -1,12 +1,12 @@
 /** Keeps the system state in an on-disk state machine, so that both survive a crash at the same index. */
 
 import { decodeText, encodeText } from '../../codec/bytes.ts'
-import type { LogReader } from '../../core/log/log-reader.ts'
-import { callStateMachine, StateMachineError, DatabaseMismatchError } from '../../common/errors.ts'
-import type { AnyDurableStateMachine } from '../../common/state-machine.ts'
-import type { Config } from '../runtime/config.ts'
 import { isThenable, runSteps, type Steps } from '../../common/async.ts'
 import { timeSlices } from '../../common/clock.ts'
+import { callStateMachine, StateMachineError, DatabaseMismatchError } from '../../common/errors.ts'
+import type { AnyDurableStateMachine } from '../../common/state-machine.ts'
+import type { LogReader } from '../../core/log/log-reader.ts'
+import type { Config } from '../runtime/config.ts'
 import { ownerKey, type RecordChanges, type StateRecord } from './records.ts'
 import { SystemState } from './system-state.ts'
 

@@ -3,10 +3,10 @@
  * replica never runs the application's code again (docs/internals/adr/0033-leader-evaluation.md).
  */
 
-import type { Term } from '../../core/types.ts'
+import type { Clock } from '../../common/clock.ts'
 import type { ApplyContext } from '../../common/state-machine.ts'
 import type { VersionRange } from '../../common/version-range.ts'
-import type { Clock } from '../../common/clock.ts'
+import type { Term } from '../../core/types.ts'
 import type { MachineMetrics } from '../api/metrics.ts'
 
 /** A state machine of this library that has effects. The prefix keeps the name apart from those of the application. */

@@ -9,9 +9,9 @@
  */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
-import { defaultLimits, type Limits } from '../api/internals.ts'
-import type { Revision } from '../../common/state-machine.ts'
 import type { Pause } from '../../common/clock.ts'
+import type { Revision } from '../../common/state-machine.ts'
+import { defaultLimits, type Limits } from '../api/internals.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
 
 interface Block {

@@ -1,6 +1,7 @@
 /** The replicated membership, and the planning of changes to it (§6, thesis §4.2, thesis §4.3). */
 
 import { decodeText, encodeText } from '../../codec/bytes.ts'
+import { RefusedError } from '../../common/errors.ts'
 import { emptyConfState, isMember, memberIds } from '../../core/conf-state.ts'
 import { changeConfig, changesOf as stepsOf } from '../../core/confchange/changer.ts'
 import type {
@@ -12,7 +13,6 @@ import type {
   NodeId,
 } from '../../core/types.ts'
 import { isNodeId, isObject, validateConfState } from '../../core/validate.ts'
-import { RefusedError } from '../../common/errors.ts'
 import {
   type Addresses,
   defaultVoterCount,

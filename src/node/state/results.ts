@@ -4,13 +4,13 @@
  */
 
 import { ByteReader, decodeText, encodeText, putVarint } from '../../codec/bytes.ts'
-import { varintSize } from '../../core/entry-size.ts'
-import { describeCause, describeValue } from '../../core/errors.ts'
-import { isBytes } from '../../core/validate.ts'
 import { jsonCodec, textToBytes } from '../../common/codecs.ts'
 import { CommandRejectedError, ResultCodecError, ResultOutdatedError } from '../../common/errors.ts'
 import type { Codec, Revision } from '../../common/state-machine.ts'
 import type { VersionRange } from '../../common/version-range.ts'
+import { varintSize } from '../../core/entry-size.ts'
+import { describeCause, describeValue } from '../../core/errors.ts'
+import { isBytes } from '../../core/validate.ts'
 import type { EffectResult } from './effects.ts'
 
 export interface EncodedResult {

@@ -1,9 +1,9 @@
 /** The replicated state of client sessions, which deduplicate retried commands (thesis §6.3). */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
-import { defaultLimits, type Limits } from '../api/internals.ts'
-import type { Revision } from '../../common/state-machine.ts'
 import { idRange } from '../../common/clock.ts'
+import type { Revision } from '../../common/state-machine.ts'
+import { defaultLimits, type Limits } from '../api/internals.ts'
 import type { RequestId, SessionId } from './envelope.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
 

@@ -1,11 +1,11 @@
 /** The encoding of snapshot data: a header with the records of the system state, then the state machine's bytes. */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
+import type { ChunkReader } from '../../common/chunks.ts'
+import type { Pause } from '../../common/clock.ts'
 import { isUnsupportedFormat, StorageError, unsupportedFormatError } from '../../core/errors.ts'
 import type { Snapshot } from '../../core/types.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'
-import type { ChunkReader } from '../../common/chunks.ts'
-import type { Pause } from '../../common/clock.ts'
 import type { StateRecord } from './records.ts'
 import { SystemState } from './system-state.ts'
 

@@ -18,11 +18,11 @@
  */
 
 import { crc32 } from 'node:zlib'
-import { type FileSteps, writeFileAtomic } from '../fs/steps.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { unsupportedFormatFixes } from '../../core/errors.ts'
-import { type ChecksummedRange, combinedChecksum } from './checksum.ts'
+import { type FileSteps, writeFileAtomic } from '../fs/steps.ts'
 import { WalError } from '../fs/wal-error.ts'
+import { type ChecksummedRange, combinedChecksum } from './checksum.ts'
 
 export const recordHeaderSize = 32
 /** The unit that the disk is assumed to write atomically. */

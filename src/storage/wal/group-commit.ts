@@ -5,12 +5,12 @@ import type { EntryId } from '../../core/types.ts'
 import type { FileSystem } from '../fs/file-system.ts'
 import { runAsync, type FileSteps } from '../fs/steps.ts'
 import { isDiskFull, WalError } from '../fs/wal-error.ts'
+import { type Change, WriteGroup, CommitQueue } from './commit-queue.ts'
 import { segmentFileName } from './format.ts'
 import { stateAfter } from './operations.ts'
 import type { SegmentWriter } from './segment-writer.ts'
 import type { StoredLog } from './stored-log.ts'
 import type { RecordLocation } from './wal-index.ts'
-import { type Change, WriteGroup, CommitQueue } from './commit-queue.ts'
 
 /** Changes that need no fsync stay buffered until the next record, up to these limits. */
 const maxUnsyncedBytes = 2 ** 20

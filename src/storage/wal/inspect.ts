@@ -6,12 +6,12 @@ import { defaultChunkSize, FileSnapshotStore } from '../file-snapshot-store.ts'
 import type { FileSystem } from '../fs/file-system.ts'
 import { secureRandom } from '../fs/random-id.ts'
 import { listDirectory, readFile, runSync, type FileSteps, withFile } from '../fs/steps.ts'
+import { WalError } from '../fs/wal-error.ts'
 import { verifySnapshot } from '../verify-snapshot.ts'
 import { decodeManifest, segmentFileName, type Manifest, manifestFile, parseSequence } from './format.ts'
 import { type LogState, type WalOperation, readOperations } from './operations.ts'
 import { recover } from './recovery.ts'
 import { readOutline, SegmentScanner, type ValidRecord } from './segment-scanner.ts'
-import { WalError } from '../fs/wal-error.ts'
 
 export interface Inspection {
   readonly lines: readonly string[]

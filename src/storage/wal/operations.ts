@@ -1,6 +1,7 @@
 /** Record payloads. A payload is a sequence of operations that take effect atomically. */
 
 import { crc32 } from 'node:zlib'
+import { ByteReader, type ByteWriter } from '../../codec/bytes.ts'
 import { payloadSize } from '../../core/entry-size.ts'
 import type { StoredConfState } from '../../core/log/log-reader.ts'
 import type {
@@ -19,7 +20,6 @@ import type {
   Snapshot,
   Term,
 } from '../../core/types.ts'
-import { ByteReader, type ByteWriter } from '../../codec/bytes.ts'
 
 /** Thrown for a payload that passes its checksum but cannot be decoded or replayed. Recovery adds the location. */
 export class MalformedError extends Error {

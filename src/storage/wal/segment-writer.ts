@@ -21,6 +21,7 @@ import {
   syncDirectory,
   writeAll,
 } from '../fs/steps.ts'
+import { isDiskFull, isTransient, mapNoSpace, toWalError, type WalError } from '../fs/wal-error.ts'
 import {
   type ChainPosition,
   checksumSeed,
@@ -39,7 +40,6 @@ import { type PlacedOperation, readOperations } from './operations.ts'
 import type { Recovered } from './recovery.ts'
 import type { SegmentReader } from './segment-reader.ts'
 import { type RecordLocation, Segment, type WalIndex } from './wal-index.ts'
-import { isDiskFull, isTransient, mapNoSpace, toWalError, type WalError } from '../fs/wal-error.ts'
 
 export interface SegmentLayout {
   readonly directory: string

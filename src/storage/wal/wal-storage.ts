@@ -20,8 +20,8 @@ import type { GroupCommitter } from './group-commit.ts'
 import { addRuns, encodedSize, liveEntries, type WalOperation } from './operations.ts'
 import type { TornTail } from './recovery.ts'
 import type { StoredLog } from './stored-log.ts'
-import { openWal, type Wal } from './wal.ts'
 import { resolveWalOptions, type WalOptions } from './wal-options.ts'
+import { openWal, type Wal } from './wal.ts'
 
 /**
  * A write-ahead log on disk (docs/reference/storage-format.md). Writes are asynchronous, and concurrent ones share one fsync.

@@ -3,7 +3,6 @@
 import type { AsyncStorage, WriteBatch } from '../../storage/storage.ts'
 import { ConformanceError, deepCopy, patternBytes, assertEqual } from '../assert.ts'
 import type { StorageFixture, StorageCase } from './fixture.ts'
-import { Model, assertRecovered } from './model.ts'
 import {
   batchOf,
   bytes,
@@ -18,6 +17,7 @@ import {
   snapshotAt,
   write,
 } from './helpers.ts'
+import { Model, assertRecovered } from './model.ts'
 
 /** A synced batch, which also makes all earlier writes durable. */
 const syncBatch: Partial<WriteBatch> = { hardState: { term: 9, vote: null, commit: 7 } }

@@ -2,8 +2,8 @@
 
 import { emptyConfState } from '../../core/conf-state.ts'
 import type { PeerMessage, ProposedEntry } from '../../core/messages.ts'
-import { patternBytes } from '../assert.ts'
 import type { ConfState, Entry, NodeId, Snapshot } from '../../core/types.ts'
+import { patternBytes } from '../assert.ts'
 
 const maxSafe = Number.MAX_SAFE_INTEGER
 

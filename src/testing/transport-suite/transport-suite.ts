@@ -1,9 +1,9 @@
 import { assertInteger, assertKnownOptions } from '../../core/validate.ts'
 import { checkFunction, parseSkips, registerSuite, type TestFunction } from '../runner.ts'
-import { TransportFixture, type TransportCase, type TransportHooks } from './fixture.ts'
 import { deliveryCases } from './delivery.ts'
 import { discoveryCases } from './discovery.ts'
 import { failureCases } from './failures.ts'
+import { TransportFixture, type TransportCase, type TransportHooks } from './fixture.ts'
 import { requestCases } from './requests.ts'
 
 /** Options of {@link transportSuite}. */

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
-import { FrameBatch, type FrameLimits, FrameReader, FrameType, type Payload } from './framing.ts'
 import { connectionError, type TransportError } from './errors.ts'
+import { FrameBatch, type FrameLimits, FrameReader, FrameType, type Payload } from './framing.ts'
 
 /** Callbacks of a {@link Connection}. Except for `abort`, its methods never invoke them synchronously. */
 export interface ConnectionCallbacks {

@@ -1,16 +1,16 @@
 import { randomInt } from 'node:crypto'
-import type { NodeId } from '../../core/types.ts'
 import { describeCause } from '../../core/errors.ts'
+import type { NodeId } from '../../core/types.ts'
 import type { ClusterTransportHandler } from '../cluster-transport.ts'
 import type { TransportHandler, TransportMessage } from '../transport.ts'
-import type { AdminHandler } from './admin-call.ts'
 import { AddressBook } from './address-book.ts'
 import { evictOldest, maxUnknownPeers, type PeerAddress } from './address.ts'
+import type { AdminHandler } from './admin-call.ts'
 import type { ClientHandler } from './client-handler.ts'
+import { TransportError } from './errors.ts'
 import type { ResolvedTcpOptions } from './options.ts'
 import { ConnectionRegistry } from './registry.ts'
 import type { Credentials } from './tls.ts'
-import { TransportError } from './errors.ts'
 
 /** Identical errors are reported once per interval. A rejected peer redials about once a second. */
 const reportIntervalMs = 60_000

@@ -3,6 +3,8 @@ import { connect as connectTls } from 'node:tls'
 import { describeCause } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { formatAddress, insecureError, isLoopback, lookup, type PeerAddress } from './address.ts'
+import type { TransportContext } from './context.ts'
+import { connectionError, handshakeError, TransportError } from './errors.ts'
 import {
   decodeReply,
   encodeHello,
@@ -11,11 +13,9 @@ import {
   validateIdentity,
   versions,
 } from './handshake.ts'
-import type { TransportContext } from './context.ts'
-import { checkSecure, isName } from './options.ts'
-import { connectionError, handshakeError, TransportError } from './errors.ts'
-import { asUnreachable, isSource } from './sources.ts'
 import type { MemberProcess } from './member-process.ts'
+import { checkSecure, isName } from './options.ts'
+import { asUnreachable, isSource } from './sources.ts'
 import { type Credentials, dialerOptions, nextCredentials, peerAltNames, tlsError } from './tls.ts'
 
 /** A socket that has completed the handshake. */

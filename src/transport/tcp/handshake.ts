@@ -23,9 +23,9 @@ import type { NodeId } from '../../core/types.ts'
 import { isNodeId } from '../../core/validate.ts'
 import type { TransportContext } from './context.ts'
 import { connectionError, handshakeError, revokedError, type TransportError } from './errors.ts'
+import type { MemberProcess } from './member-process.ts'
 import { isName } from './options.ts'
 import { isExpected } from './sources.ts'
-import type { MemberProcess } from './member-process.ts'
 import {
   callerNames,
   certificateNames,

@@ -11,6 +11,8 @@ import { formatAddress, isAddress, type PeerAddress } from './address.ts'
 import { maxAdminConnections, serveAdminStream } from './admin-stream.ts'
 import { ClientConnections, maxClientConnections } from './client-stream.ts'
 import { Connection } from './connection.ts'
+import type { TransportContext } from './context.ts'
+import { connectionError, handshakeError, TransportError } from './errors.ts'
 import {
   encodeHeader,
   FrameType,
@@ -31,7 +33,6 @@ import {
   type Rejection,
   validateSender,
 } from './handshake.ts'
-import type { TransportContext } from './context.ts'
 import { encodeSources } from './sources.ts'
 import type { PeerStats } from './status.ts'
 import {
@@ -45,7 +46,6 @@ import {
   tlsError,
   validateCertificateChain,
 } from './tls.ts'
-import { connectionError, handshakeError, TransportError } from './errors.ts'
 
 /** The clients of a member that has stopped all reconnect at once. */
 const maxPendingHandshakes = 512

@@ -16,18 +16,18 @@ import {
   type PeerAddress,
 } from './address.ts'
 import type { AdminHandler } from './admin-call.ts'
+import { checkUsages } from './certificate-usage.ts'
 import type { ClientHandler } from './client-handler.ts'
-import { discover } from './discover.ts'
-import type { Hello } from './handshake.ts'
-import { Listener, InboundConnections } from './server.ts'
-import { Peer } from './peer.ts'
 import { TransportContext } from './context.ts'
+import { discover } from './discover.ts'
+import { connectionError, requestError, notRunningError } from './errors.ts'
+import type { Hello } from './handshake.ts'
+import { checkName, checkSecure, resolveTcpOptions, type TcpOptions } from './options.ts'
+import { Peer } from './peer.ts'
+import { Listener, InboundConnections } from './server.ts'
 import type { Source } from './sources.ts'
 import { PeerStats, type TcpPeerStatus } from './status.ts'
-import { checkName, checkSecure, resolveTcpOptions, type TcpOptions } from './options.ts'
-import { checkUsages } from './certificate-usage.ts'
 import { checkTls, type TcpTlsOptions } from './tls.ts'
-import { connectionError, requestError, notRunningError } from './errors.ts'
 
 /**
  * A {@link Transport} and {@link ClusterTransport} over TCP with optional authentication by mutual TLS or a shared secret.

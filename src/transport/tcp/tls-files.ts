@@ -6,9 +6,9 @@ import { resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { describeCause, OptionsError, redacted, unknownOptionError } from '../../core/errors.ts'
 import { assertInteger, isObject } from '../../core/validate.ts'
-import { checkTls, type TcpTlsOptions, validateCertificateName } from './tls.ts'
-import { checkUsages } from './certificate-usage.ts'
 import { ExpiryMonitor, type Log } from './certificate-expiry.ts'
+import { checkUsages } from './certificate-usage.ts'
+import { checkTls, type TcpTlsOptions, validateCertificateName } from './tls.ts'
 
 /** The credentials for mutual TLS, each as the path of a PEM file or as PEM text. See docs/reference/transport.md for how to create them. */
 export interface TlsFiles {

@@ -2,7 +2,6 @@
 
 import { entrySize } from 'quorate'
 import { expect, test } from 'vitest'
-
 import { Cluster } from '../../support/cluster.ts'
 import { entriesOf } from '../../support/entries.ts'
 import { msgApp } from '../../support/messages.ts'

@@ -1,6 +1,5 @@
 import { type Entry, type MsgStorageAppend, type MsgStorageApply, RaftError, ReadyMisuseError } from 'quorate'
 import { expect, test } from 'vitest'
-
 import { withDeviations } from '../../../src/core/deviations.ts'
 import { Cluster } from '../../support/cluster.ts'
 import { bytes, confChange, entriesOf, snapshotAt } from '../../support/entries.ts'

@@ -1,7 +1,6 @@
 /** With `coalesceAppends` a leader defers appends until the next Ready and combines them into as few messages as possible. */
 
 import { expect, test } from 'vitest'
-
 import { withDeviations } from '../../../src/core/deviations.ts'
 import { Cluster } from '../../support/cluster.ts'
 import { commands, confChange } from '../../support/entries.ts'

@@ -1,6 +1,5 @@
 import { ConfChangeError } from 'quorate'
 import { expect, test } from 'vitest'
-
 import { Cluster } from '../../support/cluster.ts'
 import { confChange, confChangeV2 } from '../../support/entries.ts'
 

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-
 import { Cluster } from '../../support/cluster.ts'
 import { msgAppResp } from '../../support/messages.ts'
 

@@ -1,6 +1,5 @@
 import { type Entry, entrySize } from 'quorate'
 import { expect, test } from 'vitest'
-
 import { Cluster } from '../../support/cluster.ts'
 
 const kilobyte = 'x'.repeat(1024)

@@ -1,7 +1,6 @@
 /** A replication session identifies one Progress, so a leader can ignore responses sent before a follower was re-added. */
 
 import { expect, test } from 'vitest'
-
 import { Cluster } from '../../support/cluster.ts'
 import { confChange, confChangeV2 } from '../../support/entries.ts'
 import { msgApp, msgAppResp } from '../../support/messages.ts'

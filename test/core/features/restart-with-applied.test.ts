@@ -1,6 +1,5 @@
 import { MemStorage, RawNode } from 'quorate'
 import { expect, test } from 'vitest'
-
 import { Cluster } from '../../support/cluster.ts'
 import { confChange, confChangeV2 } from '../../support/entries.ts'
 import { readerOf } from '../../support/faulty-storage.ts'

@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest'
-
 import { Cluster, type ClusterOptions } from '../../support/cluster.ts'
 
 /** Node 1 leads, and node 2 has a committed configuration change that it does not apply. */

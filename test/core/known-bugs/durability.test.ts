@@ -1,7 +1,6 @@
 /** Schedules that exposed durability bugs in other Raft implementations. */
 
 import { expect, test } from 'vitest'
-
 import { Cluster } from '../../support/cluster.ts'
 import { entriesOf } from '../../support/entries.ts'
 import { msgApp, msgVote } from '../../support/messages.ts'

@@ -2,7 +2,6 @@
 
 import { MemStorage } from 'quorate'
 import { expect, test } from 'vitest'
-
 import { Cluster } from '../../support/cluster.ts'
 import { confChange, entriesOf } from '../../support/entries.ts'
 import { storageOf } from '../../support/mem-storage.ts'

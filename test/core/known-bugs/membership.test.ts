@@ -1,7 +1,6 @@
 /** Schedules that exposed membership bugs in other Raft implementations. */
 
 import { expect, test } from 'vitest'
-
 import { Cluster } from '../../support/cluster.ts'
 import { confChange, confChangeV2 } from '../../support/entries.ts'
 

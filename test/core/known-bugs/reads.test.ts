@@ -1,7 +1,6 @@
 /** A schedule that exposed a stale read in another Raft implementation. */
 
 import { expect, test } from 'vitest'
-
 import { Cluster } from '../../support/cluster.ts'
 
 // Bug (etcd#20418): heartbeat responses are matched by the client's read context. The client retries with the same context after a new

@@ -1,7 +1,6 @@
 /** Schedules that exposed replication bugs in other Raft implementations. */
 
 import { expect, test } from 'vitest'
-
 import { Cluster } from '../../support/cluster.ts'
 import { commands, confChange } from '../../support/entries.ts'
 

@@ -1,5 +1,5 @@
-import fc from 'fast-check'
 import { deepStrictEqual, strictEqual } from 'node:assert'
+import fc from 'fast-check'
 import { type Entry, MemStorage, StorageError } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { RaftLog } from '../../../src/core/log/raft-log.ts'

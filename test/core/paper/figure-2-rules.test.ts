@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-
 import { etcdCompat } from '../../../src/core/deviations.ts'
 import { Cluster, type ClusterOptions } from '../../support/cluster.ts'
 import { entriesOf } from '../../support/entries.ts'

@@ -1,8 +1,7 @@
 /** Checks the five safety properties on persisted logs, under crashes, partitions, and duplicated and reordered messages. */
 
-import { beforeAll, describe, expect, test } from 'vitest'
-
 import { type Entry, seededRandom } from 'quorate'
+import { beforeAll, describe, expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { commands } from '../../support/entries.ts'
 

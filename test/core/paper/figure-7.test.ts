@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-
 import { Cluster } from '../../support/cluster.ts'
 import { storageOf } from '../../support/mem-storage.ts'
 

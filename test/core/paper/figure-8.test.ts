@@ -1,5 +1,4 @@
 import { beforeEach, expect, test } from 'vitest'
-
 import { Cluster } from '../../support/cluster.ts'
 import { entriesOf } from '../../support/entries.ts'
 import { storageOf } from '../../support/mem-storage.ts'

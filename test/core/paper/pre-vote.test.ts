@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-
 import { Cluster } from '../../support/cluster.ts'
 import { msgHeartbeat, msgPreVote, msgPreVoteResp, msgVoteResp } from '../../support/messages.ts'
 

@@ -2,9 +2,9 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { handleAppend } from '../../../src/core/raft/append-entries.ts'
 import type { Raft } from '../../../src/core/raft/state.ts'
-import { raftFixture, drainOutbox } from '../../support/raft-fixture.ts'
 import { entriesOf, termsOf } from '../../support/entries.ts'
 import { message } from '../../support/messages.ts'
+import { raftFixture, drainOutbox } from '../../support/raft-fixture.ts'
 
 /** Returns a follower in term 9 with entries of the given terms, starting at index 2. */
 function follower(terms: readonly number[], commit = 1) {

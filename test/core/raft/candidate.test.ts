@@ -4,8 +4,8 @@ import { campaign } from '../../../src/core/raft/election.ts'
 import type { RoleMessage } from '../../../src/core/raft/role.ts'
 import type { Raft } from '../../../src/core/raft/state.ts'
 import { becomePreCandidate } from '../../../src/core/raft/transitions.ts'
-import { raftFixture, type FixtureOptions, drainOutbox, typesOf } from '../../support/raft-fixture.ts'
 import { message } from '../../support/messages.ts'
+import { raftFixture, type FixtureOptions, drainOutbox, typesOf } from '../../support/raft-fixture.ts'
 
 /** Returns a candidate among five voters in term 1, whose own vote is not yet persisted. */
 function candidate(options: FixtureOptions = {}) {

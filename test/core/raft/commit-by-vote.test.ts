@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest'
 import { etcdCompat } from '../../../src/core/deviations.ts'
 import { committedEntry, learnCommitted } from '../../../src/core/raft/commit-by-vote.ts'
 import { becomeCandidate, becomeFollower } from '../../../src/core/raft/transitions.ts'
-import { raftFixture, leaderFixture } from '../../support/raft-fixture.ts'
 import { entriesOf } from '../../support/entries.ts'
+import { raftFixture, leaderFixture } from '../../support/raft-fixture.ts'
 
 /** Entries 2 to 4, with terms 1, 1 and 2. */
 const log = entriesOf([1, 1, 2], 2)

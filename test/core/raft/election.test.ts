@@ -2,9 +2,9 @@ import { MemStorage, type MsgVote, type VoteRejectReason } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { campaign, countVote, decideVote, hup, type VoterState } from '../../../src/core/raft/election.ts'
 import { becomeLeader } from '../../../src/core/raft/transitions.ts'
-import { raftFixture } from '../../support/raft-fixture.ts'
 import { confState, snapshotAt } from '../../support/entries.ts'
 import { message } from '../../support/messages.ts'
+import { raftFixture } from '../../support/raft-fixture.ts'
 import { TestNode } from '../../support/test-node.ts'
 
 /** A request from node 2 in the voter's term 5, with an equal log. The voter has no vote and no leader. */

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
 import { stepFollower } from '../../../src/core/raft/follower.ts'
 import type { RoleMessage } from '../../../src/core/raft/role.ts'
-import { raftFixture, type FixtureOptions, drainOutbox, typesOf } from '../../support/raft-fixture.ts'
 import { snapshotAt } from '../../support/entries.ts'
 import { message } from '../../support/messages.ts'
+import { raftFixture, type FixtureOptions, drainOutbox, typesOf } from '../../support/raft-fixture.ts'
 
 /** Steps `m` into a new follower of `leader` in term 1, and returns the effects. */
 function receive(m: RoleMessage, leader: number | null = null, options: FixtureOptions = {}) {

@@ -8,6 +8,8 @@ import {
   recordLeaderContact,
 } from '../../../src/core/raft/heartbeat.ts'
 import type { Follower } from '../../../src/core/raft/role.ts'
+import { bytes, entriesOf } from '../../support/entries.ts'
+import { message } from '../../support/messages.ts'
 import {
   raftFixture,
   type FixtureOptions,
@@ -15,8 +17,6 @@ import {
   drainOutbox,
   typesOf,
 } from '../../support/raft-fixture.ts'
-import { bytes, entriesOf } from '../../support/entries.ts'
-import { message } from '../../support/messages.ts'
 
 const lease = { readOnly: 'lease-based', checkQuorum: true } as const
 

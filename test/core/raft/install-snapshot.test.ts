@@ -1,9 +1,9 @@
-import { describe, expect, test } from 'vitest'
 import type { Snapshot } from 'quorate'
+import { describe, expect, test } from 'vitest'
 import { handleSnapshot } from '../../../src/core/raft/install-snapshot.ts'
-import { raftFixture, drainOutbox } from '../../support/raft-fixture.ts'
 import { confState, entriesOf, snapshotAt } from '../../support/entries.ts'
 import { message } from '../../support/messages.ts'
+import { raftFixture, drainOutbox } from '../../support/raft-fixture.ts'
 
 /** Sends `snapshot` to a follower in term 3 that has entries 2 to 6 (term 1) and commit index 4. */
 function receive(snapshot: Snapshot, session: number | null = 7) {

@@ -3,9 +3,9 @@ import { describe, expect, test } from 'vitest'
 import { withDeviations } from '../../../src/core/deviations.ts'
 import { stepLeader } from '../../../src/core/raft/leader.ts'
 import type { RoleMessage } from '../../../src/core/raft/role.ts'
-import { type FixtureOptions, leaderFixture, drainOutbox } from '../../support/raft-fixture.ts'
 import { bytes, entriesOf } from '../../support/entries.ts'
 import { message, rejection } from '../../support/messages.ts'
+import { type FixtureOptions, leaderFixture, drainOutbox } from '../../support/raft-fixture.ts'
 
 /** Returns a leader whose no-op at index 4 is in flight to nodes 2 and 3, which both match index 3. */
 function setup(options: FixtureOptions = {}) {

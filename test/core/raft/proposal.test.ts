@@ -2,8 +2,8 @@ import type { ConfChange, ConfChangeType } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import type { ProposedEntry } from '../../../src/core/messages.ts'
 import { appendNoOp, proposeOnLeader } from '../../../src/core/raft/proposal.ts'
-import { leaderFixture, typesOf } from '../../support/raft-fixture.ts'
 import { bytes, confState, entriesOf, entry } from '../../support/entries.ts'
+import { leaderFixture, typesOf } from '../../support/raft-fixture.ts'
 
 const command = (data: string): ProposedEntry => ({ type: 'EntryNormal', data: bytes(data) })
 const v1 = (type: ConfChangeType, nodeId: number): ProposedEntry => ({

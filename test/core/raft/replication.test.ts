@@ -2,9 +2,9 @@ import type { Message } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { withDeviations } from '../../../src/core/deviations.ts'
 import { handleAppendResponse } from '../../../src/core/raft/replication.ts'
-import { leaderFixture, drainOutbox } from '../../support/raft-fixture.ts'
 import { bytes, entriesOf, text } from '../../support/entries.ts'
 import { message, rejection } from '../../support/messages.ts'
+import { leaderFixture, drainOutbox } from '../../support/raft-fixture.ts'
 import { TestNode, type TestNodeOptions } from '../../support/test-node.ts'
 
 /** Returns a leader whose no-op at index 2 is replicated and committed on all nodes. */

@@ -4,9 +4,9 @@ import { etcdCompat } from '../../../src/core/deviations.ts'
 import { campaign } from '../../../src/core/raft/election.ts'
 import { step, storageApplied } from '../../../src/core/raft/step.ts'
 import { becomePreCandidate } from '../../../src/core/raft/transitions.ts'
-import { raftFixture, type FixtureOptions, leaderFixture, drainOutbox } from '../../support/raft-fixture.ts'
 import { entriesOf } from '../../support/entries.ts'
 import { message } from '../../support/messages.ts'
+import { raftFixture, type FixtureOptions, leaderFixture, drainOutbox } from '../../support/raft-fixture.ts'
 
 /** Returns a follower in term 4 with last index 3, which has just heard from its leader, node 3. */
 function follower(options: FixtureOptions = {}) {

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import { etcdCompat } from '../../../src/core/deviations.ts'
 import { tick } from '../../../src/core/raft/tick.ts'
-import { leaderFixture, drainOutbox, typesOf } from '../../support/raft-fixture.ts'
 import { message } from '../../support/messages.ts'
+import { leaderFixture, drainOutbox, typesOf } from '../../support/raft-fixture.ts'
 import { TestNode } from '../../support/test-node.ts'
 
 function runTicks(testNode: TestNode, count: number): TestNode {

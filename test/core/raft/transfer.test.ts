@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import { etcdCompat } from '../../../src/core/deviations.ts'
 import { abortTransfer, continueTransfer, startTransfer } from '../../../src/core/raft/transfer.ts'
-import { type FixtureOptions, leaderFixture, drainOutbox } from '../../support/raft-fixture.ts'
 import { entriesOf } from '../../support/entries.ts'
+import { type FixtureOptions, leaderFixture, drainOutbox } from '../../support/raft-fixture.ts'
 
 /** Returns a leader with last index 4. Voter 2 and learner 4 are up-to-date; voter 3 lacks one entry. */
 function setup(options: FixtureOptions = {}) {

@@ -9,8 +9,8 @@ import {
   becomePreCandidate,
   randomizeElectionTimeout,
 } from '../../../src/core/raft/transitions.ts'
-import { raftFixture, leaderFixture, drainOutbox } from '../../support/raft-fixture.ts'
 import { bytes, entriesOf, text } from '../../support/entries.ts'
+import { raftFixture, leaderFixture, drainOutbox } from '../../support/raft-fixture.ts'
 
 /** Returns a follower in term 4 that voted for node 3. Its timers are running, and its next election timeout is 15. */
 function followerWithVote() {

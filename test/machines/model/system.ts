@@ -5,14 +5,14 @@
 
 import assert from 'node:assert/strict'
 import { CommandRejectedError, RefusedError, UsageError } from 'quorate/machines'
-import type { MachineCall } from '../../../src/machines/api/call.ts'
-import { resultOf } from '../../../src/machines/replica/effect.ts'
-import { MachineSet } from '../../../src/machines/machine-set.ts'
-import { statusOf } from '../../../src/machines/replica/status.ts'
-import type { Table } from '../../../src/machines/data/table.ts'
-import type { ApplyContext } from '../../../src/common/state-machine.ts'
-import type { Draft, EffectResult } from '../../../src/node/state/effects.ts'
 import { systemClock } from '../../../src/common/clock.ts'
+import type { ApplyContext } from '../../../src/common/state-machine.ts'
+import type { MachineCall } from '../../../src/machines/api/call.ts'
+import type { Table } from '../../../src/machines/data/table.ts'
+import { MachineSet } from '../../../src/machines/machine-set.ts'
+import { resultOf } from '../../../src/machines/replica/effect.ts'
+import { statusOf } from '../../../src/machines/replica/status.ts'
+import type { Draft, EffectResult } from '../../../src/node/state/effects.ts'
 import {
   machinesOf,
   maxEffectBytes,

@@ -1,8 +1,8 @@
 import { getEventListeners } from 'node:events'
 import type { NodeEvent } from 'quorate/cluster'
 import { expect, vi } from 'vitest'
-import { clusterTest } from '../../support/node-cluster.ts'
 import { countRetained } from '../../support/gc.ts'
+import { clusterTest } from '../../support/node-cluster.ts'
 import { holdInRestore, range } from '../helpers.ts'
 
 async function collect(stream: AsyncIterable<NodeEvent>): Promise<NodeEvent[]> {

@@ -1,10 +1,10 @@
 import { LogLostError, MemNetwork, MemStorage, MemTransport } from 'quorate'
 import { expect, test } from 'vitest'
+import { resolveNodeOptions } from '../../../src/node/api/options.ts'
 import type { Cluster } from '../../../src/node/cluster/cluster-record.ts'
 import { Identity } from '../../../src/node/cluster/identity.ts'
 import { Handshake } from '../../../src/node/formation/handshake.ts'
 import { emptyMembership } from '../../../src/node/state/membership.ts'
-import { resolveNodeOptions } from '../../../src/node/api/options.ts'
 
 test.each(['before', 'after'])(
   'an initial member with an id stops if a peer reports its earlier storage just %s it bootstraps',

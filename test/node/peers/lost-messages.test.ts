@@ -2,8 +2,8 @@ import type { NodeId } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { withInternals } from '../../../src/node/api/internals.ts'
 import type { RpcRequest } from '../../../src/node/cluster/rpc.ts'
-import { clusterTest, NodeCluster } from '../../support/node-cluster.ts'
 import { countObjects } from '../../support/gc.ts'
+import { clusterTest, NodeCluster } from '../../support/node-cluster.ts'
 import {
   commandEntry,
   fill,

@@ -1,9 +1,9 @@
 /** The other members start with empty storages and their usual options after a recovery or a restore. */
 
 import { expect, test } from 'vitest'
+import { concatChunks } from '../../../src/common/chunks.ts'
 import { recoverCluster } from '../../../src/node/operations/recover.ts'
 import { restoreBackup } from '../../../src/node/operations/restore.ts'
-import { concatChunks } from '../../../src/common/chunks.ts'
 import { clusterTest, type NodeOptions, NodeCluster } from '../../support/node-cluster.ts'
 
 const members = { n1: 'host-1', n2: 'host-2', n3: 'host-3' }

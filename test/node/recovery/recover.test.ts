@@ -1,8 +1,8 @@
 import { MemStorage, type NodeId } from 'quorate'
-import { inspectLog, recoverCluster } from '../../../src/node/operations/recover.ts'
 import { expect, test } from 'vitest'
-import { fill, outcomeOf, range, track } from '../helpers.ts'
+import { inspectLog, recoverCluster } from '../../../src/node/operations/recover.ts'
 import { clusterTest, numericIdTest, type NodeCluster, type TestNode } from '../../support/node-cluster.ts'
+import { fill, outcomeOf, range, track } from '../helpers.ts'
 
 /** Crashes all nodes, and restarts `id` as the only voter. */
 async function recover(cluster: NodeCluster, id: NodeId): Promise<TestNode> {

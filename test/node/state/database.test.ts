@@ -1,7 +1,7 @@
 import { describe, expect } from 'vitest'
-import { recoverCluster } from '../../../src/node/operations/recover.ts'
 import { deferred } from '../../../src/common/async.ts'
 import { concatChunks } from '../../../src/common/chunks.ts'
+import { recoverCluster } from '../../../src/node/operations/recover.ts'
 import { type Contents, DiskMachine } from '../../support/disk-machine.ts'
 import { clusterTest, type Host, type NodeCluster } from '../../support/node-cluster.ts'
 import { fill, range, rejectionOf, track } from '../helpers.ts'

@@ -2,8 +2,8 @@
 
 import { MemStorage, RaftError, RawNode } from 'quorate'
 import { CommandRejectedError, type StateMachine } from 'quorate/cluster'
-import { defineMachine, locks, map, scheduler, table } from 'quorate/machines'
 import { decodeMessage, encodeMessage } from 'quorate/codec'
+import { defineMachine, locks, map, scheduler, table } from 'quorate/machines'
 import { startTestCluster } from 'quorate/testing'
 
 export function counter(): StateMachine<number, number, void, number> {

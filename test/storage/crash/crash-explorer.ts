@@ -6,11 +6,11 @@
 
 import { MemStorage } from 'quorate'
 import type { WalStorage } from 'quorate/wal'
-import type { FileCall } from '../../../src/storage/fs/file-system.ts'
-import { afterKill, batchOf, contentsOf, diskIdle, entryOf, observe, openOn } from '../../support/wal.ts'
 import { seededRandom } from '../../../src/core/random.ts'
 import { toAsyncStorage } from '../../../src/node/api/options.ts'
+import type { FileCall } from '../../../src/storage/fs/file-system.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
+import { afterKill, batchOf, contentsOf, diskIdle, entryOf, observe, openOn } from '../../support/wal.ts'
 import type { Step } from './workload.ts'
 
 interface CrashOptions {

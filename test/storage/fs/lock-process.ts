@@ -6,8 +6,8 @@
 import { once } from 'node:events'
 import fs from 'node:fs'
 import { parentPort, workerData } from 'node:worker_threads'
-import { lockDirectory } from '../../../src/storage/fs/lock.ts'
 import { readEnvironment } from '../../../src/storage/fs/lock-holder.ts'
+import { lockDirectory } from '../../../src/storage/fs/lock.ts'
 
 export interface LockTask {
   readonly directory: string

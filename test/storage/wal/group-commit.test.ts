@@ -3,10 +3,10 @@ import type { WalStorage } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
 import { runAsync } from '../../../src/storage/fs/steps.ts'
 import { CommitQueue } from '../../../src/storage/wal/commit-queue.ts'
-import { openWal } from '../../../src/storage/wal/wal.ts'
 import { resolveWalOptions } from '../../../src/storage/wal/wal-options.ts'
-import { confState, snapshotAt } from '../../support/entries.ts'
+import { openWal } from '../../../src/storage/wal/wal.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
+import { confState, snapshotAt } from '../../support/entries.ts'
 import {
   batchOf,
   contentsOf,

@@ -3,11 +3,11 @@ import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { WalStorage } from 'quorate/wal'
 import { expect, test } from 'vitest'
+import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import { quorate as run } from '../../support/command.ts'
 import { confState } from '../../support/entries.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import { batchOf, entriesFrom, entryOf, filesOf, openOn } from '../../support/wal.ts'
-import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 
 async function createLog(): Promise<string> {
   const directory = temporaryDirectory()

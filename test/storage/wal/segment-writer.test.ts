@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import { confState } from '../../support/entries.ts'
 import {
   batchOf,
@@ -12,7 +13,6 @@ import {
   recordCalls,
   segmentsOf,
 } from '../../support/wal.ts'
-import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 
 const mebibyte = 2 ** 20
 

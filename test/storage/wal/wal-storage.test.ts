@@ -3,10 +3,10 @@ import { MemStorage, OptionsError, UsageError, type WriteBatch } from 'quorate'
 import { storageSuite } from 'quorate/testing'
 import { WalStorage } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
-import { confState, snapshotAt } from '../../support/entries.ts'
 import { seededRandom } from '../../../src/core/random.ts'
 import { resolveWalOptions } from '../../../src/storage/wal/wal-options.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
+import { confState, snapshotAt } from '../../support/entries.ts'
 import {
   afterKill,
   batchOf,

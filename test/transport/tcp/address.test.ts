@@ -1,8 +1,8 @@
 import dns from 'node:dns'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { AddressBook } from '../../../src/transport/tcp/address-book.ts'
-import { decodeSources } from '../../../src/transport/tcp/sources.ts'
 import { lookup, parseAddress } from '../../../src/transport/tcp/address.ts'
+import { decodeSources } from '../../../src/transport/tcp/sources.ts'
 
 test.each([
   ['node-1:7000', { host: 'node-1', port: 7000 }],

@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from 'vitest'
-import { until } from '../../support/recorder.ts'
 import { freePorts } from '../../support/ports.ts'
+import { until } from '../../support/recorder.ts'
 import { local, startPair, startNode, startProxy } from './nodes.ts'
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text))

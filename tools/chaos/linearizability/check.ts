@@ -1,6 +1,6 @@
-import { checkHistory, groupBy, type Operation } from './history.ts'
 import { checkKey } from './check-key.ts'
 import { explainViolation, type Violation } from './counterexample.ts'
+import { checkHistory, groupBy, type Operation } from './history.ts'
 
 /** Options of {@link checkLinearizability}. */
 interface CheckOptions {

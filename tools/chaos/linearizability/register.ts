@@ -1,8 +1,8 @@
 /** The register model: read, write and compare-and-set. All pruning here preserves the verdict. */
 
 import type { CasOperation, Operation, Value, WriteOperation } from './history.ts'
-import { type Zone, zoneOf, canBeOrdered, type Group } from './zones.ts'
 import { deadlineOf, type State, stateFactory, type Step, type StepKind } from './step.ts'
+import { type Zone, zoneOf, canBeOrdered, type Group } from './zones.ts'
 
 export interface CompiledRegister {
   readonly steps: readonly Step[]

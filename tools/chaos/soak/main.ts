@@ -1,9 +1,9 @@
 /** Entry point of `npm run kv -- soak`: runs a service on the packed tarball through deployments and faults. */
 
 import { InvalidArgumentError, Option } from 'commander'
-import { createProgram, integerArg } from '../../../examples/arguments.ts'
 import { basePortOption, electionOption, heartbeatOption } from '../../../examples/apps/kv/cli/options.ts'
 import { runProgram } from '../../../examples/apps/kv/cli/program.ts'
+import { createProgram, integerArg } from '../../../examples/arguments.ts'
 import { freeBasePort } from '../../../test/support/ports.ts'
 import { clients, Deployment, type DeploymentOptions, randomInteger } from './deployment.ts'
 import { type EventName, events, eventsWithoutRestart } from './events.ts'

@@ -9,10 +9,10 @@ import { createServer, type IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { connect } from 'quorate/client'
 import { CommandRejectedError, type Health, OutcomeUnknownError, RefusedError } from 'quorate/cluster'
 import { HandlerError, LockLostError } from 'quorate/machines'
 import { openNode } from 'quorate/node'
-import { connect } from 'quorate/client'
 import { followedPrefix, jobIntervalMs, machines, type Receipt } from './machines.ts'
 
 export interface ServiceOptions {

@@ -1,10 +1,9 @@
 /** The commands of `confchange` scripts, which change a configuration without a node. */
 
 import type { ConfChangeSingle, ConfState } from 'quorate'
-
 import { type ConfigStep, enterJoint, leaveJoint, simple } from '../../../src/core/confchange/changer.ts'
-import type { Progress } from '../../../src/core/tracker/progress.ts'
 import { ProgressMap } from '../../../src/core/tracker/progress-map.ts'
+import type { Progress } from '../../../src/core/tracker/progress.ts'
 import { Args, CommandError, parseBool, parseChanges } from './args.ts'
 import type { Case } from './datadriven.ts'
 import { describeConfig, describeProgressMap, type ProgressView } from './describe.ts'

@@ -1,7 +1,6 @@
 /** Maps quorate's errors to etcd/raft's error messages. */
 
 import { ConfChangeError, type ConfChangeRule, OptionsError, RaftError, type RaftErrorCode } from 'quorate'
-
 import { CommandError } from './args.ts'
 
 /** etcd/raft returns this error where RawNode returns a drop reason. */

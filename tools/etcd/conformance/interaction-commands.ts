@@ -1,7 +1,6 @@
 /** The commands of `interaction` scripts, which drive a cluster step by step like etcd/raft's rafttest package. */
 
 import type { ConfChange, ConfChangeSingle, ConfChangeTransition, Message, NodeId } from 'quorate'
-
 import { etcdCompat } from '../../../src/core/deviations.ts'
 import { addNodes, type NodeOption } from './add-nodes.ts'
 import { Args, CommandError, parseBool, parseChanges, parseUint } from './args.ts'

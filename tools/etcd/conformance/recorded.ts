@@ -2,7 +2,6 @@
 
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join, posix } from 'node:path'
-
 import { confChangeHandler } from './confchange-commands.ts'
 import { interactionHandler } from './interaction-commands.ts'
 import { quorumHandler } from './quorum-commands.ts'

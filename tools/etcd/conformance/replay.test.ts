@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest'
-
 import { normalize, replay } from './replay.ts'
 
 const script = ['one', '----', 'ok', '', 'two 2', '----', 'a', 'b', 'c', '', 'three', '----', 'ok'].join('\n')

@@ -14,7 +14,6 @@ import {
   type TraceEvent,
 } from 'quorate'
 import { invariants } from 'quorate/testing'
-
 import type { Raft } from '../../../src/core/raft/state.ts'
 import { CommandError } from './args.ts'
 import { emptyConfState, ScriptStorage } from './script-storage.ts'

@@ -3,7 +3,6 @@ import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { beforeEach, expect, it } from 'vitest'
-
 import { temporaryDirectory } from '../../../test/support/temporary.ts'
 import { Reference } from './reference.ts'
 import { command, type Script } from './script.ts'

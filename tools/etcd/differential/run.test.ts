@@ -1,11 +1,10 @@
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
-
 import { temporaryDirectory } from '../../../test/support/temporary.ts'
-import type { ReferenceResult } from './reference.ts'
 import { parseScript } from '../conformance/datadriven.ts'
 import { handlers, recordedScripts } from '../conformance/recorded.ts'
+import type { ReferenceResult } from './reference.ts'
 import { record, runMany, runOne } from './run.ts'
 import { render, type Script } from './script.ts'
 

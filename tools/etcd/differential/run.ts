@@ -2,13 +2,12 @@
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-
 import { parseScript, withOutputs } from '../conformance/datadriven.ts'
 import { recordedScripts } from '../conformance/recorded.ts'
 import { normalize } from '../conformance/replay.ts'
-import type { ReferenceResult } from './reference.ts'
 import { compare, type Comparison } from './compare.ts'
 import { generate, scriptSeed } from './generator/generate.ts'
+import type { ReferenceResult } from './reference.ts'
 import { describeDivergence, RunStats, summary } from './report.ts'
 import { commandsOf, type Script } from './script.ts'
 import { shrink } from './shrink.ts'

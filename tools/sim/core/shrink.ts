@@ -1,6 +1,6 @@
-import { type SimConfig, randomVariation } from './config.ts'
 import { Rng } from '../common/env/rng.ts'
 import { type Reduction, Shrinker } from '../common/shrinker.ts'
+import { type SimConfig, randomVariation } from './config.ts'
 import { type SimResult, simulateRawNode } from './simulate.ts'
 
 /** The smallest failing run that {@link shrink} found. */

@@ -1,8 +1,8 @@
 /** Takes online backups, and verifies each one by starting a node from it. */
 
 import { describeCause } from '../../../src/core/errors.ts'
-import { RaftNode } from '../../../src/node/raft-node.ts'
 import { restoreBackup } from '../../../src/node/operations/restore.ts'
+import { RaftNode } from '../../../src/node/raft-node.ts'
 import { effectsOf, type Upgrade } from '../../../src/node/state/effects.ts'
 import type { MinimalClusterTransport } from '../../../src/transport/cluster-transport.ts'
 import type { LogImage } from '../common/checkers/context.ts'

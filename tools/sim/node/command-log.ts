@@ -5,12 +5,12 @@
  * time, and a sequential model returns the same results for it.
  */
 
-import type { EntryId, LogIndex } from '../../../src/core/types.ts'
-import type { MachineCall } from '../../../src/machines/api/call.ts'
-import { decodeEffect } from '../../../src/machines/replica/effect.ts'
-import type { Machines } from '../../../src/machines/api/definition.ts'
 import { CommandRejectedError, HandlerError } from '../../../src/common/errors.ts'
 import { type ApplyContext, isDurable } from '../../../src/common/state-machine.ts'
+import type { EntryId, LogIndex } from '../../../src/core/types.ts'
+import type { MachineCall } from '../../../src/machines/api/call.ts'
+import type { Machines } from '../../../src/machines/api/definition.ts'
+import { decodeEffect } from '../../../src/machines/replica/effect.ts'
 import { type Application, codec, execute, type Machine } from './application.ts'
 import { Database } from './database.ts'
 import { describe, excerpt, showDifference } from './describe.ts'

@@ -1,11 +1,11 @@
 /** A computer has a disk, and a supervisor that restarts its process. */
 
-import type { NodeId } from '../../../src/core/types.ts'
 import type { JoinError } from '../../../src/common/errors.ts'
 import type { Health } from '../../../src/common/health.ts'
+import type { NodeId } from '../../../src/core/types.ts'
 import type { Rng } from '../common/env/rng.ts'
-import type { Environment } from './environment.ts'
 import { Disk } from './disk.ts'
+import type { Environment } from './environment.ts'
 import type { History } from './history.ts'
 import { Process, type Placement, type SimulatedNode } from './process.ts'
 import { firstPort, formatAddress, serviceName } from './transport.ts'

@@ -2,8 +2,8 @@
 
 import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
-import type { Status } from '../../../src/core/status.ts'
 import { CommandRejectedError } from '../../../src/common/errors.ts'
+import type { Status } from '../../../src/core/status.ts'
 
 /**
  * Returns text that is equal for structurally equal values. It ignores classes, methods, and the order of properties, map

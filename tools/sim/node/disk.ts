@@ -1,10 +1,10 @@
 /** A computer's disk: a simulated file system with latency and faults, and the checks of what the WAL recovers from it. */
 
 import { decodeText } from '../../../src/codec/bytes.ts'
-import { isRaftError } from '../../../src/core/errors.ts'
-import type { NodeId, Term } from '../../../src/core/types.ts'
 import { isCorruption } from '../../../src/common/errors.ts'
 import type { Log } from '../../../src/common/logger.ts'
+import { isRaftError } from '../../../src/core/errors.ts'
+import type { NodeId, Term } from '../../../src/core/types.ts'
 import type { Cluster } from '../../../src/node/cluster/cluster-record.ts'
 import { readMetadata } from '../../../src/node/cluster/metadata.ts'
 import { notEmbedded } from '../../../src/node/operations/start.ts'

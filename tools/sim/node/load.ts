@@ -4,11 +4,11 @@
  */
 
 import { type Clients, isCallFailure } from './clients.ts'
-import type { LoadKind } from './config.ts'
 import type { RunningProcess } from './computer.ts'
+import type { LoadKind } from './config.ts'
 import type { Deployment } from './deployment.ts'
-import { probe } from './observed-machine.ts'
 import { checkFailover } from './failover.ts'
+import { probe } from './observed-machine.ts'
 import { checkSingleLosses } from './single-loss.ts'
 import type { World } from './world.ts'
 

@@ -1,17 +1,10 @@
 /** Wraps the application's state machine on one node, to observe it and to make it slow. */
 
 import { Buffer } from 'node:buffer'
-import { describeCause } from '../../../src/core/errors.ts'
-import type { LogIndex } from '../../../src/core/types.ts'
-import { isBytes } from '../../../src/core/validate.ts'
-import type { MachineCall } from '../../../src/machines/api/call.ts'
-import type { NodeEnvironment, AttachedNode } from '../../../src/node/raft-node.ts'
-import { decodeEffect } from '../../../src/machines/replica/effect.ts'
-import type { EffectResult, Effects, ResultText } from '../../../src/node/state/effects.ts'
 import { isThenable } from '../../../src/common/async.ts'
+import { concatChunks } from '../../../src/common/chunks.ts'
 import { timeSliceMs } from '../../../src/common/clock.ts'
 import { CommandRejectedError, HandlerError } from '../../../src/common/errors.ts'
-import { concatChunks } from '../../../src/common/chunks.ts'
 import {
   type AnyDurableStateMachine,
   type ApplyContext,
@@ -22,6 +15,13 @@ import {
   type StateMachine,
   type VersionContext,
 } from '../../../src/common/state-machine.ts'
+import { describeCause } from '../../../src/core/errors.ts'
+import type { LogIndex } from '../../../src/core/types.ts'
+import { isBytes } from '../../../src/core/validate.ts'
+import type { MachineCall } from '../../../src/machines/api/call.ts'
+import { decodeEffect } from '../../../src/machines/replica/effect.ts'
+import type { NodeEnvironment, AttachedNode } from '../../../src/node/raft-node.ts'
+import type { EffectResult, Effects, ResultText } from '../../../src/node/state/effects.ts'
 import type { Rng } from '../common/env/rng.ts'
 import type { VirtualClock } from '../common/env/virtual-clock.ts'
 import { type Application, codec, execute, type Machine } from './application.ts'

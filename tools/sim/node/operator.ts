@@ -1,11 +1,11 @@
 /** The operator's actions and mistakes during the fault phase. */
 
 import { decodeText } from '../../../src/codec/bytes.ts'
+import { IncompleteChangeError, RefusedError } from '../../../src/common/errors.ts'
 import { isMember, memberIds } from '../../../src/core/conf-state.ts'
 import { describeCause, isRaftError } from '../../../src/core/errors.ts'
 import type { PeerMessage } from '../../../src/core/messages.ts'
 import type { NodeId } from '../../../src/core/types.ts'
-import { IncompleteChangeError, RefusedError } from '../../../src/common/errors.ts'
 import { encodeRequest } from '../../../src/node/cluster/request-envelope.ts'
 import type { RpcRequest } from '../../../src/node/cluster/rpc.ts'
 import { skipTarget } from '../../../src/node/formation/complete-recovery.ts'

@@ -1,9 +1,5 @@
 /** One execution of a node, from opening the storage until it exits. */
 
-import { describeCause, InvariantError, isRaftError, LogLostError } from '../../../src/core/errors.ts'
-import { invariants } from '../../../src/core/invariants.ts'
-import type { Raft } from '../../../src/core/raft/state.ts'
-import type { NodeId } from '../../../src/core/types.ts'
 import {
   isCorruption,
   JoinError,
@@ -13,8 +9,12 @@ import {
   StateMachineError,
   VersionError,
 } from '../../../src/common/errors.ts'
-import { withInternals } from '../../../src/node/api/internals.ts'
 import type { LogFields } from '../../../src/common/logger.ts'
+import { describeCause, InvariantError, isRaftError, LogLostError } from '../../../src/core/errors.ts'
+import { invariants } from '../../../src/core/invariants.ts'
+import type { Raft } from '../../../src/core/raft/state.ts'
+import type { NodeId } from '../../../src/core/types.ts'
+import { withInternals } from '../../../src/node/api/internals.ts'
 import type { RaftNodeOptions } from '../../../src/node/api/options.ts'
 import type { Embedding } from '../../../src/node/operations/start.ts'
 import { RaftNode } from '../../../src/node/raft-node.ts'

@@ -1,8 +1,8 @@
 /** Records which release each computer runs, and checks when a version is activated. */
 
+import { RefusedError } from '../../../src/common/errors.ts'
 import { memberIds } from '../../../src/core/conf-state.ts'
 import type { Entry, NodeId } from '../../../src/core/types.ts'
-import { RefusedError } from '../../../src/common/errors.ts'
 import type { StateObserver } from '../../../src/node/api/internals.ts'
 import { decodeEnvelopes, type Envelope } from '../../../src/node/state/envelope.ts'
 import type { SystemState } from '../../../src/node/state/system-state.ts'

@@ -1,8 +1,8 @@
 /** Checks who votes: that departures keep the quorum, and that the autopilot completes its work. */
 
+import { ShutdownTimeoutError } from '../../../src/common/errors.ts'
 import { isJoint, isMember } from '../../../src/core/conf-state.ts'
 import type { ConfState, LogIndex, NodeId } from '../../../src/core/types.ts'
-import { ShutdownTimeoutError } from '../../../src/common/errors.ts'
 import type { MembershipChange } from '../../../src/node/state/membership.ts'
 import type { Computer, RunningProcess } from './computer.ts'
 import type { Deployment } from './deployment.ts'

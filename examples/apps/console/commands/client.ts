@@ -1,15 +1,14 @@
 /** Client commands: `submit` and `read`. */
 
 import type { LogIndex, Term } from 'quorate'
-
 import { type Command as KvCommand, formatCommand } from '../../../scenarios/command.ts'
+import { formatNodes } from '../../../scenarios/format.ts'
 import type { DemoNode } from '../../../scenarios/node.ts'
 import type { Read } from '../../../scenarios/reads.ts'
-import { formatNodes } from '../../../scenarios/format.ts'
+import { checkArgCount, requireLeader, runningNode, targetNames } from '../arguments.ts'
 import { type Command, InputError } from '../command.ts'
 import { isQuoted, unquote } from '../quoting.ts'
 import type { PendingOperation, Session } from '../session.ts'
-import { checkArgCount, requireLeader, runningNode, targetNames } from '../arguments.ts'
 
 export const submit: Command = {
   name: 'submit',

@@ -1,9 +1,9 @@
 /** General commands: `status`, `events`, `tick` and `quit`. */
 
+import { checkArgCount, parseNodeId, targetNames, parseInteger } from '../arguments.ts'
 import { type Command, InputError, sanitize } from '../command.ts'
 import { type PrintableType, printableTypes } from '../format-event.ts'
 import { formatStatus } from '../format-status.ts'
-import { checkArgCount, parseNodeId, targetNames, parseInteger } from '../arguments.ts'
 
 export const status: Command = {
   name: 'status',

@@ -1,5 +1,5 @@
-import { type Command, InputError, sanitize } from '../command.ts'
 import { checkArgCount } from '../arguments.ts'
+import { type Command, InputError, sanitize } from '../command.ts'
 
 /** Creates the `help` command. The caller may add it to `commands` afterward. */
 export function createHelp(commands: readonly Command[]): Command {

@@ -2,8 +2,8 @@
 
 import type { Command } from '../command.ts'
 import { read, submit } from './client.ts'
-import { createHelp } from './help.ts'
 import { events, quit, status, tick } from './general.ts'
+import { createHelp } from './help.ts'
 import { delay, heal, partition } from './network.ts'
 import { add, kill, remove, restart, transfer } from './nodes.ts'
 

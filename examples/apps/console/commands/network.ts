@@ -1,11 +1,10 @@
 /** Network commands: `partition`, `heal` and `delay`. */
 
 import type { NodeId } from 'quorate'
-
 import { formatList } from '../../../scenarios/format.ts'
+import { checkArgCount, parseNodeId, targetNames, parseInteger } from '../arguments.ts'
 import { type Command, InputError } from '../command.ts'
 import type { Session } from '../session.ts'
-import { checkArgCount, parseNodeId, targetNames, parseInteger } from '../arguments.ts'
 
 const maxDelay = 100
 

@@ -1,11 +1,8 @@
 /** Node commands: `kill`, `restart`, `transfer`, `add` and `remove`. */
 
 import type { ConfChangeResult, ConfChangeType, LogIndex, NodeId, TransferRefusal } from 'quorate'
-
-import type { DemoNode } from '../../../scenarios/node.ts'
 import { formatNodes } from '../../../scenarios/format.ts'
-import { type Command, InputError } from '../command.ts'
-import type { PendingOperation, Session } from '../session.ts'
+import type { DemoNode } from '../../../scenarios/node.ts'
 import {
   checkArgCount,
   parseNodeId,
@@ -14,6 +11,8 @@ import {
   targetNames,
   parseInteger,
 } from '../arguments.ts'
+import { type Command, InputError } from '../command.ts'
+import type { PendingOperation, Session } from '../session.ts'
 
 const maxNodes = 9
 

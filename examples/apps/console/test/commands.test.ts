@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-
 import { outputOf, runConsole } from './run-console.ts'
 
 test('commits a write and elects a new leader after a crash', async () => {

@@ -4,12 +4,11 @@ import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
-
+import { type ProcessResult, TestProcess } from '../../../../test/support/processes.ts'
+import { bundle } from '../../../../tools/bundle.ts'
 import { complete } from '../execute.ts'
 import { Session } from '../session.ts'
 import { Prompt, runTerminal } from '../terminal.ts'
-import { bundle } from '../../../../tools/bundle.ts'
-import { type ProcessResult, TestProcess } from '../../../../test/support/processes.ts'
 import { runConsole } from './run-console.ts'
 
 const cwd = fileURLToPath(new URL('../../../..', import.meta.url))

@@ -1,7 +1,7 @@
 /** All lessons, in the recommended order. Each may use the words that earlier ones define. */
 
-import { election } from './election.ts'
 import { electionRestriction } from './election-restriction.ts'
+import { election } from './election.ts'
 import { figure8 } from './figure-8.ts'
 import { introduction } from './introduction.ts'
 import { jointConsensus } from './joint-consensus.ts'

@@ -1,12 +1,12 @@
 /** The Dashboard tab: summary figures, charts and replication lag. */
 
 import type { Frame } from '../app.ts'
+import { nodeName } from '../trace/names.ts'
+import { referenceOf, replicationOf } from '../trace/replication.ts'
 import { bucketDuration, rangeOf, type Sample } from '../trace/time-series.ts'
 import { leaderOf, termOf } from '../trace/view.ts'
-import { referenceOf, replicationOf } from '../trace/replication.ts'
 import { renderChart } from './chart.ts'
 import { h, render } from './dom.ts'
-import { nodeName } from '../trace/names.ts'
 
 const minuteMicros = 60_000_000
 /** The number of points in the chart of the traffic. */

@@ -1,11 +1,11 @@
 /** Converts one live node's event feed (examples/apps/kv/feed/README.md) to trace records. */
 
 import type { Entry, PeerMessage, Status, TraceEvent } from 'quorate'
-import type { FeedJson, FeedLine, FeedState } from '../../kv/feed/format.ts'
 import type { Faults } from '../../kv/api.ts'
+import type { FeedJson, FeedLine, FeedState } from '../../kv/feed/format.ts'
+import { type Effect, registerSlot, type Slot } from '../trace/log.ts'
 import { nodeName, setNodeName } from '../trace/names.ts'
 import type { TraceRecord } from '../trace/record.ts'
-import { type Effect, registerSlot, type Slot } from '../trace/log.ts'
 
 export interface LiveSink {
   /** Appends a record with the current time. */

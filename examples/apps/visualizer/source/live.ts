@@ -1,16 +1,16 @@
 /** A source that follows a running cluster of examples/apps/kv over its event feeds, and acts on it over HTTP. */
 
-import { parseFeedLine } from '../../kv/feed/format.ts'
 import type { Action } from '../../../../tools/sim/core/index.ts'
 import type { Faults } from '../../kv/api.ts'
+import { parseFeedLine } from '../../kv/feed/format.ts'
 import { clearNodeNames, nodeName, setNodeName } from '../trace/names.ts'
 import { Trace } from '../trace/trace.ts'
 import { leaderOf } from '../trace/view.ts'
 import { LiveApi } from './live-api.ts'
-import { MessageTracker, type Receiver } from './message-tracker.ts'
-import { isValidLine } from './validate-line.ts'
 import { LiveNode, type LiveSink, type Untimed } from './live-node.ts'
+import { MessageTracker, type Receiver } from './message-tracker.ts'
 import type { Badge, Source } from './source.ts'
+import { isValidLine } from './validate-line.ts'
 
 /** Reconnection backoff. */
 const [minRetryMs, maxRetryMs] = [400, 5000]

@@ -1,10 +1,10 @@
 /** The layer behind the nodes: partition walls and configuration outlines. */
 
 import { render, s, setAttr } from '../panels/dom.ts'
+import { nodeName } from '../trace/names.ts'
 import { formatCounts, type Side } from '../trace/partition.ts'
 import type { ClusterView } from '../trace/view.ts'
 import { type Box, hull, type Layout, type Point, radius, wallsOf } from './geometry.ts'
-import { nodeName } from '../trace/names.ts'
 
 /** The height of the heading above each side of a partition. */
 export const headingHeight = 34

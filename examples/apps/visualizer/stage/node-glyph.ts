@@ -1,10 +1,10 @@
 /** The SVG drawing of a node: role, value, election timer, votes and message queue. */
 
+import { render, s, setText, setAttr } from '../panels/dom.ts'
+import { nodeName } from '../trace/names.ts'
 import { formatState, type State } from '../trace/state-machine.ts'
 import { ballotOf, type ClusterView, isStale, leaderOf, type NodeView } from '../trace/view.ts'
-import { render, s, setText, setAttr } from '../panels/dom.ts'
 import { type Point, radius, translate } from './geometry.ts'
-import { nodeName } from '../trace/names.ts'
 import { charWidth, Pill } from './pill.ts'
 import type { Scope } from './scope.ts'
 

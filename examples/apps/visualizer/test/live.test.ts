@@ -1,6 +1,6 @@
 import type { PeerMessage } from 'quorate'
-import type { FeedLine } from '../../kv/feed/format.ts'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import type { FeedLine } from '../../kv/feed/format.ts'
 import { parseCommand } from '../session/command.ts'
 import { LiveApi } from '../source/live-api.ts'
 import { LiveNode } from '../source/live-node.ts'

@@ -1,7 +1,7 @@
 /** What the page shows of values, requests, partitions and logs, in real runs. */
 
-import { type Action, faultFreeConfig, type SimConfig } from '../../../../tools/sim/core/index.ts'
 import { describe, expect, test } from 'vitest'
+import { type Action, faultFreeConfig, type SimConfig } from '../../../../tools/sim/core/index.ts'
 import { axisTicks } from '../panels/chart.ts'
 import { emptyRecording } from '../session/default-run.ts'
 import { SimSource } from '../source/simulated.ts'

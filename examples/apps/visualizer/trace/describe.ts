@@ -5,8 +5,8 @@ import type { Action } from '../../../../tools/sim/core/index.ts'
 import { formatEntries, formatMessage } from '../stage/format-message.ts'
 import { styleOf } from '../stage/message-style.ts'
 import { formatRequest } from './client.ts'
-import type { TraceRecord } from './record.ts'
 import { nodeName } from './names.ts'
+import type { TraceRecord } from './record.ts'
 
 /** A filter category of the event list. */
 export type Topic = 'election' | 'log' | 'message' | 'node' | 'member' | 'action' | 'other'

@@ -1,8 +1,8 @@
 /** The pure reducer from trace records to cluster views. */
 
 import { addRequest, addResponse } from './client.ts'
-import type { TraceRecord } from './record.ts'
 import { append, compact, createLog, emptyLog, slotOf, truncate } from './log.ts'
+import type { TraceRecord } from './record.ts'
 import { applyEntries, stateAt, versionOf } from './state-machine.ts'
 import { type ClusterView, type FlightView, leaderOf, type LossView, nodeOf, type NodeView } from './view.ts'
 

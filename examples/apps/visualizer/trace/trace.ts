@@ -1,6 +1,6 @@
 import type { TraceRecord } from './record.ts'
-import { TimeSeries } from './time-series.ts'
 import { reduce } from './reduce.ts'
+import { TimeSeries } from './time-series.ts'
 import { type ClusterView, emptyView } from './view.ts'
 
 /** The number of records between cached views. It bounds the cost of a seek. */

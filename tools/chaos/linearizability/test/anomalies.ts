@@ -5,7 +5,6 @@
 
 import type { Random } from 'quorate'
 import type { Value } from '../index.ts'
-
 import { type MutableOperation, pick } from './generate.ts'
 
 export interface Anomaly {

@@ -1,7 +1,6 @@
-import { checkLinearizability, type Operation, type Value } from '../index.ts'
 import { expect, test } from 'vitest'
-
 import { checkKey } from '../check-key.ts'
+import { checkLinearizability, type Operation, type Value } from '../index.ts'
 import { generate } from './generate.ts'
 
 const contended = generate({ keys: 1, clients: 12, operations: 300, values: 4 })

@@ -1,6 +1,5 @@
-import { checkLinearizability, type Operation, type Value } from '../index.ts'
 import { expect, test } from 'vitest'
-
+import { checkLinearizability, type Operation, type Value } from '../index.ts'
 import { bruteForce } from './brute-force.ts'
 
 type Times = readonly [invoked: number, returned: number | null]

@@ -1,11 +1,10 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { formatHistory } from '../index.ts'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-
 import { runExample } from '../../../../test/support/processes.ts'
 import { bundle } from '../../../bundle.ts'
+import { formatHistory } from '../index.ts'
 import { generate } from './generate.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-history-'))

@@ -2,13 +2,13 @@
 
 import fc from 'fast-check'
 import { type Random, seededRandom } from 'quorate'
-import { checkLinearizability, type Operation, type Value } from '../index.ts'
 import { expect, test } from 'vitest'
 import { checkKey } from '../check-key.ts'
 import { explainViolation, withoutResponse } from '../counterexample.ts'
+import { checkLinearizability, type Operation, type Value } from '../index.ts'
+import { anomalies, inject } from './anomalies.ts'
 import { bruteForce } from './brute-force.ts'
 import { generate, generateMutable, type HistoryOptions, type MutableOperation, pick } from './generate.ts'
-import { anomalies, inject } from './anomalies.ts'
 
 const chance = fc.double({ min: 0, max: 0.4, noNaN: true })
 const arbitraryOptions = fc.record({

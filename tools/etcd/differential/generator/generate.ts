@@ -1,10 +1,10 @@
 /** Generates a script deterministically from a seed. */
 
 import type { Folder } from '../../conformance/recorded.ts'
-import { Rng } from './rng.ts'
+import { command, type Script, type Step } from '../script.ts'
 import { interactionSteps } from './interaction.ts'
 import { arbitraryChanges } from './membership-steps.ts'
-import { command, type Script, type Step } from '../script.ts'
+import { Rng } from './rng.ts'
 
 const generators: Readonly<Record<Folder, (rng: Rng) => readonly Step[]>> = {
   interaction: interactionSteps,

@@ -1,10 +1,7 @@
 /** Generates `interaction` scripts. Each script randomizes the action weights and omits some actions (swarm testing). */
 
-import type { Rng } from './rng.ts'
-import { changeMembership } from './membership-steps.ts'
-import { isolate, split } from './partition-steps.ts'
 import { command, type Step } from '../script.ts'
-import { addNode, setUp } from './setup-steps.ts'
+import { changeMembership } from './membership-steps.ts'
 import {
   allIds,
   pickNode,
@@ -14,6 +11,9 @@ import {
   type ClusterModel,
   recordCampaign,
 } from './model.ts'
+import { isolate, split } from './partition-steps.ts'
+import type { Rng } from './rng.ts'
+import { addNode, setUp } from './setup-steps.ts'
 import * as traffic from './traffic-steps.ts'
 
 type Action = (rng: Rng, model: ClusterModel) => readonly Step[]

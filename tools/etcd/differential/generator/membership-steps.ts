@@ -1,9 +1,9 @@
 /** Generates configuration changes: simple and joint, valid and invalid. */
 
-import type { Rng } from './rng.ts'
 import { command, type Step } from '../script.ts'
-import { addNode, nonMembers } from './setup-steps.ts'
 import { recordProposals, pickLikelyLeader, type ClusterModel } from './model.ts'
+import type { Rng } from './rng.ts'
+import { addNode, nonMembers } from './setup-steps.ts'
 
 /** The script syntax for a change: add voter, add learner, remove or update. */
 type Letter = 'v' | 'l' | 'r' | 'u'

@@ -1,8 +1,8 @@
 /** Generates network partitions. */
 
-import type { Rng } from './rng.ts'
 import { command, type Step } from '../script.ts'
 import { allIds, pickLikelyLeader, type ClusterModel, recordCampaign } from './model.ts'
+import type { Rng } from './rng.ts'
 import { compact, propose, stabilizeAll, tickOnce } from './traffic-steps.ts'
 
 /** Isolates some nodes while the others make progress, sometimes enough to require a snapshot. */

@@ -1,8 +1,8 @@
 /** Generates `add-nodes` commands: cluster size, node options and the initial configuration. */
 
-import type { Rng, Weighted } from './rng.ts'
 import { command, type Step } from '../script.ts'
 import { allIds, type ClusterModel } from './model.ts'
+import type { Rng, Weighted } from './rng.ts'
 
 type Option = readonly [key: string, value: string]
 

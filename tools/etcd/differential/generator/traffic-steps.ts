@@ -1,6 +1,5 @@
 /** Generates routine activity: proposals, Ready processing, message delivery and loss, ticks and compaction. */
 
-import type { Rng } from './rng.ts'
 import { command, type Step } from '../script.ts'
 import {
   allIds,
@@ -11,6 +10,7 @@ import {
   recordStabilized,
   type ClusterModel,
 } from './model.ts'
+import type { Rng } from './rng.ts'
 
 /** Proposes one or more commands on the same node. */
 export function propose(rng: Rng, model: ClusterModel): readonly Step[] {

@@ -1,7 +1,7 @@
 import { OptionsError, UsageError } from 'quorate'
 import { describe, expect, test } from 'vitest'
-import type { FileCall, OpenMode } from '../../../../src/storage/fs/file-system.ts'
 import { seededRandom } from '../../../../src/core/random.ts'
+import type { FileCall, OpenMode } from '../../../../src/storage/fs/file-system.ts'
 import { SimulatedFileSystem } from '../env/file-system.ts'
 
 function open(disk: SimulatedFileSystem, path: string, mode: OpenMode): number {

@@ -1,7 +1,7 @@
 import type { ConfState, Entry, LogIndex, NodeId } from '../../../../src/core/types.ts'
+import type { Ledger } from '../../common/checkers/ledger.ts'
 import type { ApplyResult, SimStateMachine } from '../env/state-machine.ts'
 import type { CheckerContext } from './context.ts'
-import type { Ledger } from '../../common/checkers/ledger.ts'
 
 /** Checks that replicas apply the same entries, each command at most once, and that snapshots match. */
 export class ApplyChecker {

@@ -1,11 +1,11 @@
 import type { RawNode } from '../../../../src/core/raw-node.ts'
 import type { NodeId } from '../../../../src/core/types.ts'
 import type { ClusterContext } from '../../common/checkers/context.ts'
+import type { Scheduler } from '../../common/env/scheduler.ts'
 import type { Exemption } from '../../common/exemptions.ts'
 import type { SimConfig } from '../config.ts'
 import type { CoveragePoint } from '../coverage.ts'
 import type { Disk } from '../env/disk.ts'
-import type { Scheduler } from '../../common/env/scheduler.ts'
 import type { Invariant } from '../world.ts'
 
 /** The parts of the simulation that the checkers use. */

@@ -2,8 +2,8 @@ import { isVoter } from '../../../../src/core/conf-state.ts'
 import type { MsgStorageAppendResp } from '../../../../src/core/messages.ts'
 import type { TraceEvent } from '../../../../src/core/trace.ts'
 import type { NodeId, RoleName, Term } from '../../../../src/core/types.ts'
-import type { CheckerContext } from './context.ts'
 import type { LogChecker, NodeView } from '../../common/checkers/logs.ts'
+import type { CheckerContext } from './context.ts'
 
 /** Counts the coverage points visible in trace events. Must see each event before `LogChecker` does. */
 export class CoverageTracker {

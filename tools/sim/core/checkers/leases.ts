@@ -1,9 +1,9 @@
 import type { Message } from '../../../../src/core/messages.ts'
 import type { TraceEvent } from '../../../../src/core/trace.ts'
 import type { NodeId } from '../../../../src/core/types.ts'
+import type { LogChecker } from '../../common/checkers/logs.ts'
 import type { Micros } from '../../common/env/scheduler.ts'
 import type { CheckerContext } from './context.ts'
-import type { LogChecker } from '../../common/checkers/logs.ts'
 
 /**
  * Checks the guarantee that leases depend on (thesis §6.4.1): after acknowledging a heartbeat, a node

@@ -1,6 +1,6 @@
+import type { Micros } from '../../common/env/scheduler.ts'
 import { oneWayTime } from '../config.ts'
 import type { SimNode } from '../env/node.ts'
-import type { Micros } from '../../common/env/scheduler.ts'
 import type { Simulation } from '../simulation.ts'
 import { formatConfState } from './apply.ts'
 

@@ -1,9 +1,9 @@
 import { majoritySize } from '../../../../src/core/quorum/majority.ts'
 import type { TraceEvent } from '../../../../src/core/trace.ts'
 import type { ConfState, LogIndex, NodeId } from '../../../../src/core/types.ts'
+import type { LogChecker, NodeView } from '../../common/checkers/logs.ts'
 import { formatConfState } from './apply.ts'
 import type { CheckerContext } from './context.ts'
-import type { LogChecker, NodeView } from '../../common/checkers/logs.ts'
 
 /** Checks that changes happen one at a time and that quorums of consecutive configurations intersect. */
 export class MembershipChecker {

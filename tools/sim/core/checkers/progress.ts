@@ -1,9 +1,9 @@
 import type { Message } from '../../../../src/core/messages.ts'
 import type { ProgressStatus } from '../../../../src/core/status.ts'
 import type { LogIndex, NodeId } from '../../../../src/core/types.ts'
+import type { LogChecker } from '../../common/checkers/logs.ts'
 import type { Invariant } from '../world.ts'
 import type { CheckerContext } from './context.ts'
-import type { LogChecker } from '../../common/checkers/logs.ts'
 
 /** Checks that a leader's Progress is accurate and that it respects the flow control limits. */
 export class ProgressChecker {

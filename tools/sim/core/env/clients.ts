@@ -1,10 +1,10 @@
 /** Simulated clients. Each runs one operation at a time and retries after a rejection or timeout. */
 
 import type { LogIndex, NodeId, Term } from '../../../../src/core/types.ts'
+import type { Rng } from '../../common/env/rng.ts'
 import type { World } from '../world.ts'
 import type { ClientResult } from './applier.ts'
 import type { SimNode } from './node.ts'
-import type { Rng } from '../../common/env/rng.ts'
 import { type CommandKind, encodeCommand, isList } from './state-machine.ts'
 
 /** A client operation in the history of a run. */

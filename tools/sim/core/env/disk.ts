@@ -8,9 +8,9 @@ import type {
   Snapshot,
   Term,
 } from '../../../../src/core/types.ts'
+import type { Rng } from '../../common/env/rng.ts'
 import type { Faults } from '../faults/faults.ts'
 import { type DiskRecord, DiskImage } from './disk-image.ts'
-import type { Rng } from '../../common/env/rng.ts'
 
 /** A simulated I/O error. */
 export class DiskError extends Error {

@@ -12,12 +12,12 @@ import type {
 import type { RawNode } from '../../../../src/core/raw-node.ts'
 import type { Ready } from '../../../../src/core/ready.ts'
 import type { NodeId } from '../../../../src/core/types.ts'
+import type { Rng } from '../../common/env/rng.ts'
+import type { Micros } from '../../common/env/scheduler.ts'
 import type { RequiredCoveragePoint } from '../coverage.ts'
 import type { World } from '../world.ts'
 import type { Applier } from './applier.ts'
 import type { Disk } from './disk.ts'
-import type { Rng } from '../../common/env/rng.ts'
-import type { Micros } from '../../common/env/scheduler.ts'
 
 /** A point in the Ready loop where a crash can be injected. */
 export type CrashSite =

@@ -1,8 +1,8 @@
 import { majoritySize } from '../../../../src/core/quorum/majority.ts'
-import { electionTimeout, roundTripTime } from '../config.ts'
-import type { SimNode } from '../env/node.ts'
 import type { Rng } from '../../common/env/rng.ts'
 import type { Micros } from '../../common/env/scheduler.ts'
+import { electionTimeout, roundTripTime } from '../config.ts'
+import type { SimNode } from '../env/node.ts'
 import type { World } from '../world.ts'
 import type { FaultTargets } from './targets.ts'
 

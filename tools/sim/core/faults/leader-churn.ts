@@ -1,11 +1,11 @@
 import { emptyConfState } from '../../../../src/core/conf-state.ts'
 import { majoritySize } from '../../../../src/core/quorum/majority.ts'
 import type { LogIndex, NodeId } from '../../../../src/core/types.ts'
+import { directionsBetween } from '../../common/env/partitions.ts'
+import type { Rng } from '../../common/env/rng.ts'
 import { electionTimeout, roundTripTime } from '../config.ts'
 import type { SimNode } from '../env/node.ts'
-import type { Rng } from '../../common/env/rng.ts'
 import type { World } from '../world.ts'
-import { directionsBetween } from '../../common/env/partitions.ts'
 import type { FaultTargets } from './targets.ts'
 
 interface Duel {

@@ -1,16 +1,16 @@
 import { emptyConfState } from '../../../../src/core/conf-state.ts'
 import type { PeerMessage } from '../../../../src/core/messages.ts'
 import type { NodeId } from '../../../../src/core/types.ts'
+import { partition, partitionStyles } from '../../common/env/partitions.ts'
+import type { Rng } from '../../common/env/rng.ts'
 import { electionTimeout, roundTripTime } from '../config.ts'
 import type { RequiredCoveragePoint } from '../coverage.ts'
 import type { SimNode } from '../env/node.ts'
-import type { Rng } from '../../common/env/rng.ts'
 import type { World } from '../world.ts'
 import { AppendAba } from './append-aba.ts'
 import type { FaultKind } from './faults.ts'
 import { LeaderChurn } from './leader-churn.ts'
 import { Operator } from './operator.ts'
-import { partition, partitionStyles } from '../../common/env/partitions.ts'
 import type { FaultTargets } from './targets.ts'
 
 const filterableTypes: readonly PeerMessage['type'][] = [

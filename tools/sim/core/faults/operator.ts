@@ -1,7 +1,7 @@
 import type { ConfChangeSingle, LogIndex, NodeId } from '../../../../src/core/types.ts'
+import type { Rng } from '../../common/env/rng.ts'
 import { formatConfState } from '../checkers/apply.ts'
 import type { SimNode } from '../env/node.ts'
-import type { Rng } from '../../common/env/rng.ts'
 import type { World } from '../world.ts'
 import { maxNodes, type FaultTargets } from './targets.ts'
 

@@ -7,10 +7,10 @@
 import { isVoter } from '../../../../src/core/conf-state.ts'
 import { majoritySize } from '../../../../src/core/quorum/majority.ts'
 import type { ConfChangeProposal, ConfState, NodeId } from '../../../../src/core/types.ts'
+import type { Rng } from '../../common/env/rng.ts'
 import { formatConfState } from '../checkers/apply.ts'
 import type { LivenessChecker } from '../checkers/liveness.ts'
 import type { SimNode } from '../env/node.ts'
-import type { Rng } from '../../common/env/rng.ts'
 import type { Simulation } from '../simulation.ts'
 import { maxNodes } from './targets.ts'
 

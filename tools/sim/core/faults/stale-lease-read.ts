@@ -3,10 +3,10 @@
  * Clients then write through the new leader and read from the old one.
  */
 
+import type { Rng } from '../../common/env/rng.ts'
 import type { LivenessChecker } from '../checkers/liveness.ts'
 import { roundTripTime } from '../config.ts'
 import type { SimNode } from '../env/node.ts'
-import type { Rng } from '../../common/env/rng.ts'
 import type { Simulation } from '../simulation.ts'
 
 /** Runs the scenario. The clients report a stale read as a violation of `ReadFreshness`. */

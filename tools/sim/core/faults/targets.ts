@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../../src/core/types.ts'
-import type { Clients } from '../env/clients.ts'
 import type { Network } from '../../common/env/network.ts'
+import type { Clients } from '../env/clients.ts'
 import type { SimNode } from '../env/node.ts'
 
 /** The maximum number of nodes in a run, including removed ones. */

@@ -3,8 +3,8 @@ import type { Message, PeerMessage } from '../../../../src/core/messages.ts'
 import type { Status } from '../../../../src/core/status.ts'
 import type { TraceEvent } from '../../../../src/core/trace.ts'
 import type { ConfState, Entry, LogIndex, NodeId } from '../../../../src/core/types.ts'
-import type { DiskRecovery } from '../env/disk.ts'
 import type { Micros } from '../../common/env/scheduler.ts'
+import type { DiskRecovery } from '../env/disk.ts'
 import type { Action } from './action.ts'
 
 /** The log on a node's disk. */

@@ -1,5 +1,5 @@
-import type { SimConfig } from '../config.ts'
 import type { Micros } from '../../common/env/scheduler.ts'
+import type { SimConfig } from '../config.ts'
 import { RecoveryPhase } from '../recovery-phase.ts'
 import { checkHistory } from '../simulate.ts'
 import { Simulation } from '../simulation.ts'

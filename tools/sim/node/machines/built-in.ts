@@ -1,10 +1,10 @@
 /** The built-in application of machines. Members and clients watch, take a lock and run a job, and check what they observe. */
 
+import { defineMachine } from '../../../../src/machines/api/definition.ts'
+import { PositionError } from '../../../../src/machines/api/errors.ts'
 import { locks } from '../../../../src/machines/built-in/locks.ts'
 import { map } from '../../../../src/machines/built-in/map.ts'
 import { isTemporary } from '../../../../src/machines/built-in/waiting.ts'
-import { defineMachine } from '../../../../src/machines/api/definition.ts'
-import { PositionError } from '../../../../src/machines/api/errors.ts'
 import { sequenceOf } from '../../../../src/machines/watch/history.ts'
 import { mix } from '../../common/env/rng.ts'
 import type { Application } from '../application.ts'

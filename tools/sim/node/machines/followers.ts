@@ -1,8 +1,8 @@
 /** Follows a map on every member and client, and checks that all have the same contents at the same position. */
 
+import type { Machine } from '../../../../src/machines/api/definition.ts'
 import type { MapClient } from '../../../../src/machines/built-in/map.ts'
 import { isTemporary } from '../../../../src/machines/built-in/waiting.ts'
-import type { Machine } from '../../../../src/machines/api/definition.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 
 const contentsByCluster = new WeakMap<object, Map<string, string>>()

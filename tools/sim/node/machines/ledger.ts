@@ -3,11 +3,11 @@
  * that the serial model can check their rollback and their effects.
  */
 
+import { CommandRejectedError } from '../../../../src/common/errors.ts'
 import type { MachineClient } from '../../../../src/machines/api/client.ts'
 import { type CommandContext, defineMachine, type Machine } from '../../../../src/machines/api/definition.ts'
 import type { Migration } from '../../../../src/machines/api/migration.ts'
 import { type Table, table, type TableRange } from '../../../../src/machines/data/table.ts'
-import { CommandRejectedError } from '../../../../src/common/errors.ts'
 import { mix, type Rng } from '../../common/env/rng.ts'
 import { expectedFailure } from './simulated-machines.ts'
 

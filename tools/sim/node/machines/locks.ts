@@ -1,11 +1,11 @@
 /** Takes exclusive and shared locks on every member and client, releases some by force, and checks what the holders observe. */
 
+import type { Machine } from '../../../../src/machines/api/definition.ts'
+import { LockLostError } from '../../../../src/machines/api/errors.ts'
 import type { Lock } from '../../../../src/machines/built-in/lease.ts'
 import type { LockMode } from '../../../../src/machines/built-in/lock-table.ts'
 import type { LocksClient } from '../../../../src/machines/built-in/locks.ts'
 import { isTemporary } from '../../../../src/machines/built-in/waiting.ts'
-import type { Machine } from '../../../../src/machines/api/definition.ts'
-import { LockLostError } from '../../../../src/machines/api/errors.ts'
 import type { VirtualClock } from '../../common/env/virtual-clock.ts'
 import { checkLeaseEnded } from './leases.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'

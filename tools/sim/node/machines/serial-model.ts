@@ -4,15 +4,15 @@
  * The model must therefore share no code with them. It imports `BufferedTable` only to recognize the result of `table()`.
  */
 
+import { jsonCodec } from '../../../../src/common/codecs.ts'
+import { CommandRejectedError, HandlerError } from '../../../../src/common/errors.ts'
+import type { ApplyContext } from '../../../../src/common/state-machine.ts'
 import { describeCause } from '../../../../src/core/errors.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
 import type { CommandContext, Machines, ResolvedMachine } from '../../../../src/machines/api/definition.ts'
 import type { AnyMigration, StepContext } from '../../../../src/machines/api/migration.ts'
-import { BufferedTable, type Table, type TableRange } from '../../../../src/machines/data/table.ts'
-import { jsonCodec } from '../../../../src/common/codecs.ts'
 import { validateArguments } from '../../../../src/machines/api/schema.ts'
-import { CommandRejectedError, HandlerError } from '../../../../src/common/errors.ts'
-import type { ApplyContext } from '../../../../src/common/state-machine.ts'
+import { BufferedTable, type Table, type TableRange } from '../../../../src/machines/data/table.ts'
 
 /** The replicated data of one machine. A table is a `Map`. */
 export interface MachineData {

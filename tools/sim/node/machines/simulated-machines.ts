@@ -1,17 +1,6 @@
 /** Runs the `machines` option under the simulator, which wraps each command and query in a tag of its own. */
 
-import type { ServingMember } from '../../../../src/server/client-service.ts'
-import { describeCause } from '../../../../src/core/errors.ts'
-import { fireTimers, type MachineCall } from '../../../../src/machines/api/call.ts'
-import { type ClientContext, createClient } from '../../../../src/machines/api/client.ts'
-import type { MachineClients, Machines } from '../../../../src/machines/api/definition.ts'
-import { LockLostError, PositionError } from '../../../../src/machines/api/errors.ts'
-import { eventOf } from '../../../../src/machines/watch/history.ts'
-import type { Instance } from '../../../../src/machines/replica/instance.ts'
-import { MachineSet } from '../../../../src/machines/machine-set.ts'
-import { dataVersion } from '../../../../src/machines/releases/migrations.ts'
-import { validateArguments } from '../../../../src/machines/api/schema.ts'
-import { BufferedTable } from '../../../../src/machines/data/table.ts'
+import { promiseTry } from '../../../../src/common/async.ts'
 import {
   CommandRejectedError,
   HandlerError,
@@ -19,8 +8,19 @@ import {
   RefusedError,
 } from '../../../../src/common/errors.ts'
 import type { Log } from '../../../../src/common/logger.ts'
+import { describeCause } from '../../../../src/core/errors.ts'
+import { fireTimers, type MachineCall } from '../../../../src/machines/api/call.ts'
+import { type ClientContext, createClient } from '../../../../src/machines/api/client.ts'
+import type { MachineClients, Machines } from '../../../../src/machines/api/definition.ts'
+import { LockLostError, PositionError } from '../../../../src/machines/api/errors.ts'
+import { validateArguments } from '../../../../src/machines/api/schema.ts'
+import { BufferedTable } from '../../../../src/machines/data/table.ts'
+import { MachineSet } from '../../../../src/machines/machine-set.ts'
+import { dataVersion } from '../../../../src/machines/releases/migrations.ts'
+import type { Instance } from '../../../../src/machines/replica/instance.ts'
+import { eventOf } from '../../../../src/machines/watch/history.ts'
 import type { NodeEnvironment, AttachedNode } from '../../../../src/node/raft-node.ts'
-import { promiseTry } from '../../../../src/common/async.ts'
+import type { ServingMember } from '../../../../src/server/client-service.ts'
 import type { Rng } from '../../common/env/rng.ts'
 import type { VirtualClock } from '../../common/env/virtual-clock.ts'
 import type { Exemption } from '../../common/exemptions.ts'

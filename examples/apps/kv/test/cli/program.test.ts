@@ -1,10 +1,10 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { freeBasePort } from '../../../../../test/support/ports.ts'
-import { temporaryDirectory } from '../../../../../test/support/temporary.ts'
-import { TestProcess } from '../../../../../test/support/processes.ts'
 import packageJson from '../../../../../package.json' with { type: 'json' }
+import { freeBasePort } from '../../../../../test/support/ports.ts'
+import { TestProcess } from '../../../../../test/support/processes.ts'
+import { temporaryDirectory } from '../../../../../test/support/temporary.ts'
 import { pageAddress } from '../../../visualizer/url.ts'
 import { fetchStatus } from '../../client.ts'
 import { bundle, eventually, expectExit, run, stubServer, TestCluster } from '../support/cluster.ts'

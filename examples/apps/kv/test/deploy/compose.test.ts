@@ -1,5 +1,5 @@
-import { connect } from 'node:net'
 import { once } from 'node:events'
+import { connect } from 'node:net'
 import { expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { nodeIds } from '../../cli/local-node.ts'

@@ -1,8 +1,8 @@
 /** Fault injection with `--faults`. */
 
 import type { TransportMessage } from 'quorate'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { ClusterTransport, ClusterTransportHandler } from 'quorate/cluster'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Faults } from '../../api.ts'
 import { FaultInjector } from '../../server/faults/injector.ts'
 import { eventually, expectExit, TestCluster } from '../support/cluster.ts'

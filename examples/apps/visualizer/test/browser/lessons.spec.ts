@@ -1,7 +1,7 @@
 /** The lessons: navigation, the rule switches and the layout of every step. */
 
-import { beforeAll, describe, expect, test } from 'vitest'
 import type { Page } from 'playwright-core'
+import { beforeAll, describe, expect, test } from 'vitest'
 import { lessons } from '../../lessons/index.ts'
 import { navigate, violations } from './site.ts'
 import { useSite } from './use-site.ts'

@@ -1,8 +1,8 @@
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { describe, expect, test } from 'vitest'
-import { randomConfig, simulateRawNode } from '../../index.ts'
 import { chromiumPath, launch } from '../../../../../test/support/browser/chromium.ts'
+import { randomConfig, simulateRawNode } from '../../index.ts'
 
 const seeds = Array.from({ length: 4 }, (_, i) => i + 100)
 const ms = 2_000

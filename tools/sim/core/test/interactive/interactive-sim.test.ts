@@ -1,3 +1,4 @@
+import { describe, expect, test } from 'vitest'
 import {
   type Action,
   type SimEvent,
@@ -7,7 +8,6 @@ import {
   simulateRawNode,
   randomConfig,
 } from '../../index.ts'
-import { describe, expect, test } from 'vitest'
 
 const second = 1_000_000
 

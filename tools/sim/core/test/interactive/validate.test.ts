@@ -1,5 +1,5 @@
-import { randomConfig, validateAction, validateRecording, faultFreeConfig } from '../../index.ts'
 import { describe, expect, test } from 'vitest'
+import { randomConfig, validateAction, validateRecording, faultFreeConfig } from '../../index.ts'
 
 const valid = {
   config: faultFreeConfig(1),

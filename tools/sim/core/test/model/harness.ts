@@ -14,8 +14,8 @@ import type {
   Snapshot,
   Term,
 } from '../../../../../src/core/types.ts'
-import { Disk } from '../../env/disk.ts'
 import { Rng } from '../../../common/env/rng.ts'
+import { Disk } from '../../env/disk.ts'
 import { Faults, noFaults } from '../../faults/faults.ts'
 import { Model } from '../../model/model.ts'
 import { Violation } from '../../world.ts'
