@@ -155,6 +155,7 @@ export class HttpTransport implements ClusterTransport {
       this.#rejecting.add(address)
       throw error
     }
+
     const headers = {
       authorization: this.#credential.header,
       'raft-sender-id': this.#self,
@@ -169,6 +170,7 @@ export class HttpTransport implements ClusterTransport {
       if ((error as NodeJS.ErrnoException).code !== 'HPE_INVALID_CONSTANT') throw error
       return reject('does not speak HTTP; all nodes must use the same transport')
     })
+
     if (response.status === 404) reject('does not serve /raft/; all nodes must use the same transport')
     if (response.status === 403) reject('has a different secret or cluster name')
     this.#rejecting.delete(address)

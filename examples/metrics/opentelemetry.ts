@@ -35,6 +35,7 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
     overloadedProposals: counter('overloaded.proposals', '{proposal}', 'Proposals refused for overload'),
     stateMismatches: counter('state.mismatches', '{mismatch}', 'Checksums of other replicas that differed'),
   }
+
   const lag = gauge('follower.lag', '{entry}', 'Entries that the follower has not acknowledged')
   const active = gauge('follower.active', '', '1 if the leader is in contact with the follower')
   const size = gauge('data.size', 'By', 'Estimated memory of the rows and timers')
@@ -46,6 +47,7 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
   const completed = gauge('job.completed', '{slot}', 'Slots that have completed')
   const failed = gauge('job.failed', '{slot}', 'Slots that have failed after their last attempt')
   const failing = gauge('job.failing', '', '1 if the last slot has failed or the job is overdue')
+
   // OpenTelemetry has no asynchronous histogram, so each latency becomes three instruments.
   const latencies = (['fsync', 'commit', 'apply'] as const).map((name) => ({
     name,
@@ -80,6 +82,7 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
       result.observe(duration, latency.p99Ms / 1000, { quantile: 0.99 })
     }
   }
+
   const instruments = [
     ...Object.values(scalars),
     lag,

@@ -21,6 +21,7 @@ async function route(replica: Replica, request: IncomingMessage): Promise<string
   const body = await readBody(request)
   const [, path, encodedName = ''] = /^(\/\w+\/?)([^?]*)/.exec(request.url ?? '') ?? []
   const name = decodeURIComponent(encodedName)
+
   switch (`${request.method} ${path}`) {
     case 'GET /keys/': {
       const value = await replica.get(name)

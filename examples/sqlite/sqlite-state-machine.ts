@@ -93,6 +93,7 @@ export class SqliteStateMachine implements DurableStateMachine<Call, unknown[], 
     if (wal.busy !== 0 || wal.checkpointed !== wal.log)
       throw new Error(`Cannot checkpoint ${this.#path}: another connection is using it`)
     db.pragma('wal_autocheckpoint = 0')
+
     // `close` releases the descriptor, and the operating system may then assign its number to another file.
     const assertOpen = (): void => {
       if (!db.open) throw new Error('The database was closed or replaced during the snapshot')
@@ -139,12 +140,14 @@ function connect(path: string, { schema, commands, queries }: Application) {
   db.pragma('synchronous = NORMAL') // Raft's log is durable, and replays the commits that a power loss discards.
   db.pragma('journal_size_limit = 16777216') // Shrinks the WAL after a snapshot.
   db.exec(`CREATE TABLE IF NOT EXISTS raft (key TEXT PRIMARY KEY, value BLOB) WITHOUT ROWID; ${schema}`)
+
   const prepare = (sql: string) => db.prepare<[object]>(sql)
   const prepareQuery = (sql: string) => {
     const statement = prepare(sql)
     if (statement.readonly) return statement
     throw new Error(`A query must not write: ${sql}`)
   }
+
   return {
     db,
     commands: new Map(Object.entries(commands).map(([name, sql]) => [name, sql.map(prepare)])),

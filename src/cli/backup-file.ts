@@ -31,6 +31,7 @@ export async function saveBackup(
   const partial = `${file}.partial-${process.pid}`
   try {
     const handle = await open(partial, 'wx', 0o600)
+
     async function* copy(): AsyncGenerator<Uint8Array> {
       for await (const chunk of download) {
         await handle.writeFile(chunk)
@@ -38,6 +39,7 @@ export async function saveBackup(
       }
       await handle.sync()
     }
+
     const verify = async (progress: Progress): Promise<BackupInfo> => {
       try {
         const backup = await decodeBackup(copy())
@@ -48,6 +50,7 @@ export async function saveBackup(
         await handle.close()
       }
     }
+
     const info = await terminal.showProgress('Saving', verify)
     await rename(partial, file)
     await runAsync(nodeFileSystem, syncDirectory(dirname(file)))

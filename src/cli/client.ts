@@ -159,6 +159,7 @@ export class Client {
     const asked = new Set<string>()
     const addressLists = await Promise.all(this.endpoints.map(addressesOf))
     this.#given = addressLists.flat()
+
     const visit = async (endpoints: readonly string[]): Promise<void> => {
       const unasked = [...new Set(endpoints)].filter((endpoint) => !asked.has(endpoint))
       for (const endpoint of unasked) asked.add(endpoint)
@@ -176,6 +177,7 @@ export class Client {
         }),
       )
     }
+
     await visit([...this.#given, ...this.#known])
     const failures = this.endpoints.flatMap((endpoint, i) => {
       const found = (addressLists[i] as readonly string[]).map((address) => errors.get(address))
@@ -184,6 +186,7 @@ export class Client {
       const relevant = isAllDown ? found.slice(0, 1) : found.filter((error) => error && !isDown(error))
       return (relevant as CommandError[]).map((error) => ({ endpoint, error }))
     })
+
     const [best, ...others] = [...views.values()].sort(byReliability)
     if (best === undefined) {
       // A member that has rejected the credentials says more than one that is down.
@@ -191,6 +194,7 @@ export class Client {
       const [{ error }] = failures.toSorted((a, b) => rank(a) - rank(b)) as [Failure]
       throw new CommandError(error.code, error.message, exitCodes.cannotRun)
     }
+
     this.#known = best.members.flatMap(({ address }) => address ?? [])
     return { views: [best, ...others], failures }
   }

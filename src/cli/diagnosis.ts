@@ -70,6 +70,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
   const ofCluster = views.filter(({ clusterId }) => clusterId === best.clusterId)
   const own = ofCluster.filter(({ health }) => health !== 'shut-out')
   const copies = ofCluster.filter(({ health }) => health === 'shut-out')
+
   const members = best.members.map((member) => {
     const view = own.find(({ name }) => name === member.name)
     const self = view?.members.find(({ id }) => id === member.id)
@@ -88,22 +89,27 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     )
     return isJoining ? { ...member, health: 'starting' as const } : member
   })
+
   // During a rollout, only the members of one release may have a pause or a warning.
   const machines = own.flatMap((view) => view.machines)
   const quota = ofQuota(own)
   const warnings = [...new Set([...own, ...machines].flatMap((one) => one.warnings)), ...quota.warnings]
+
   // Other advice would rest on the view of one side, and could remove a member that has the only copy of the data.
   const conflicts = [...otherClusters(views), ...ofRolledBackLeader(best, own)]
   if (conflicts.length > 0) return { verdict: 'split', members, findings: conflicts, warnings }
   const split = members.filter(({ health }) => health === 'split').map(({ name }) => ofHealth(name, 'split'))
   if (split.length > 0) return { verdict: 'split', members, findings: split, warnings }
+
   if (knowsOnlyLeader(best)) {
     const problem = `${best.name} is still joining, and does not know the state of the other members.`
     const nextStep = 'Ask another member, with --endpoints.'
     return { verdict: 'degraded', members, findings: [{ problem, nextStep }], warnings }
   }
+
   const rollback = best.leader === null ? ofRollback(ofCluster, members) : []
   if (rollback.length > 0) return { verdict: 'unavailable', members, findings: rollback, warnings }
+
   const withoutDirectory = new Set(own.flatMap((view) => view.withoutDirectory))
   const findings = [
     ...Array.from(withoutDirectory, (name) => ({
@@ -121,21 +127,25 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     ...ofVersions(best),
     ...(best.leader === null ? [] : [...ofVoterCount(best), ...ofJobs(best)]),
   ]
+
   const diverged = own.filter(({ stateMismatches }) => stateMismatches > 0).map(({ name }) => name)
   if (diverged.length > 0)
     findings.unshift({
       problem: `The replicas' states have diverged, according to ${diverged.join(', ')}.`,
       nextStep: `Their logs name the member that differs. Make \`apply\` deterministic, and start that member ${startEmpty}. Then restart the others one at a time, which clears this report.`,
     })
+
   const failing = own.filter(({ snapshotFailures }) => snapshotFailures > 0).map(({ name }) => name)
   if (failing.length > 0)
     findings.push({
       problem: `Snapshots fail on ${failing.join(', ')}, so backups fail and the log grows until the disk is full.`,
       nextStep: `Search the logs for "could not take a snapshot", which has the cause. Free disk space, or correct the state machine. The next successful snapshot or backup there clears this report.`,
     })
+
   findings.push(...quota.findings, ...best.machines.flatMap(ofMachine))
   const pauses = new Map(machines.flatMap(({ name, pause }) => (pause === null ? [] : [[name, pause]])))
   for (const { problem, fix } of pauses.values()) findings.push({ problem, nextStep: fix })
+
   const overloaded = members.filter(({ isOverloaded }) => isOverloaded).map(({ name }) => name)
   if (overloaded.length > 0)
     findings.push({
@@ -143,6 +153,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
       nextStep:
         'Send fewer requests, or make `apply` or the disks faster. More members do not add capacity for writes.',
     })
+
   for (const { name, health } of own) if (health === 'removed') findings.push(ofHealth(name, health))
   if (best.leader === null) return { verdict: 'unavailable', members, findings, warnings }
   return { verdict: findings.length === 0 ? 'healthy' : 'degraded', members, findings, warnings }
@@ -253,6 +264,7 @@ function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding
         nextStep: 'Start the other members. If they are running, its log says what it waits for.',
       },
     ]
+
   const voters = members.filter(({ role }) => role === 'voter')
   const down = voters.filter(({ isAlive }) => !isAlive).map(({ name }) => name)
   if (voters.length - down.length < majoritySize(voters.length)) {
@@ -265,6 +277,7 @@ function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding
       },
     ]
   }
+
   const missing = down.length === 0 ? '' : ` These voters are missing: ${down.join(', ')}.`
   if (best.health !== 'no-quorum')
     return [
@@ -301,10 +314,12 @@ function ofMember(
       },
     ]
   }
+
   const findings: Finding[] = []
   // An excluded process that has responded gets its finding from its own view.
   const isReported = isExcluded(health) && views.some((view) => view.name === name && view.health === health)
   if (health !== 'ready' && !isReported) findings.push(ofHealth(name, health))
+
   if (isLeaving) {
     const isLast = best.members.every((other) => other.role !== 'voter' || other.isLeaving)
     findings.push(
@@ -316,6 +331,7 @@ function ofMember(
         : { problem: `${name} is leaving.`, nextStep: 'Wait until that is complete.' },
     )
   }
+
   if (clockOffsetMs !== null && Math.abs(clockOffsetMs) > maxClockErrorMs)
     findings.push({
       problem: `The clock of ${name} is ${formatDuration(Math.abs(clockOffsetMs))} ${clockOffsetMs > 0 ? 'ahead of' : 'behind'} the others.`,

@@ -23,6 +23,7 @@ export const lockCommands: Commands = {
         for (const request of snapshot.held) held.push({ machine: machine.name, ...request })
         for (const request of snapshot.pending) pending.push({ machine: machine.name, ...request })
       }
+
       const rows = [...held, ...pending]
         .sort(
           (a, b) => a.machine.localeCompare(b.machine) || Number(a.name > b.name) - Number(a.name < b.name),
@@ -36,6 +37,7 @@ export const lockCommands: Commands = {
           String(token ?? '-'),
           formatDuration(ageMs),
         ])
+
       const header = ['MACHINE', 'LOCK', 'STATE', 'MODE', 'MEMBER', 'TOKEN', 'AGE']
       return {
         json: { held, pending },
@@ -59,6 +61,7 @@ export const lockCommands: Commands = {
       const [name] = args
       if (values.token !== undefined && !/^[1-9]\d*$/.test(values.token))
         throw usageError(`Expected a positive integer in --token, got "${values.token}"`)
+
       const machine = await findMachine(invocation, 'locks')
       const { held } = await query(machine, name)
       const holders = held.filter(({ token }) => token === Number(values.token ?? token))
@@ -67,16 +70,19 @@ export const lockCommands: Commands = {
         const condition = values.token === undefined ? '' : ` with the token ${values.token}`
         throw new CommandError('ERR_REFUSED', `Nobody holds ${lock}${condition}. See \`quorate lock list\``)
       }
+
       const members = [...new Set(holders.map(({ member }) => printable(member)))].join(', ')
       await terminal.confirm(
         `${plural(holders.length, 'holder')} on ${members} will lose ${lock}, and may still be running when the next one starts.`,
         values.yes === true,
       )
+
       const released: LockInfo[] = []
       for (const holder of holders) {
         const isReleased = await machine.command<boolean>('forceRelease', name, holder.id, holder.token)
         if (isReleased) released.push(holder)
       }
+
       return {
         json: { released },
         lines: [

@@ -161,6 +161,7 @@ async function openBackup(file: string, { terminal }: Invocation): Promise<Sourc
     for await (const _ of data);
     return stored
   })
+
   const find = (name: string): StoredMachine => {
     const machine = machines.get(name)
     if (machine !== undefined) return machine
@@ -168,6 +169,7 @@ async function openBackup(file: string, { terminal }: Invocation): Promise<Sourc
       `No machine is named "${name}"; the machines are ${[...machines.keys()].join(', ') || 'none'}`,
     )
   }
+
   return {
     machines: () =>
       Promise.resolve(Array.from(machines, ([name, { store }]) => ({ name, tables: listTables(store) }))),

@@ -52,6 +52,7 @@ async function dispatch(argv: readonly string[], terminal: Terminal): Promise<nu
     [words.slice(0, 2).join(' '), words[0] ?? ''].find((key) => Object.hasOwn(table, key))
   const name = findIn(commands)
   const command = commands[name ?? '']
+
   if (version) {
     terminal.print([packageVersion])
     return exitCodes.success
@@ -70,6 +71,7 @@ async function dispatch(argv: readonly string[], terminal: Terminal): Promise<nu
     terminal.print(commandHelp(name, command))
     return exitCodes.success
   }
+
   const args = words.slice(name.split(' ').length)
   // Scripts may pass --yes to every command.
   const foreign = Object.keys(given).find((option) => !['json', 'yes', ...command.options].includes(option))

@@ -24,6 +24,7 @@ export function formatStatus(
     split: 'The members form separate groups. The view of one of them follows.',
   }[verdict]
   const lines = wrap(`${style(colors[verdict], `${verdict.toUpperCase()}:`)} ${summary}`)
+
   if (members.length > 0) {
     const facts = [
       `Cluster ${clusterId}`,
@@ -45,6 +46,7 @@ export function formatStatus(
       ]),
     )
   }
+
   if (machines.length > 0) {
     const sizes = machines.map(({ name, dataBytes }) => `${name} ${formatBytes(dataBytes)}`)
     const quota = maxDataBytes === null ? 'no quota' : `quota ${formatBytes(maxDataBytes)}`
@@ -55,6 +57,7 @@ export function formatStatus(
     lines.push('', ...wrap(counts.sort().join(', '), 'Clients: '))
   }
   lines.push(...describePackages(views[0], members))
+
   if (views.some((view) => view.leader !== leader || view.clusterId !== clusterId) || leader === null) {
     lines.push('', style('bold', 'What each member that responded believes'))
     for (const view of views) {
@@ -69,6 +72,7 @@ export function formatStatus(
       lines.push(...wrap(`${view.name} at ${view.endpoint}: ${text}`, '- '))
     }
   }
+
   for (const { problem, nextStep } of findings)
     lines.push('', ...wrap(problem), ...wrap(nextStep, '  Next: '))
   for (const warning of warnings) lines.push('', ...wrap(`${warning}.`, 'Warning: '))

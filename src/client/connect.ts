@@ -108,12 +108,14 @@ export async function connect<M extends Machines>(options: ConnectOptions<M>): P
     typeof text === 'string' && isAddress(parseAddress(text), false)
   if (!Array.isArray(options.endpoints) || endpoints.length === 0 || !endpoints.every(isEndpoint))
     throw new OptionsError('endpoints', 'an array of one or more addresses like "10.0.0.1:7100"', endpoints)
+
   const {
     name = `${hostname()
       .replaceAll(/[^\w.-]/g, '-')
       .slice(0, 100)}-${process.pid}`,
   } = options
   checkName(name)
+
   const log = createLog(name, systemClock, options.logger)
   const loader = tls === undefined ? null : new TlsLoader(tls, cluster, null)
   const context = new TransportContext(
@@ -128,6 +130,7 @@ export async function connect<M extends Machines>(options: ConnectOptions<M>): P
   )
   for (const endpoint of endpoints)
     checkSecure(context.options, parseAddress(endpoint).host, `connect to ${endpoint}`)
+
   const transport: ClientTransport = {
     async resolve() {
       try {
@@ -139,5 +142,6 @@ export async function connect<M extends Machines>(options: ConnectOptions<M>): P
     },
     dial: (address, listener, expected) => dialMember(context, parseAddress(address), listener, expected),
   }
+
   return startClient({ name, machines, transport, clock: systemClock, random: systemRandom, log, timeoutMs })
 }

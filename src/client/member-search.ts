@@ -119,6 +119,7 @@ export class MemberSearch {
     const { transport, clock, random } = this.#options
     const jittered = (ms: number): number => ms * (0.5 + random() / 2)
     const waiting = new Map<string, MemberConnection>()
+
     this.#findings.set(address, 'pending')
     for (let count = 0; !this.#isOver && this.#addresses.includes(address); count++) {
       const source = this.#sources.find((one) => one.address === address)
@@ -132,11 +133,13 @@ export class MemberSearch {
         responded.resolve()
       }
       const ended = this.#complete(attempt).then(onFailure)
+
       // A balancer may have chosen a silent member, so the next attempt does not wait for a timeout.
       const silenceMs = this.#isPreferred(address)
         ? maxBackoffMs * 1.2 ** count
         : 3 * maxBackoffMs * 2 ** count
       await this.#wait(jittered(silenceMs), Promise.race([ended, responded.promise]))
+
       const { status } = attempt
       const isMemberAddress = (status ?? this.#previous?.status)?.addresses.includes(address) === true
       if (isMemberAddress || source !== undefined) await ended
@@ -144,6 +147,7 @@ export class MemberSearch {
       if (attempt.error !== null)
         await this.#wait(jittered(Math.min(minBackoffMs * 2 ** count, maxBackoffMs)))
     }
+
     this.#findings.delete(address)
   }
 

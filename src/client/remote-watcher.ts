@@ -39,6 +39,7 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
     checkWatchOptions(options)
     const { after, key, prefix, signal, failIfStale = false } = options
     const { calls, subscription } = source
+
     this.#source = source
     this.#failsIfStale = failIfStale
     this.#subscriber = {
@@ -51,6 +52,7 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
         this.notify()
       },
     }
+
     const abort = (): void => this.end(null)
     const unsubscribe = source.onEnd((error) => this.end(error))
     signal?.addEventListener('abort', abort)
@@ -59,6 +61,7 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
       unsubscribe()
       signal?.removeEventListener('abort', abort)
     })
+
     if (signal?.aborted === true) abort()
     else if (withoutBarrier in options) subscription.add(this.#subscriber, after)
     // The barrier of this request is also needed for `after`, which may come from a member that is ahead of the client's.

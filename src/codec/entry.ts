@@ -48,6 +48,7 @@ export function readEntry(reader: ByteReader): Entry {
   let index = 0
   let dataOffset = -1
   let data: Uint8Array | null = null
+
   while (!reader.isAtEnd) {
     const tag = reader.tag()
     if (tag === 0x10) term = reader.uvarint()
@@ -59,6 +60,7 @@ export function readEntry(reader: ByteReader): Entry {
     } else if (tag === 0x08) type = reader.enum(entryTypes, 'a known entry type')
     else reader.skip(tag, entryFields)
   }
+
   if (type === 'EntryNormal') return { type, term, index, data }
   // Protobuf decodes missing data as a change with default fields. etcd/raft sends a ConfChangeV2 without data to
   // leave a joint configuration, which is `change: null` here.
@@ -71,6 +73,7 @@ export function readEntry(reader: ByteReader): Entry {
       change: dataOffset < 0 ? empty : reader.readNestedAt(dataOffset, readConfChange),
     }
   }
+
   const read = (nested: ByteReader) => (nested.isAtEnd ? null : readConfChangeV2(nested))
   return { type, term, index, change: dataOffset < 0 ? null : reader.readNestedAt(dataOffset, read) }
 }

@@ -188,11 +188,13 @@ const campaignTransfer = Uint8Array.from('CampaignTransfer', (char) => char.char
 function toWire(m: TransportMessage): WireMessage {
   const number: unknown = typeNumbers[m.type]
   if (typeof number !== 'number') throw encodeError('a peer message type', m.type)
+
   const wire = new WireMessage(number, m.from, m.to)
   wire.fingerprint = m.fingerprint ?? null
   wire.incarnation = m.incarnation ?? null
   // Forwarded proposals and reads carry no term.
   if (m.type !== 'MsgProp' && m.type !== 'MsgReadIndex') wire.term = m.term
+
   switch (m.type) {
     case 'MsgProp':
       wire.proposals = checkEntryCount(m.entries)
@@ -276,6 +278,7 @@ function contextEntry(context: Uint8Array): readonly ProposedEntry[] {
 function fromWire(wire: WireMessage): PeerMessage {
   const type = typeNames.get(wire.type) as PeerMessage['type'] | undefined
   if (type === undefined) throw messageTypeError(wire.type)
+
   const { from, to, session } = wire
   const term = wire.term ?? 0
   switch (type) {

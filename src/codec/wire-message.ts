@@ -109,12 +109,14 @@ export function putWire(
   if (m.term !== null) offset = putField(bytes, offset, 0x20, m.term)
   if (m.logTerm !== null) offset = putField(bytes, offset, 0x28, m.logTerm)
   if (m.index !== null) offset = putField(bytes, offset, 0x30, m.index)
+
   for (const entry of m.entries) {
     offset = putEntry(bytes, putField(bytes, offset, 0x3a, entrySize(entry)), entry)
   }
   for (const entry of m.proposals) {
     offset = putProposal(bytes, putField(bytes, offset, 0x3a, contentSize(entry)), entry)
   }
+
   if (m.commit !== null) offset = putField(bytes, offset, 0x40, m.commit)
   if (m.snapshot !== null)
     offset = putSnapshot(bytes, putField(bytes, offset, 0x4a, snapshotSize(m.snapshot)), m.snapshot)
@@ -124,6 +126,7 @@ export function putWire(
     bytes[offset] = 0x62
     offset = putBytes(bytes, offset + 1, m.context)
   }
+
   if (m.session !== null) offset = putField(bytes, offset, tags.session, m.session)
   if (m.priority !== 0) offset = putInt(bytes, putVarint(bytes, offset, tags.priority), m.priority)
   if (m.committedIndex !== null) offset = putField(bytes, offset, tags.committedIndex, m.committedIndex)
@@ -180,6 +183,7 @@ export function readWire(bytes: Uint8Array, cluster: Uint8Array | null): WireMes
   const m = new WireMessage(0, 0, 0)
   const entries: Entry[] = []
   let snapshot: MutableSnapshot | null = null
+
   while (!reader.isAtEnd) {
     const tag = reader.tag()
     switch (tag) {
@@ -253,6 +257,7 @@ export function readWire(bytes: Uint8Array, cluster: Uint8Array | null): WireMes
         reader.skip(tag, messageFields)
     }
   }
+
   m.entries = entries
   m.snapshot = snapshot
   return m

@@ -100,6 +100,7 @@ export class MachineSet
     }
     const { clock } = environment.config
     const member = createMember(node, environment, this.#slice)
+
     const clients = {}
     for (const instance of this.instances.values()) {
       const { name, machine } = instance
@@ -115,12 +116,14 @@ export class MachineSet
       })
       Object.defineProperty(clients, name, { get, enumerable: true })
     }
+
     const leaderWork = new LeaderWork(node, environment, {
       timers: () => this.timerInstances(),
       migration: () => [...this.allInstances.values()].find((one) => this.#needsLeader(one))?.name,
     })
     this.#slice.clock = clock
     this.#attached = { environment, leaderWork, initialValues: new InitialValues(node, environment), clients }
+
     for (const instance of this.allInstances.values()) this.#warn(instance)
     this.#warnOfQuota()
     this.access = new MachineAccess(node, this.instances, this.#slice, () => this.#statuses())

@@ -184,6 +184,7 @@ export class ClientConnection implements ChannelListener {
     const { machines, node } = this.#member
     const { type, timeoutMs, consistency, priority, idempotencyKey, requestId } = request
     if (type === 'open' && this.#state === 'new') return this.#open(signal)
+
     const argument = this.#parse(value)
     const call = argument as readonly unknown[]
     switch (type) {

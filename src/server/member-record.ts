@@ -49,6 +49,7 @@ export function keepRecordCurrent(
 ): void {
   let seen: { readonly cluster: Cluster; readonly membership: Membership } | null = null
   let isSaving = false
+
   const update = async (record: MemberRecord): Promise<void> => {
     isSaving = true
     try {
@@ -61,6 +62,7 @@ export function keepRecordCurrent(
     isSaving = false
     tasks.wake()
   }
+
   tasks.watch(() => {
     const { cluster } = identity
     const { membership, index } = applier

@@ -108,10 +108,12 @@ export async function resolveAddresses(
   if (!isObject(members) || Array.isArray(members))
     throw new OptionsError('members', 'an object of addresses by name', members)
   if (!Array.isArray(join)) throw new OptionsError('join', 'an array of addresses', join)
+
   const peers = [
     ...Object.entries(members).map(([member, address]) => parseReachable(`members.${member}`, address)),
     ...join.map((address, index) => parseReachable(`join[${index}]`, address)),
   ]
+
   let advertise =
     options.advertise === undefined
       ? peers.find(({ option }) => option === `members.${name}`)
@@ -122,6 +124,7 @@ export async function resolveAddresses(
     const fix = `Pass the address at which the members can reach node ${name}`
     throw new OptionsError('listen', 'set on a node that joins a cluster', undefined, fix)
   }
+
   if (advertise === undefined && isWildcard(listen.host) && listen.port !== 0 && peers[0] !== undefined) {
     const known = [...peers, ...(recordedPeers ?? []).map(parseAddress)]
     const resolved = await Promise.all(known.map(({ host }) => lookupAll(host).catch(() => [])))
@@ -138,6 +141,7 @@ export async function resolveAddresses(
       undefined,
       `Pass this machine's host name or IP address and the port, such as "${name}.internal:${listen.port}"`,
     )
+
   const remote = [listen, advertise, ...peers].find(
     (setting) => setting !== undefined && !isLoopback(setting.host),
   )
@@ -157,6 +161,7 @@ export async function resolveAddresses(
         'Listen on an address of this machine, or pass `advertise` if a proxy forwards the connections',
       )
   }
+
   // On its own machine, a host name may resolve to a loopback address, to a former address, or not at all.
   const isHostName = isIP(listen.host) === 0 && !isLoopback(listen.host)
   const usesAll = options.listen === undefined && isHostName && options.insecure !== true

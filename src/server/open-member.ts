@@ -54,12 +54,14 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
   // The value is omitted because the option may be a misspelled `secret`.
   for (const option in options)
     if (!optionNames.includes(option)) throw unknownOptionError(option, optionNames, redacted)
+
   const { name, directory, cluster, wal, members, logger, clock = systemClock, onStopped } = options
   const walOptions = toWalOptions({ name, directory, cluster, wal })
   const log = createLog(name, clock, logger)
   const admin = new AdminService(name, options.admin ?? true, log)
   const network = await createNetwork(options, walOptions, log, admin)
   const { transport } = network
+
   // Invalid options must not leave a directory behind.
   const shared = Object.entries(options).filter(([option]) => nodeOptionNames().includes(option))
   const startOptions = { ...Object.fromEntries(shared), transport } as Omit<NodeOptions, 'storage'>
@@ -81,6 +83,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
       await onStopped?.()
     }
   }
+
   let isLost = (): boolean => false
   const data = new MemberDirectory({
     path: walOptions.directory,
@@ -103,6 +106,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
       return storage
     },
   })
+
   let opened = null as { readonly storage: AsyncStorage; readonly wasEmpty: boolean } | null
   const start = (storage: AsyncStorage, { rejoin, onStarted }: Embedding) => {
     if (rejoin === null) opened = { storage, wasEmpty: isEmpty(storage) && storage.metadata() === null }
@@ -124,6 +128,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     }
     return RaftNode.embed({ ...startOptions, maxDataBytes, storage, onStopped: closeAndNotify }, embedding)
   }
+
   network.watchTls?.(closing.signal)
   try {
     await network.adminPort?.startForAdmin()
@@ -178,6 +183,7 @@ async function createNetwork(
         throw new OptionsError(option, 'omitted with `transport`', redacted, 'It applies only to TCP')
     if (listen === undefined) return { transport: custom, usesDefaultAddress: false }
   }
+
   // Opening the log reports a directory that cannot be read.
   const record = await runAsync(fileSystem, readRecord(`${directory}/${recordFile}`)).catch(() => 'missing')
   const addresses = await resolveAddresses(name, options, typeof record === 'string' ? null : record.peers)
@@ -187,6 +193,7 @@ async function createNetwork(
       'warn',
       `listening on ${listen}, but peers dial ${members?.[name]} from \`members\`; pass \`advertise\` to confirm or change that address`,
     )
+
   const tlsLoader = tls === undefined ? null : new TlsLoader(tls, cluster, name)
   const transport = new TcpTransport({
     // Nodes send snapshots in requests, so only a hostile peer would make the transport buffer a MsgSnap.
@@ -203,6 +210,7 @@ async function createNetwork(
   })
   transport.setAdminHandler(admin.handler)
   transport.setClientHandler(serveClients(admin, transport))
+
   if (isReplaced) return { transport: custom, adminPort: transport, usesDefaultAddress: false }
   return {
     transport: custom === undefined ? transport : custom(transport),

@@ -23,6 +23,7 @@ export interface PendingJoin {
 export async function pendingLog(join: PendingJoin): Promise<AsyncStorage> {
   const memory = toAsyncStorage(new MemStorage())
   if (join.metadata !== null) await writeMetadata(memory, join.metadata)
+
   let log = memory
   const store = (): SnapshotStore => log.snapshotStore as SnapshotStore
   return {

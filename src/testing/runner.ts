@@ -77,6 +77,7 @@ export function parseSkips<Fixture>(
 ): (testCase: TestCase<Fixture>) => string | null {
   const reasons = parseReasons(skip, cases, hooks)
   const missing = new Map<string, string>()
+
   for (const { name, isProvided, coveredBy } of hooks) {
     const reason = reasons.get(name)
     if (isProvided && reason !== undefined)
@@ -97,6 +98,7 @@ export function parseSkips<Fixture>(
       )
     missing.set(name, effectiveReason)
   }
+
   return ({ name, needs = '' }) => reasons.get(name) ?? missing.get(needs) ?? null
 }
 

@@ -168,6 +168,7 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
     lifecycle?: StartedNode['lifecycle']
     serving?: ReturnType<Members['find']>
   }
+
   const {
     size = 3,
     seed,
@@ -182,6 +183,7 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
   assertInteger('size', size, 1)
   if (typeof stateMachine !== 'function')
     throw new OptionsError('stateMachine', 'a function that creates a state machine', stateMachine)
+
   // A misspelled name would otherwise let a test pass without the partition.
   const network = new (class extends MemNetwork {
     override cut(from: NodeId | string, to: NodeId | string): void {
@@ -191,6 +193,7 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
       super.isolate(checkNode(node))
     }
   })({ schedule })
+
   const owners = new WeakMap<object, string>()
   const slots = new Map<string, Slot>()
   let latestRelease = stateMachine
@@ -225,6 +228,7 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
         `It returned the state machine of ${owner} for ${name}`,
       )
     if (isObject(machine)) owners.set(machine, name)
+
     slot.machine = machine
     const nodeOptions = {
       // The limit of a node with the default election timeout. A command that works in production would otherwise fail in a test.
@@ -241,10 +245,12 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
       storage: slot.storage,
       transport: new MemTransport(network, { address: name }),
     }
+
     let started!: StartedNode
     const node = await RaftNode.embed(nodeOptions, { rejoin: null, onStarted: (parts) => (started = parts) })
     const { config, monitor, lifecycle } = started
     slot.lifecycle = lifecycle
+
     const stopListeners = new Set<() => void>()
     const onStopped = (): void => stopListeners.forEach((listener) => listener())
     node.stopped.then(onStopped, onStopped)

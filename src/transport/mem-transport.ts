@@ -314,6 +314,7 @@ export class MemTransport implements Transport, ClusterTransport {
     const handler = target === undefined ? null : target.#handler
     if (target === undefined || handler?.handleRequest === undefined)
       return settle(requestError(`Node ${to} is not running or does not handle requests`, false))
+
     const activeRequests = target.#activeRequests
     const onStop = (): void => {
       activeRequests.delete(onStop)
@@ -328,6 +329,7 @@ export class MemTransport implements Transport, ClusterTransport {
     }
     // As on a real network, the handler's error stays on the peer.
     const onError = (): void => respond(requestError(`Node ${to} failed to handle the request`, true))
+
     activeRequests.add(onStop)
     try {
       handler.handleRequest(this.#self, request).then(respond, onError)

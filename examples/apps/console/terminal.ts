@@ -66,18 +66,21 @@ export function runTerminal(
       })
       readline.prompt()
     })
+
     // Ctrl-C clears the line, or exits if the line is empty.
     readline.on('SIGINT', () => {
       if (readline.line === '') return readline.close()
       readline.write(null, { ctrl: true, name: 'e' })
       readline.write(null, { ctrl: true, name: 'u' })
     })
+
     readline.on('close', () => {
       clearInterval(tickTimer)
       prompt.close()
       output.write('\n')
       resolve()
     })
+
     prompt.open(() => {
       readline.prompt(true)
     })

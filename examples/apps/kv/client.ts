@@ -49,12 +49,14 @@ export class NodeClient {
   request({ method, path, body, ...options }: KvRequest, timeoutMs: number): Promise<KvResponse> {
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw new NoResponseError('The client is closed', false)
+
       let sent = false
       const headers = { ...this.#tokenHeaders, ...options.headers }
       const request = httpRequest({ ...this.address, method, path, headers, agent: this.#agent })
       const timer = setTimeout(() => {
         request.destroy(new Error(`timed out after ${Math.round(timeoutMs)} ms`))
       }, timeoutMs)
+
       const fail = (error: NodeJS.ErrnoException): void => {
         clearTimeout(timer)
         reject(
@@ -62,6 +64,7 @@ export class NodeClient {
         )
       }
       request.on('error', fail)
+
       request.on('socket', (socket) => {
         if (socket.connecting) socket.once('connect', () => (sent = true))
         else sent = true
@@ -76,6 +79,7 @@ export class NodeClient {
           resolve({ status, headers: response.headers, body: Buffer.concat(chunks), node: this })
         })
       })
+
       request.end(body)
     })
   }
@@ -137,6 +141,7 @@ export class ClusterClient {
     const errors: string[] = []
     const unavailable: KvResponse[] = []
     let done = false
+
     const tryNode = async (node: NodeClient): Promise<KvResponse> => {
       while (!done) {
         const response = await node.request(request, attemptTimeout(deadline))
@@ -150,6 +155,7 @@ export class ClusterClient {
       }
       throw new Error('Node unavailable')
     }
+
     let nextStart: Promise<unknown> = Promise.resolve()
     const attempts = this.nodes.map((node) => {
       const attempt = nextStart.then(() => tryNode(node))
@@ -157,6 +163,7 @@ export class ClusterClient {
       nextStart = Promise.race([settled, nextStart.then(() => sleep(hedgeDelayMs, null, { ref: false }))])
       return attempt
     })
+
     try {
       return await Promise.any(attempts)
     } catch {

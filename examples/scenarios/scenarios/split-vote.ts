@@ -20,12 +20,14 @@ export const splitVote: Scenario = {
       const slowerCandidate = i < voters.length / 2 ? second : first
       cluster.network.setLatency(slowerCandidate.id, id, 2)
     }
+
     cluster.act(first, () => first.campaign())
     cluster.act(second, () => second.campaign())
     demo.narrate(
       `Nodes ${formatList([first.id, second.id])} start an election in the same tick and vote for themselves. Each reaches half ` +
         'of the other nodes first, and a node votes only once per term (§5.2).',
     )
+
     waitUntil(cluster, 'both elections are lost', () =>
       cluster.nodes.every((node) => node.status().role === 'follower'),
     )
@@ -47,6 +49,7 @@ export const splitVote: Scenario = {
       `Each node had picked a new random timeout, which broke the tie. ` +
         `Term ${term}: ${formatVotes(cluster, term)}.`,
     )
+
     demo.write(leader, { op: 'put', key: 'decided', value: `term${term}` })
     demo.catchUp(leader)
     demo.checkValue('decided', `term${term}`)

@@ -62,6 +62,7 @@ export function requestVotes(raft: Raft, self: Candidate | PreCandidate): void {
   const { lastIndex: lastLogIndex, lastTerm: lastLogTerm } = log
   const committed = committedEntry(raft)
   const preVote = self.name === 'pre-candidate'
+
   // Suppose that a request advertises entries that are not durable yet, and this node crashes and loses them along with
   // the new term. It restarts with a shorter log and campaigns in the same term again. The delayed grants for the first
   // request then elect a node that may lack committed entries (ADR 0008). With synchronous writes, the Ready already

@@ -26,6 +26,7 @@ export function proposeOnLeader(
   const first = log.lastIndex + 1
   const refused: RefusedConfChange[] = []
   let { pendingConfIndex } = leader
+
   const entries = proposed.map((content, i): Entry => {
     const index = first + i
     if (content.type === 'EntryNormal') return { type: 'EntryNormal', term, index, data: content.data }
@@ -40,9 +41,11 @@ export function proposeOnLeader(
     pendingConfIndex = index
     return { type: content.type, term, index, change: content.change } as Entry
   })
+
   const size = payloadsSize(entries)
   const dropped = dropReason(raft, leader, entries.length, size)
   if (dropped !== null) return drop(raft, dropped)
+
   leader.pendingConfIndex = pendingConfIndex
   for (const { index, reason } of refused) trace(raft, { type: 'confChangeRefused', index, reason })
   append(raft, leader, entries, size)

@@ -47,10 +47,12 @@ export function flushAppends(raft: Raft, leader: Leader, announceUpTo: LogIndex)
  */
 export function maybeSendAppend(raft: Raft, progress: Progress, sendIfEmpty = true): boolean {
   if (progress.paused) return false
+
   const { log } = raft
   const prevLogIndex = progress.next - 1
   const prevLogTerm = log.term(prevLogIndex)
   if (typeof prevLogTerm === 'string') return maybeSendSnapshot(raft, progress)
+
   // A probe with 1 MiB of entries takes eight seconds at 1 Mbit/s, and heartbeat responses arrive meanwhile. If each of
   // them repeated the entries, the link would carry little but copies. An empty MsgApp probes just as well: if the
   // entries were lost, the follower accepts it, and the leader resends them in StateReplicate.
@@ -62,6 +64,7 @@ export function maybeSendAppend(raft: Raft, progress: Progress, sendIfEmpty = tr
   if (entries.length === 0 && !sendIfEmpty) return false
   // Storage may have been compacted since the term lookup.
   if (entries === 'compacted') return maybeSendSnapshot(raft, progress)
+
   const { id: to, session } = progress
   const commit = log.committed
   raft.outbox.send({

@@ -13,6 +13,7 @@ export function maybeSendSnapshot(raft: Raft, progress: Progress): boolean {
   if (!progress.recentActive) return false
   const snapshot = raft.log.snapshot()
   if (snapshot === 'temporarily-unavailable') return false
+
   // With a gap between the snapshot and the log, the follower could never catch up.
   if (snapshot.index + 1 < raft.log.firstIndex)
     throw invalidStorageResult(
@@ -27,6 +28,7 @@ export function maybeSendSnapshot(raft: Raft, progress: Progress): boolean {
       `the snapshot at index ${snapshot.index} has no voters`,
       snapshot,
     )
+
   const { id: to, session } = progress
   // A peer that does not echo its session runs etcd/raft or raft-rs. Those reject a snapshot that does not list them as
   // a member, so it would be resent forever (ADR 0005).
@@ -34,6 +36,7 @@ export function maybeSendSnapshot(raft: Raft, progress: Progress): boolean {
     trace(raft, { type: 'snapshotWithheld', to, index: snapshot.index })
     return false
   }
+
   progress.becomeSnapshot(snapshot.index)
   raft.outbox.send({ type: 'MsgSnap', from: raft.id, to, term: raft.term, session, snapshot })
   trace(raft, { type: 'snapshotSent', to, index: snapshot.index })

@@ -21,10 +21,12 @@ export function startRaft(options: ResolvedRaftOptions): Raft {
   checkConfState(stored)
   const applied = appliedAtStart(options, log)
   assertWithinLog(log, 'confState()', stored.index)
+
   // The stored commit index may lag, because it is written without fsync. Every applied entry is committed.
   log.commitTo(Math.max(hardState?.commit ?? 0, stored.index, applied))
   log.appliedTo(applied, 0)
   log.commitStableTo(options.deviations.durableConfChange ? log.committed : Infinity)
+
   const config = configAtStart(log, canonicalConfState(stored.confState), stored.index, applied)
   const configIndex = Math.max(stored.index, applied)
   const term = termAtStart(log, hardState)
@@ -50,6 +52,7 @@ export function startRaft(options: ResolvedRaftOptions): Raft {
     heartbeatElapsed: 0,
     randomizedElectionTimeout: options.electionTick,
   }
+
   randomizeElectionTimeout(raft)
   return raft
 }

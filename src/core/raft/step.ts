@@ -33,6 +33,7 @@ export function step(raft: Raft, m: PeerMessage): DropReason | null {
   // Client requests carry no term.
   if (m.type !== 'MsgProp' && m.type !== 'MsgReadIndex') {
     assertLogNotLost(raft, m)
+
     // This precedes the term check: a committed entry is committed in every term, and a stale message may be the only
     // way for this node to learn of it.
     const isVote = isVoteMessage(m)
@@ -47,11 +48,13 @@ export function step(raft: Raft, m: PeerMessage): DropReason | null {
       })
       return null
     }
+
     if (m.term < raft.term) {
       handleStaleTerm(raft, m)
       return null
     }
     if (m.term > raft.term) handleHigherTerm(raft, m)
+
     if (isVoteRequest) {
       handleVoteRequest(raft, m)
       return null

@@ -42,6 +42,7 @@ export function becomeCandidate(raft: Raft, reason: ElectionReason = 'timeout'):
 export function becomeLeader(raft: Raft): Leader {
   invariant(raft.role.name === 'candidate', 'only a candidate becomes leader (§5.2)')
   resetTimers(raft)
+
   const last = raft.log.lastIndex
   const leader: Leader = {
     name: 'leader',
@@ -63,12 +64,14 @@ export function becomeLeader(raft: Raft): Leader {
     appendsDue: false,
     selfAckDue: false,
   }
+
   const own = leader.progress.get(raft.id)
   if (own !== undefined) {
     own.maybeUpdate(last)
     own.becomeReplicate()
     own.recentActive = true
   }
+
   setRole(raft, leader)
   return leader
 }

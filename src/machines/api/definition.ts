@@ -199,6 +199,7 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
   if (kind !== undefined && typeof kind !== 'string') throw new OptionsError('kind', 'a string', kind)
   for (const name of functionNames)
     if (definition[name] !== undefined) assertSynchronous(name, definition[name])
+
   const commands = toHandlers('commands', definition.commands)
   const queries = toHandlers('queries', definition.queries ?? {})
   const names = [...commands.keys(), ...queries.keys()]
@@ -216,6 +217,7 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
       throw new OptionsError(`schemas.${name}`, 'an array with a Standard Schema for each argument', list)
     for (const schema of list) if (schema !== undefined) assertSchema(`schemas.${name}`, schema)
   }
+
   const migrations = new Map<number, AnyMigration>()
   // The integer keys of an object are in ascending order.
   for (const [version, migration] of Object.entries(definition.migrations ?? {})) {
@@ -224,6 +226,7 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
     for (const one of functionsOf(option, migration)) assertSynchronous(option, one)
     migrations.set(Number(version), migration)
   }
+
   const versions = [1, ...migrations.keys()]
   const { minVersion = Math.max(...versions) } = definition
   if (!versions.includes(minVersion))
@@ -232,6 +235,7 @@ function resolveDefinition(definition: AnyDefinition): ResolvedMachine {
       `1 or the version of a migration: ${versions.join(', ')}`,
       minVersion,
     )
+
   assertKnownOptions('history', history, ['maxBytes'])
   const { maxBytes = 16 * 2 ** 20 } = history
   assertInteger('history.maxBytes', maxBytes, 1)

@@ -82,6 +82,7 @@ export function follow<Value>(
     if (callerSignal?.aborted === true) return
     callerSignal?.addEventListener('abort', abort)
     const unsubscribe = context.onStop(abort)
+
     try {
       for (let isEnded = false; !isEnded;)
         try {

@@ -47,6 +47,7 @@ export async function runAttempt(context: ClientContext, attempt: Attempt): Prom
   const { signal } = controller
   const ended = new AbortController()
   let result: Result | undefined
+
   const fail = (outcome: Outcome, err: unknown): void => {
     if (result !== undefined) return
     const message = describeCause(err)
@@ -54,6 +55,7 @@ export async function runAttempt(context: ClientContext, attempt: Attempt): Prom
     context.log('warn', `an attempt of the job ${name} has failed: ${message}`, { ...fields, err })
     controller.abort(err)
   }
+
   const loseLease = (): void => {
     if (result === undefined)
       context.log('warn', `the job ${name} has lost its lease, so another attempt may start`, fields)
@@ -83,10 +85,12 @@ export async function runAttempt(context: ClientContext, attempt: Attempt): Prom
   }
   void run()
   await timeout
+
   if (result === undefined) {
     fail('failed', new DOMException(`The run has exceeded its \`timeoutMs\` of ${timeoutMs}`, 'TimeoutError'))
     await sleep(context, attempt.graceMs, ended.signal)
   }
+
   unsubscribe()
   lease.removeEventListener('abort', loseLease)
   controller.abort()

@@ -143,6 +143,7 @@ export class JobRunner {
     const name = this.#name
     const { signal } = this.#cancelled
     const machine = this.#machine.with({ signal, consistency: 'local', priority: 'high' })
+
     const job = await this.#retry(signal, () => machine.get(name))
     const time = context.time()
     const now = time.timestamp
@@ -172,6 +173,7 @@ export class JobRunner {
         { job: name, slot },
       )
     }
+
     if (hasRun && !mayClaim) {
       this.#mayClaim = true
       return claimDelayMs(step, context.random())
@@ -179,6 +181,7 @@ export class JobRunner {
     if (hasRun) this.#startAttempt(step, now)
     else if (goesBack || job.contested !== null || job.resumedAt !== null || next !== job.schedule.next)
       await this.#retry(signal, () => machine.advance(name, step, now, null))
+
     const waits = [(next ?? Infinity) - now, (job.pending?.retryAt.elapsed ?? 0) - time.elapsed]
     return Math.min(...waits.filter((ms) => ms > 0))
   }
@@ -208,6 +211,7 @@ export class JobRunner {
     const name = this.#name
     const { ttlMs = 10_000, timeoutMs = 600_000, maxAttempts = 5 } = this.#options
     const machine = this.#machine.with({ signal, priority: 'high' })
+
     const claim = { id: `${random()} ${random()}`, member: context.name, ttlMs, maxAttempts }
     let sentAt = 0
     const grant = await this.#retry(signal, () => {
@@ -215,6 +219,7 @@ export class JobRunner {
       return machine.advance(name, step, now, claim)
     })
     if (grant === null) return sleep(context, retryMs, signal)
+
     const finish = (outcome: Outcome, error: string): Promise<void> =>
       this.#retry(signal, () => machine.finish(name, grant, outcome, error.slice(0, maxErrorLength)))
     // A grant that took long to arrive leaves too little time for the first renewal.

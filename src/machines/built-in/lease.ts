@@ -63,11 +63,13 @@ export async function acquire(
   const { signal } = controller
   const abort = (): void => controller.abort(callerSignal?.reason)
   const stop = onStopping(context, (error) => controller.abort(error))
+
   const request = { mode, member: context.name, ttlMs, wait }
   // It rises only once the request has a lease, so that a flood of new requests cannot delay the renewals.
   let priority: 'normal' | 'high' = 'normal'
   let sentAt = -Infinity
   let lateGrants = 0
+
   callerSignal?.addEventListener('abort', abort)
   let wake = new AbortController()
   signal.addEventListener('abort', () => wake.abort())
@@ -77,6 +79,7 @@ export async function acquire(
     else if (event === forcedEvent(id, lease.token)) lease.lose('it was released by force')
   })
   const endWatch = (): void => events.delete(id)
+
   try {
     for (;;) {
       signal.throwIfAborted()

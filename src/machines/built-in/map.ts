@@ -123,9 +123,11 @@ export function map<Value, Input = Value>(
     history: { expected: 'an object', accepts: (value) => typeof value === 'object' },
   })
   if (options.schema !== undefined) assertSchema('schema', options.schema)
+
   const valueSchema = options.schema ?? schema<Value>('a value', (value) => value !== undefined)
   const setOptions = optionsSchema<SetOptions>({ ttlMs: positiveInteger })
   const noOptions = schema('no options; set `ttlMs` in each update', (value) => typeof value !== 'object')
+
   const { resolved } = defineMachine({
     kind: 'map',
     state: () => ({ values: table<Value>() }),
@@ -186,6 +188,7 @@ export function map<Value, Input = Value>(
       return { ...methods, follow: (followOptions) => follow(methods, context, followOptions) }
     },
   })
+
   // The handlers accept any value, so they need not share a release with the schema. An older leader's schema would drop
   // the new fields of a value.
   return { resolved: { ...resolved, schemas: new Map(), memberSchemas: resolved.schemas } }

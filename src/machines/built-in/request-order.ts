@@ -35,6 +35,7 @@ export class RequestOrder {
     this.#queues.set(name, queue.add(own))
     const isFirst = (): boolean => first(queue) === own
     const resume = (): void => own.resume?.()
+
     try {
       const lock = await request()
       // Shared requests that were granted together may return in any order within one turn of the event loop.

@@ -86,6 +86,7 @@ export class MachineDraft implements Draft {
   ): Uint8Array {
     const { name, machine } = instance
     const label = `The command ${name}.${method}`
+
     // A write to the store would be lost when the converted copy replaces it.
     if (this.#isMigrating(instance, entry))
       throw new RefusedError(
@@ -95,6 +96,7 @@ export class MachineDraft implements Draft {
     const refusal = dataRefusal(instance, this.#current(instance), entry.version, caller?.minVersion)
     if (refusal !== null) throw refusal
     if (caller !== undefined) assertCaller(instance, caller)
+
     const command = machine.commands.get(method) as (...args: unknown[]) => unknown
     this.#start()
     // A schema does not read the state, so its error needs no place in the log.
@@ -107,6 +109,7 @@ export class MachineDraft implements Draft {
       if (this.#isLate()) throw this.#tooSlow(label)
       return this.#effectOfError(instance, label, error)
     }
+
     const [, , writes] = candidate.change
     if (!isExempt(machine) && this.#exceedsQuota(instance, writes, entry))
       throw new RefusedError(
@@ -241,6 +244,7 @@ export class MachineDraft implements Draft {
     const { version, term } = entry
     const { clock, maxEffectBytes, maxDataBytes } = this.#limits
     const rows = this.#current(instance)
+
     const finish = (outcome: MigrationOutcome, type: Change[1], writes: readonly Write[]): Uint8Array =>
       this.#commit(instance, toCandidate(toOutcome(outcome), [name, type, writes, []]))
     const fail = (attempt: Attempt, problem: string, error?: unknown, fix?: string): Uint8Array => {
@@ -253,6 +257,7 @@ export class MachineDraft implements Draft {
       instance.logError(`${message}. The data is unchanged. ${advice}. ${rollback}`, error)
       return finish('failed', 'discard', failureWrites(attempt, message))
     }
+
     const next = instance.dueMigration(rows.store, version)
     // A correction has the name of the faulty migration, so a leader cannot tell which code its predecessor has run. If it
     // continued that leader's copy, it could publish rows that the faulty code has converted.
@@ -272,6 +277,7 @@ export class MachineDraft implements Draft {
         failure,
         `it was started as ${JSON.stringify(failure.name)}, which the leader's release lacks`,
       )
+
     const label = `The migration of ${name} to version ${nextVersion}`
     const step = (): Candidate => {
       const endsAt = clock.now() + timeSliceMs
@@ -289,6 +295,7 @@ export class MachineDraft implements Draft {
         [],
       ])
     }
+
     try {
       const candidate = this.#attempt(instance, 'migration', step)
       if (!this.#stepExceedsQuota(instance, candidate.change, entry)) return this.#commit(instance, candidate)

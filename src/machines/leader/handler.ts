@@ -31,6 +31,7 @@ export function runHandler(
     if (!isRunning)
       throw argumentError(`Cannot call ${method}() after a handler of ${name} has returned`, '', undefined)
   }
+
   const context: CommandContext<unknown> = {
     state: transaction.state,
     emit(event) {
@@ -55,6 +56,7 @@ export function runHandler(
     elapsed,
     version,
   }
+
   try {
     const outcome = toOutcome(refusePromise(handler(context)))
     return { outcome, writes: transaction.writes(), events }

@@ -119,6 +119,7 @@ export function withInitialFields(
     store.apply(more)
     for (const one of more) writes.push(one)
   }
+
   for (const [field, text] of initial.rows('fields').entries()) {
     if (hasInitialized(store, field)) continue
     const table = `state.${field}`
@@ -127,6 +128,7 @@ export function withInitialFields(
     write([initializedWrite(store, field)])
   }
   if (storedVersion(store) > 0) return [store, writes]
+
   write(versionWrites(1))
   for (;;) {
     const next = nextMigration(shape, store, version)
@@ -149,6 +151,7 @@ export function withInitialFields(
     // All steps become part of one effect, whose size is limited and which needs no cursors.
     write(steps.flat().filter(([table, key]) => table !== 'meta' || key !== 'progress'))
   }
+
   write(versionWrites(Math.max(storedVersion(store), recordableVersion)))
   return [store, writes]
 }
@@ -172,6 +175,7 @@ export function runStep(
   const label = `${name}.migrations[${version}]`
   let writes: Write[] = []
   let next: unknown
+
   if ('rows' in migration)
     next = convertRows(store, migration.rows, cursor as RowCursor | undefined, limits, writes)
   else {
@@ -190,6 +194,7 @@ export function runStep(
         `${label}.step() must change \`state\` in place, and return nothing or a new cursor, but it returned ${describeValue(next)}`,
       )
   }
+
   const isDone = next === undefined
   writes.push(
     meta('progress', isDone ? undefined : { ...toAttempt([version, migration], entry.term), cursor: next }),

@@ -25,6 +25,7 @@ export function dataRefusal(
 ): RefusedError | null {
   const { name, machine, initial } = instance
   if (instance.isServable && minVersion <= machine.minVersion) return null
+
   const [store] = instance.complete(rows.store, activeVersion)
   const version = dataVersion(store)
   if (version > machine.version)
@@ -37,6 +38,7 @@ export function dataRefusal(
       'incompatible-data',
       `The machine ${name} is paused, because ${instance.conflict}`,
     )
+
   const changed = findChangedField(initial, store)
   // A migration that has yet to run may convert the field.
   const required = Math.max(minVersion, changed === undefined ? machine.minVersion : machine.version)
@@ -57,6 +59,7 @@ export function dataRefusal(
       'incompatible-data',
       `${problem}, and the preceding migration of ${first.name} has failed`,
     )
+
   const blockers = activeVersion < required ? instance.blockers() : []
   if (blockers.length > 0)
     return new RefusedError(

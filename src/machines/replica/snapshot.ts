@@ -82,10 +82,12 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<St
   const machines = new Map<string, StoredMachine>()
   let requiredVersion: number | null = null
   let machine: StoredMachine | undefined
+
   for (let isFirst = true; ; isFirst = false) {
     const length = await reader.readUint32()
     const bytes = length === null ? null : await reader.read(length)
     if (bytes === null) throw new RangeError('the snapshot is truncated, or was not written by `machines`')
+
     const record = JSON.parse(decodeText(bytes)) as SnapshotRecord
     if (isFirst && record[0] !== 'format') throw new RangeError('the snapshot was not written by `machines`')
     if (record[0] === 'format') assertFormat('snapshot', record[1])
@@ -104,6 +106,7 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<St
       throw unsupportedFormatError(
         `Cannot restore the machines: their snapshot has the unknown record ${describeValue(record[0])}`,
       )
+
     while (slice.isOver()) await slice.next()
   }
 }

@@ -87,10 +87,12 @@ function differencesOf({ name, machine, initial, store }: Instance, isDeclared: 
       : [
           `The machine ${name} has stored data, but this release does not declare it. If it was renamed, restore its name`,
         ]
+
   // A migration that has yet to run may remove the differences.
   if (dataVersion(store) < machine.version) return []
   const missing = missingProperties(initial, store).slice(0, 10).join(', ')
   const redeclared = redeclaredFields(initial, store, machine.migrations).join(', ')
+
   const warnings: string[] = []
   if (redeclared !== '')
     warnings.push(

@@ -208,6 +208,7 @@ export class EventQueue {
     const buffer: NodeEvent[] = []
     let changed = deferred()
     let isEnded = false
+
     const notify = (): void => {
       changed.resolve()
       changed = deferred()
@@ -224,10 +225,12 @@ export class EventQueue {
       signal?.removeEventListener('abort', end)
       notify()
     }
+
     this.#emitter.on(allEvents, listener)
     signal?.addEventListener('abort', end)
     this.#streams.add(end)
     if (this.#isClosed || signal?.aborted === true) end()
+
     return {
       async next() {
         for (;;) {

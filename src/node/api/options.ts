@@ -394,10 +394,12 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
   assertInteger('electionTimeoutMs', electionTimeoutMs, 3)
   const heartbeatIntervalMs = given.heartbeatIntervalMs ?? Math.min(100, Math.floor(electionTimeoutMs / 3))
   const options = { ...given, heartbeatIntervalMs }
+
   assertStateMachine(options.stateMachine)
   assertMethods('storage', options.storage, [...storageMethods, 'compact', 'metadata'])
   assertMethods('transport', transport, ['start', 'send', 'request', 'stop'])
   assertMethods('clock', options.clock, ['now', 'wallTime', 'setTimer', 'defer'])
+
   for (const option of ['heartbeatIntervalMs', 'maxCommandBytes', 'maxPendingBytes'] as const)
     assertInteger(option, options[option], 1)
   if (electionTimeoutMs < 3 * heartbeatIntervalMs)
@@ -406,6 +408,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
       `at least three times heartbeatIntervalMs, ${3 * heartbeatIntervalMs}`,
       electionTimeoutMs,
     )
+
   for (const option of ['timeoutMs', 'joinTimeoutMs', 'checksumIntervalMs'] as const)
     assertPositive(option, options[option])
   if (options.maxDataBytes !== Infinity) assertInteger('maxDataBytes', options.maxDataBytes, 1)
@@ -414,6 +417,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
   if (input.zone !== undefined && !isMemberName(input.zone))
     throw new OptionsError('zone', validName, input.zone)
   if (options.holdVersion !== Infinity) assertVersion('holdVersion', options.holdVersion)
+
   const { maxMessageBytes = 2 ** 30 } = transport
   // An entry that the transport cannot carry would block all later entries.
   if (maxCommandBytes + messageOverhead > maxMessageBytes)
@@ -422,6 +426,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
       `less than maxMessageBytes, ${maxMessageBytes}`,
       maxCommandBytes,
     )
+
   const tickMs = heartbeatIntervalMs / ticksPerHeartbeat
   const raft = resolveRaftOptions(options.raft, maxMessageBytes)
   const placement = name === null ? resolveId(input) : resolveName(name, input)
@@ -506,6 +511,7 @@ function resolveName(name: string, input: AnyOptions): Placement {
   for (const option of ['id', 'bootstrap'] as const)
     if (input[option] !== undefined) throw new OptionsError(option, 'omitted with `name`', input[option])
   if (!['voter', 'learner'].includes(role)) throw new OptionsError('role', '"voter" or "learner"', role)
+
   const isPlainObject = isObject(members) && !(Symbol.iterator in members)
   if (!isPlainObject || !Object.values(members).every((address) => typeof address === 'string'))
     throw new OptionsError('members', 'an object that maps names to addresses', members)
@@ -520,6 +526,7 @@ function resolveName(name: string, input: AnyOptions): Placement {
     if (input.autopilot === false)
       throw new OptionsError('voterCount', 'omitted with `autopilot: false`', input.voterCount)
   }
+
   const initialMembers: InitialMember[] = Object.keys(members)
     .sort()
     .map((member, i) => ({ id: i + 1, name: member, address: members[member] as string }))
@@ -528,6 +535,7 @@ function resolveName(name: string, input: AnyOptions): Placement {
   if (addresses.size === 0) initialMembers.push({ id: 1, name, address: null })
   const seeds = [...addresses].filter((address) => address !== members[name])
   if (seeds.length > 0) assertMethods('transport', transport, ['discover', 'setPeer'])
+
   if (role === 'learner' && initialMembers.some((initial) => initial.name === name))
     throw new OptionsError(
       'role',
@@ -535,6 +543,7 @@ function resolveName(name: string, input: AnyOptions): Placement {
       role,
       'Omit the node from `members`, and pass `join`',
     )
+
   return {
     id: null,
     initialMembers: initialMembers.length > 0 ? initialMembers : null,
@@ -600,6 +609,7 @@ function resolveSnapshotPolicy(input: SnapshotPolicy | false): Defined<SnapshotP
       everyApplyMs: Infinity,
       trailingEntries: 0,
     }
+
   assertKnownOptions('snapshots', input, Object.keys(initial))
   const policy = withDefaults(input, () => initial)
   assertInteger('snapshots.everyEntries', policy.everyEntries, 1)
@@ -647,6 +657,7 @@ function isAsyncStorage(storage: AsyncStorage | Storage): storage is AsyncStorag
  */
 export function toAsyncStorage(storage: AsyncStorage | Storage): AsyncStorage {
   if (isAsyncStorage(storage)) return storage
+
   const missing = missingMethods(storage, syncWrites)
   if (missing.length > 0)
     throw new OptionsError(
@@ -655,6 +666,7 @@ export function toAsyncStorage(storage: AsyncStorage | Storage): AsyncStorage {
       storage,
       `Implement ${missing.join(', ')} for a Storage, or ${missingMethods(storage, asyncWrites).join(', ')} for an AsyncStorage`,
     )
+
   const { snapshotStore } = storage
   return {
     ...(snapshotStore !== undefined && { snapshotStore }),

@@ -147,11 +147,13 @@ export class AgreedClock {
   #compare(voters: readonly NodeId[], own: number, now: number): void {
     const { id } = this.#options
     const { applier } = this.#parts
+
     for (const [peer, { expiresAt }] of this.#samples) if (expiresAt < now) this.#samples.delete(peer)
     const samples = voters.flatMap((voter) =>
       voter === id ? { low: own, high: own } : (this.#samples.get(voter) ?? []),
     )
     const quorum = majoritySize(voters.length)
+
     // A cluster often starts with one voter, and a restarted node passes through that configuration while it replays its
     // log. If that voter's clock is wrong, its agreement with itself must not count for the larger cluster.
     const isReplaying = quorum === 1 && applier.index < this.#lastIndexAtStart
@@ -162,6 +164,7 @@ export class AgreedClock {
       this.#agreed = agreed
       this.#quorum = quorum
     }
+
     this.#offsetMs = agreed === null ? null : Math.round(own - agreed)
     if (this.#offsetMs !== null) {
       // The lower limit keeps a clock that is near the bound from being reported again and again.

@@ -202,6 +202,7 @@ export class Incarnations {
     const own = identity.incarnation
     const seen = accepted.find(([id]) => id === this.#options.id)?.[1]
     this.#isAccepted ||= seen?.token === this.#token
+
     // Members can accept different copies during a partition. The view of the leader then decides, because a quorum
     // works with it. Without a leader, the order of the incarnations lets all members choose the same copy.
     const { leader } = this
@@ -213,6 +214,7 @@ export class Incarnations {
       if (ours === undefined || includes([ours.incarnation, ...ours.ancestors], theirs)) continue
       if (prevails(theirs, ours.incarnation)) this.#accept(id, theirs)
     }
+
     if (own === null || !lifecycle.isServing) return
     const rival = seen === undefined || includes(identity.lineage, seen) ? null : seen
     if (rival !== null && prevails(rival, own)) {
@@ -221,6 +223,7 @@ export class Incarnations {
         `node ${peers.nameOf(peer)} has accepted another process of this member, which started at ${when}`,
       )
     }
+
     // The copy of an idle member looks like a restart of it, and would be accepted whenever this process is unreachable for
     // a moment. After this step, the copy lacks something that the peers have seen.
     const token = rival?.token ?? challenger

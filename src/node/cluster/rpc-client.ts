@@ -119,6 +119,7 @@ export class RpcClient {
     const term = leaderTermOf(request)
     const id = this.#nextId(peer)
     const sentAt = clock.now()
+
     /** The exchanges in progress. */
     let original: Exchange | null = this.#send(call, { id, ...request }, payloads)
     let poll: Exchange | null = null
@@ -127,6 +128,7 @@ export class RpcClient {
     let failure: Error | null = null
     let unansweredSince = Infinity
     let hasPolled = false
+
     try {
       for (let waits = resends; ;) {
         const [exchange, result] = await this.#wait(call, [original, poll], this.#delay.after(waits++))
@@ -158,6 +160,7 @@ export class RpcClient {
           waits = 0
           continue
         }
+
         poll?.controller.abort()
         poll = this.#send(call, { type: 'poll', id, term })
         hasPolled = true

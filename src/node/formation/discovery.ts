@@ -135,11 +135,13 @@ export async function discover(
   const rejections: { readonly problem: string; readonly error: unknown }[] = []
   let isReachable = false as boolean
   const timeoutMs = Math.max(2000, 3 * electionTimeoutMs)
+
   const ask = async (address: string): Promise<void> => {
     const controller = new AbortController()
     const cancel = clock.setTimer(timeoutMs, () => controller.abort(new Error('timed out')))
     const explain = (problem: string): string =>
       problem.includes(address) ? problem : `${address}: ${problem}`
+
     try {
       const bytes = await promiseTry(
         () => transport.discover?.(address, controller.signal, isInvitation) as Promise<Uint8Array>,
@@ -163,6 +165,7 @@ export async function discover(
       cancel()
     }
   }
+
   const askAll = async (seed: string): Promise<void> => {
     let addresses: readonly string[] = []
     // After a failure, `discover` reports why the name cannot be resolved.
@@ -178,10 +181,12 @@ export async function discover(
     }
     await Promise.all(Array.from({ length: maxRequestsPerSeed }, askNext))
   }
+
   await Promise.all(Array.from(new Set(seeds), askAll))
   const [rejection] = rejections
   if (rejection !== undefined && !isReachable)
     throw new JoinError('rejected', rejection.problem, rejection.error)
+
   responses.sort((a, b) => Number(a.leader === null) - Number(b.leader === null))
   return {
     responses,

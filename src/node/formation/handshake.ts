@@ -88,6 +88,7 @@ export class Handshake {
       if (verdict.type === 'wiped' && this.#options.name === null) await this.#identity.markWiped(peer)
       return verdict
     }
+
     if (hello.cluster === null) {
       if (membership.removed.has(peer)) return compatible
       const known = this.#storageIdOf(peer, membership)
@@ -102,6 +103,7 @@ export class Handshake {
         return compareOrigins(peer, cluster, { ...hello, initialMembers: hello.bootstrap })
       return isMember(membership.confState, peer) ? { type: 'peer-needs-admission' } : compatible
     }
+
     const theirs = hello.cluster
     const verdict = compareClusters(peer, cluster, theirs)
     if (verdict.type === 'mismatch' || membership.removed.has(peer)) return verdict

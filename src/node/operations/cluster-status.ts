@@ -78,6 +78,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
   const { config, core, applier, identity, reports, liveness, versions } = parts
   const { membership } = applier
   const { commit, term } = core.status()
+
   const members = membersOf(membership).map(({ id, name, address, role }): MemberStatus => {
     const report = reports.latest(id)
     const silenceMs = Math.round(reports.silenceMs(id))
@@ -86,6 +87,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
     const lagEntries = report && (isAlive ? report.lag : Math.max(0, commit - report.applied))
     const clockOffsetMs = isAlive ? (report?.clockOffsetMs ?? null) : null
     const health = isAlive ? (report?.health ?? null) : null
+
     return {
       id,
       name,
@@ -105,6 +107,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
       packageVersion: report?.packageVersion ?? null,
     }
   })
+
   // Reports also arrive from a member that nobody can connect to. If the others have a leader and it has none, it is cut off.
   // If nobody has a leader, those that are alive lack a quorum however many they are.
   const isLeaderless =
@@ -113,6 +116,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
     !members.some(({ health }) => health === 'ready' || health === 'split')
   const works = ({ health }: MemberStatus): boolean =>
     workingHealth.has(health) || (isLeaderless && health === 'no-quorum')
+
   const toleranceOf = (voters: readonly NodeId[], survivors: readonly MemberStatus[]): number =>
     Math.min(
       survivors.filter((member) => voters.includes(member.id) && works(member)).length -
@@ -125,6 +129,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
       toleranceOf(voters, survivors),
       toleranceOf(votersOutgoing.length > 0 ? votersOutgoing : voters, survivors),
     )
+
   const zones = [...new Set(members.map(({ zone }) => zone))]
   return {
     clusterId: identity.clusterId,

@@ -17,6 +17,7 @@ export function encodeCommand(
   // A state machine that throws on a missing command would stop every node, again after each restart.
   if (command === undefined)
     throw unexpectedArgumentError('command', 'a value', 'Pass the command to apply', command)
+
   const codec = codecs.command
   const advice = 'Check the command and the codec'
   const bytes: unknown = codec.encode(command)
@@ -25,6 +26,7 @@ export function encodeCommand(
     const problem = `The encoded command has ${bytes.length} bytes, and the limit is ${maxCommandBytes}`
     throw argumentError(problem, 'Split the command, or raise `maxCommandBytes`', bytes.length)
   }
+
   // Many codecs validate only in `decode`, as a schema parser does. Once such a command is committed, no node can skip it
   // without risking a different state, so every node would stop when it applies the entry.
   try {

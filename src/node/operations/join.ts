@@ -87,12 +87,14 @@ export async function joinCluster(
     throw new OptionsError('transport', 'a transport with an `advertisedAddress`', transport)
   const seeds = [...config.seeds, ...(rejoin?.seeds ?? [])]
   if (seeds.length === 0) throw new JoinError('unreachable', 'no other member is known')
+
   const deadline = clock.now() + timeoutMs
   const isAdmitted = (): boolean => identity.cluster !== null
   let hasChangedId = false
   while (!isAdmitted()) {
     const { responses, problems, isReachable } = await findCluster(parts, seeds, rejoin)
     const [response] = responses
+
     let problem = problems
     try {
       if (response !== undefined) problem = await askLeader(parts, response, { name, address }, deadline)
@@ -107,12 +109,14 @@ export async function joinCluster(
         throw new JoinError(reason === 'name-in-use' ? reason : 'rejected', problem, error)
     }
     if (isAdmitted()) break
+
     if (clock.now() >= deadline)
       throw new JoinError(isReachable ? 'timeout' : 'unreachable', `${problem} (tried for ${timeoutMs} ms)`)
     log('warn', `cannot join the cluster yet; retrying: ${problem}`)
     await tasks.sleep(electionTimeoutMs / 2)
     lifecycle.assertServing()
   }
+
   log('info', 'joined the cluster as a learner', { id: identity.id })
 }
 

@@ -74,6 +74,7 @@ export class LeaderAdmin {
     if (target === id) return id
     if (typeof target === 'number' && !applier.membership.confState.voters.includes(target))
       throw this.#refusal('not-a-voter', `Node ${this.#nameOf(target)} is not a voter`)
+
     const transferee = await tasks.race(
       succession.findTransferee(typeof target === 'number' ? [target] : target),
       context,
@@ -85,12 +86,14 @@ export class LeaderAdmin {
         'transferee-not-ready',
         `${typeof target === 'number' ? `Node ${this.#nameOf(target)}` : 'Every other voter'} is unreachable, stopping or behind`,
       )
+
     const { refused } = core.request((raw) => raw.transferLeadership(transferee))
     if (refused !== undefined && refused !== 'in-progress')
       throw this.#refusal(
         refused === 'not-a-voter' ? refused : 'transferee-not-ready',
         `Node ${this.#nameOf(transferee)} cannot become leader: ${refused}`,
       )
+
     // The core abandons the transfer after an election timeout, but a delayed MsgTimeoutNow can still complete it.
     const started = `Leadership transfer to node ${this.#nameOf(transferee)} was started`
     const hasEnded = (): boolean => {
@@ -118,6 +121,7 @@ export class LeaderAdmin {
       throw this.#refusal('join-rejected', withoutFix(error))
     }
     this.#assertNotRemoved(id)
+
     const namesake = findMember(applier.membership, name)
     if (namesake !== undefined && namesake.id !== id) {
       const verdict = liveness.watch(namesake.id)
@@ -139,6 +143,7 @@ export class LeaderAdmin {
       )
       await this.change({ remove: namesake.id, isReplaced: true }, null, context, id)
     }
+
     // The node has moved during its join. A member that has run records its own address, so that a copy cannot change it.
     if (namesake?.id === id && namesake.address !== address && !formation.hasRun(id))
       await this.change({ update: id, address }, null, context, id)
@@ -304,6 +309,7 @@ export class LeaderAdmin {
     await this.#awaitQuorum(step, context)
     this.#assertLeader()
     this.#assertConfIndex(confIndex)
+
     const { index, term, refused } = core.request((raw) => raw.proposeConfChange(step.change))
     if (refused !== undefined)
       throw this.#refusal(
@@ -312,12 +318,14 @@ export class LeaderAdmin {
       )
     if (index === undefined) throw this.#refusal('transferring', 'The leader is giving up leadership')
     this.#lastAppended = { term, index }
+
     const appended = `The change was appended at index ${index}`
     await tasks.until(
       () => applier.index >= index || applier.term > term,
       context,
       (cancellation) => unknownOutcomeError(appended, cancellation),
     )
+
     // Only this node appends entries in this term. If one of them is applied at or after the index, the log matches this
     // node's up to there (§5.3), so it includes the change, even if that entry has been compacted.
     const { index: applied, term: appliedTerm } = applier
@@ -343,6 +351,7 @@ export class LeaderAdmin {
     let confirmed: LogIndex = 0
     let askAt = -Infinity
     let refusal: RefusedError | null = null
+
     const ask = async (index: LogIndex): Promise<void> => {
       askAt = Infinity
       try {
@@ -355,6 +364,7 @@ export class LeaderAdmin {
       }
       tasks.wake()
     }
+
     const hasCaughtUp = (): boolean => {
       this.#assertLeader()
       if (refusal !== null) throw refusal
@@ -370,6 +380,7 @@ export class LeaderAdmin {
       round = newRound()
       return duration < electionTimeoutMs
     }
+
     await tasks.until(hasCaughtUp, context, (cancellation) =>
       cancellation.reason === 'stopped'
         ? refusalError(`Node ${this.#nameOf(learner)} is catching up`, cancellation)

@@ -80,6 +80,7 @@ export async function recoverCluster(
       'Recovery may lose acknowledged writes; use it only if the quorum is permanently lost',
     )
   if (options.id !== undefined) assertNodeId(options.id)
+
   const metadata = readMetadata(storage, { id: options.id })
   const id = options.id ?? metadata?.node
   if (id === undefined)
@@ -88,6 +89,7 @@ export async function recoverCluster(
       'Check that it is the right storage; for a RawNode, pass `id`',
       undefined,
     )
+
   const before = finalConfState(storage)
   // An outgoing voter would be recorded as removed when the joint configuration ends.
   if (!isMember({ ...before, votersOutgoing: before.learnersNext }, id))
@@ -96,6 +98,7 @@ export async function recoverCluster(
       'Use inspectLog to choose another node',
       before,
     )
+
   const lastIndex = storage.lastIndex()
   const lastTerm = Math.max(storage.hardState()?.term ?? 0, lastTermOf(storage))
   // The storage of a RawNode has no identity, and its entries have no envelope.
@@ -108,6 +111,7 @@ export async function recoverCluster(
     entries.push({ type: 'EntryNormal', term, index: lastIndex + entries.length + 1, data })
   }
   const hardState = { term, vote: null, commit: lastIndex + entries.length }
+
   const writer = toAsyncStorage(storage)
   // The identity changes first. After a crash in the opposite order, the node would be the only voter in its log but still
   // be accepted by the old members, and could overwrite their committed entries.

@@ -72,12 +72,14 @@ export async function restoreBackup(
       'Restore into an empty directory',
       storage.lastIndex(),
     )
+
   // This comes first, so that the node refuses to start as an empty cluster if the restore fails.
   await renewIdentity(writer, { node: id, name, isFromBackup: true }, random, clock)
   const { info, data } = await decodeBackup(chunks)
   assertFormatLevel('The backup', info.formatLevel)
   const origin = info.origin ?? info.clusterId ?? undefined
   await renewIdentity(writer, { node: id, name, isFromBackup: true }, random, clock, origin)
+
   const membership = initialMembership([{ id, name: name ?? undefined, address: null }])
   const position = { ...(await skipAhead(info, clock)), confState: membership.confState }
   const reader = new ChunkReader(data)
@@ -90,10 +92,12 @@ export async function restoreBackup(
     revoked,
     voterCount: state.membership.voterCount,
   }
+
   async function* snapshot(): AsyncGenerator<Uint8Array> {
     yield* encodeHeader(state)
     yield* reader.rest()
   }
+
   const ref = await (writer.snapshotStore?.save(snapshot()) ?? concatChunks(snapshot()))
   const hardState = { term: position.term, vote: null, commit: position.index }
   await writer.write({ hardState, entries: [], snapshot: { ...position, data: ref }, mustSync: true })

@@ -102,6 +102,7 @@ function locateMembers(
   const isAtRecordedAddress = ({ id, members }: Description): boolean =>
     members.find((member) => member.id === id)?.address === applier.membership.addresses.get(id)
   const unmoved = responses.filter((one) => isSameCluster(cluster, one.cluster) && isAtRecordedAddress(one))
+
   for (const response of responses) {
     const { id, address, leader, members, cluster: theirs } = response
     if (!isSameCluster(cluster, theirs)) {
@@ -124,6 +125,7 @@ function locateMembers(
     } else if (liveness.activeLeader === config.id && !liveness.isActive(id))
       peers.introduce(members.filter((member) => member.id === id))
   }
+
   if (liveness.activeLeader !== config.id) return
   for (const member of membersOf(applier.membership).filter(({ id }) => !liveness.isActive(id))) {
     // A new member that has moved before it received the log knows no other member, and its seeds may be obsolete.

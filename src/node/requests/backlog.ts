@@ -104,11 +104,13 @@ export class Backlog {
       return null
     // The cluster stays writable if it depends on a follower whose state machine hangs.
     if (entries.length === 0 || applier.stalledMs >= 4 * limits.maxBacklogMs) return message
+
     const isWaiting =
       applier.revisionInProgress < this.#resumeRevision &&
       this.durationMs >
         (clock.now() < this.#takeoverUntil ? 2 * maxTakeoverBacklog : 0.5) * limits.maxBacklogMs
     const maxCommands = isWaiting ? 0 : limits.maxBacklogMs / this.msPerCommand
+
     let count = 0
     let commands = 0
     for (const entry of entries) {
@@ -117,6 +119,7 @@ export class Backlog {
       count++
     }
     if (count === 0) return null
+
     this.#resumeRevision = applier.revisionInProgress + drainRatio * commands
     return count === entries.length ? message : { ...message, entries: entries.slice(0, count) }
   }

@@ -79,11 +79,13 @@ export class WriteQueue {
     const { id, clock, storage } = this.#options
     const { snapshot, entries, hardState, responses } = write
     const bytes = payloadsSize(entries)
+
     if (snapshot !== null) this.#snapshots.push(snapshot)
     if (this.#snapshots.length > 0) {
       this.#backlog.entries += entries.length
       this.#backlog.bytes += bytes
     }
+
     this.#startTimes.push(clock.now())
     const size = bytes + entries.length * entryOverheadBytes + writeOverheadBytes
     this.#unwrittenBytes += size
@@ -92,6 +94,7 @@ export class WriteQueue {
     } finally {
       this.#unwrittenBytes -= size
     }
+
     const startTime = this.#startTimes.shift() as number
     if (write.mustSync) this.latency.record(clock.now() - startTime)
     // A process that no peer accepts keeps campaigning. If those writes counted, a clone would seem to get newer data with
@@ -99,6 +102,7 @@ export class WriteQueue {
     const hasNoData =
       snapshot === null && entries.length === 0 && (hardState === null || hardState.vote === id)
     if (write.mustSync && !hasNoData) this.#dataWrites++
+
     const local: Message[] = []
     const remote: PeerMessage[] = []
     for (const response of responses) {

@@ -293,6 +293,7 @@ export function validateChange(value: unknown): string | null {
   if (kind === undefined) return 'it has none of add, promote, update, remove, replace and voterCount'
   const unknown = Object.keys(value).find((name) => allowed?.includes(name) !== true)
   if (unknown !== undefined) return `\`${unknown}\` is not allowed with \`${kind}\``
+
   const {
     as = 'voter',
     address = kind === 'update' ? undefined : '',
@@ -302,6 +303,7 @@ export function validateChange(value: unknown): string | null {
   if (as !== 'voter' && as !== 'learner') return '`as` is neither "voter" nor "learner"'
   if (typeof address !== 'string') return '`address` is not a string'
   if (!isAddresses(addresses)) return '`addresses` does not map node ids to strings'
+
   if (kind === 'add')
     return isNodeId(target)
       ? null
@@ -309,6 +311,7 @@ export function validateChange(value: unknown): string | null {
   if (kind === 'voterCount') return isVoterCount(target) ? null : '`voterCount` is not a positive integer'
   if (kind !== 'replace')
     return isNodeId(target) || isMemberName(target) ? null : `\`${kind}\` is neither a name nor a node id`
+
   if (!isObject(target)) return '`replace` is not an object'
   const { voters, learners = [], ...others } = target as Record<string, unknown>
   const [other] = Object.keys(others)
@@ -432,6 +435,7 @@ function stepsToAdd(change: Addition & { readonly name?: string }, membership: M
   const namesake = findMember(membership, name ?? String(id))
   if (namesake !== undefined && namesake.id !== id)
     throw new RefusedError('membership-changed', `Node ${namesake.id} already has the name ${namesake.name}`)
+
   if (!isMember(confState, id)) {
     const context = {
       ...(address !== undefined && { addresses: { [id]: address } }),
@@ -439,11 +443,13 @@ function stepsToAdd(change: Addition & { readonly name?: string }, membership: M
     }
     return [step(changesOf('AddLearnerNode', [id]), context), ...(as === 'voter' ? [promotion(id)] : [])]
   }
+
   if (name !== undefined && namesake === undefined) throw refusal(`Another member has the id ${id}`)
   if (address !== undefined && address !== membership.addresses.get(id))
     throw refusal(
       `Node ${membership.names.get(id) ?? id} is already a member with another address; use { update, address } to change it`,
     )
+
   if (!confState.voters.includes(id)) return as === 'voter' ? [promotion(id)] : []
   // A late retry of the request that added this node must not demote it.
   if (as === 'learner')

@@ -57,6 +57,7 @@ export async function readHeader(
       `Cannot read the snapshot at index ${index}: it has format version ${version}, and this release reads version ${formatVersion}`,
       version > formatVersion ? 'later' : 'earlier',
     )
+
   const frames: Uint8Array[] = []
   for (;;) {
     const length = await data.readUint32()
@@ -66,6 +67,7 @@ export async function readHeader(
     frames.push(frame)
     await pause()
   }
+
   let state: SystemState
   try {
     const records: StateRecord[] = []
@@ -75,6 +77,7 @@ export async function readHeader(
   } catch (cause) {
     throw isUnsupportedFormat(cause) ? cause : new StorageError(problem, index, cause)
   }
+
   // Other implementations write an empty header.
   if (frames.length === 0) state.membership = { ...state.membership, confState, confIndex: index }
   // A restore or a recovery stores the state under a later index than the one at which it was captured.

@@ -21,10 +21,12 @@ export function lockDirectory(
 ): DirectoryLock {
   const stale = listLocks(directory)
   for (const number of stale) throwIfHeld(directory, number, env)
+
   const own = createHolder(directory, env)
   const { token } = own.holder
   const number = Math.max(0, ...stale) + 1
   const path = lockPath(directory, number)
+
   let isReleased = false
   const lock: DirectoryLock = {
     isHeld() {
@@ -42,6 +44,7 @@ export function lockDirectory(
       own.close()
     },
   }
+
   try {
     publish(directory, path, own.holder)
     // Creating the file does not settle a race. A finds a stale LOCK.1 and pauses, B takes over and releases, and C finds no
@@ -170,8 +173,10 @@ function throwIfHeld(directory: string, number: number, env: Environment): void 
     throw new WalError('ERR_WAL_LOCKED', message, { file }, error, unknownHolderFix)
   }
   if (holder === null) return
+
   const state = stateOf(holder, directory, env)
   if (state === 'dead') return
+
   const isSameNamespace = holder.pidNamespace === env.pidNamespace
   const thread = holder.worker === null ? '' : 'a worker thread of '
   const isThisProcess = state !== 'unknown' && holder.pid === process.pid && isSameNamespace

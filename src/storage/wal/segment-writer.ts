@@ -116,16 +116,19 @@ export class SegmentWriter {
   *begin({ rewritten, dropped: droppedSegments, leftovers }: Recovered): FileSteps {
     const { directory, firstSegmentSize } = this.#layout
     const index = this.#index
+
     const unfinished = leftovers.filter((name) => name.endsWith('.tmp'))
     for (const name of unfinished) yield* ignoreFailure({ op: 'remove', path: `${directory}/${name}` })
     const segments = [...index.segments.values()]
     if (segments.length === 0) yield* writeManifest(directory, { identity: this.#identity, segments: [] })
+
     // Segments whose records are all rewritten are replaced by the new one.
     const isObsolete = (segment: Segment): boolean =>
       segment.start.number >= this.#next.number || droppedSegments.has(segment.sequence)
     const obsolete = segments.filter(isObsolete)
     const kept = segments.filter((segment) => !isObsolete(segment))
     yield* this.#reader.open(kept.map(({ path }) => path))
+
     const begin = (): FileSteps<RecordLocation> =>
       this.#createSegment(rewritten.payload, kept, firstSegmentSize)
     // Delete these only after the rewrite. The record that dropped them may be readable only from the page cache,
@@ -141,6 +144,7 @@ export class SegmentWriter {
       yield* this.remove(dropped.splice(0))
       record = yield* begin()
     }
+
     for (const operation of readOperations(rewritten.payload)) index.apply(record, operation)
     for (const segment of obsolete) index.removeSegment(segment)
     yield* this.remove([
@@ -292,6 +296,7 @@ export class SegmentWriter {
     const bytes = newRecordBuffer(firstSize).raw(payload)
     const minAllocated = segmentHeaderSize + firstSize + this.#reserve
     const size = Math.max(targetSize, alignToPage(minAllocated))
+
     const sequence = (this.#index.active?.sequence ?? 0) + 1
     const start = this.#next
     const header = encodeSegmentHeader({
@@ -301,11 +306,13 @@ export class SegmentWriter {
       prevChecksum: start.prevChecksum,
       size,
     })
+
     const path = `${directory}/${segmentFileName(sequence)}`
     const tempPath = `${directory}/segment.tmp`
     const segment = new Segment(sequence, { path, seed: checksumSeed(header) }, start)
     const draft = { file: yield* openFile(tempPath, 'create'), segment, size, allocated: 0 }
     const record = this.#finishRecord(bytes, segment)
+
     let file: FileHandle
     try {
       yield { op: 'truncate', file: draft.file, size }
@@ -319,6 +326,7 @@ export class SegmentWriter {
       throw error
     }
     yield* ignoreFailure({ op: 'close', file: draft.file })
+
     try {
       yield { op: 'rename', from: tempPath, to: path }
       yield* syncDirectory(directory)
@@ -336,6 +344,7 @@ export class SegmentWriter {
         for (const leftover of [tempPath, path]) yield* ignoreFailure({ op: 'remove', path: leftover })
       throw error
     }
+
     this.#active = { ...draft, file }
     for (const old of kept) old.end ??= start
     this.#index.addSegment(segment)

@@ -91,6 +91,7 @@ export class WalIndex {
     const { operation, length } = placed
     const { segment } = record
     this.state = stateAfter(this.state, operation)
+
     switch (operation.type) {
       case 'state':
         this.statePlacement = this.#move(this.statePlacement, { segment, length })

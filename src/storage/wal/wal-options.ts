@@ -73,6 +73,7 @@ export function resolveWalOptions(value: WalOptions): ResolvedWalOptions {
     fileSystem: nodeFileSystem,
     random: secureRandom,
   }))
+
   const { directory, cluster, node, segmentSize, cacheSize, tornTail, fileSystem } = options
   checkString('directory', directory, 'a path', 4096)
   checkString('cluster', cluster, 'a string of 1 to 200 bytes', 200)
@@ -83,6 +84,7 @@ export function resolveWalOptions(value: WalOptions): ResolvedWalOptions {
   if (!['strict', 'lenient'].includes(tornTail))
     throw new OptionsError('tornTail', '"strict" or "lenient"', tornTail)
   assertMethods('fileSystem', fileSystem, ['call', 'callSync', 'lock'])
+
   // Resolve now, in case the working directory changes.
   return { ...options, directory: resolve(directory) }
 }

@@ -35,10 +35,12 @@ export function* openWal(options: ResolvedWalOptions): FileSteps<Wal> {
     runSync(options.fileSystem, reader.close())
     lock?.release()
   }
+
   try {
     yield* makeDirectory(directory)
     lock = options.fileSystem.lock(directory)
     const fileSystem = withLockCheck(options.fileSystem, directory, lock)
+
     const layout = { directory, segmentSize, firstSegmentSize: Math.min(segmentSize, firstSegmentSize) }
     const maxMergeBytes = layout.firstSegmentSize / 4
     const identity = { cluster, node: String(node), walId: randomHex(random, 8) }
@@ -49,6 +51,7 @@ export function* openWal(options: ResolvedWalOptions): FileSteps<Wal> {
       maxMergeBytes,
     })
     const { index, torn } = recovered
+
     if (recovered.manifest.segments.length === 0) yield* syncAncestors(directory)
     const snapshotOptions = {
       directory: `${directory}/snapshots`,
@@ -61,6 +64,7 @@ export function* openWal(options: ResolvedWalOptions): FileSteps<Wal> {
       snapshotOptions,
       yield* listSnapshots(snapshotOptions.directory),
     )
+
     const segments = new SegmentWriter(layout, recovered, reader, onWarning)
     yield* segments.begin(recovered)
     const log = new StoredLog(index, {

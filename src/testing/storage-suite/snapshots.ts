@@ -22,6 +22,7 @@ function assertInstalled(
     snapshot,
     confState: { confState: snapshot.confState, index: snapshotIndex },
   })
+
   assertEqual(`term(${snapshotIndex - 1})`, storage.term(snapshotIndex - 1), 'compacted')
   assertEqual(
     `entries(${snapshotIndex}, ${snapshotIndex + 1}, Infinity)`,

@@ -110,6 +110,7 @@ function appends(route: Route): Pick<Variants, 'MsgApp' | 'MsgAppResp' | 'MsgSna
   const term = 2 ** 33
   const prevLog = { prevLogIndex: 2 ** 40, prevLogTerm: 2 ** 33 - 1 }
   const simple: ConfState = { ...emptyConfState, voters: [1] }
+
   return {
     MsgApp: [
       {
@@ -174,6 +175,7 @@ function votes(route: Route): Pick<Variants, 'MsgVote' | 'MsgVoteResp' | 'MsgPre
     priority: 0,
     committed: null,
   }
+
   return {
     MsgVote: [
       { type: 'MsgVote', ...request, transfer: true, priority: -3 },

@@ -75,9 +75,11 @@ export function transportSuite(options: TransportSuiteOptions): void {
     false,
     "Pass `setTimeout` from 'node:timers/promises', or `(ms) => new Promise((resolve) => setTimeout(resolve, ms))`",
   )
+
   const { timeoutMs = 2000, quietMs = 50, overloadBytes = 256 * 2 ** 20 } = options
   for (const [name, value] of Object.entries({ timeoutMs, quietMs, overloadBytes }))
     assertInteger(name, value, 1)
+
   registerSuite({
     test: options.test,
     cases,

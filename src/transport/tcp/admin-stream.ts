@@ -38,6 +38,7 @@ export function serveAdminStream(
   const isRevoked = (): boolean => names.some((name) => registry.isRevoked(name))
   const closed = new AbortController()
   const { signal } = closed
+
   const write = (type: FrameType, payload: Uint8Array): boolean => {
     // The operator who has revoked their own name still gets the response.
     if (isRevoked() && type !== FrameType.response) socket.destroy()
@@ -50,6 +51,7 @@ export function serveAdminStream(
     const stalled = setTimeout(() => socket.destroy(), readTimeoutMs)
     await once(socket, 'drain', { signal }).finally(() => clearTimeout(stalled))
   }
+
   let timer = setTimeout(() => socket.destroy(), options.connectTimeoutMs)
   const respond = async (request: Uint8Array): Promise<void> => {
     clearTimeout(timer)
@@ -60,6 +62,7 @@ export function serveAdminStream(
     write(FrameType.response, response)
     socket.setTimeout(readTimeoutMs, () => socket.destroy()).destroySoon()
   }
+
   let hasRequest = false
   const reader = new FrameReader({ [FrameType.request]: maxRequestBytes }, (_, request) => {
     // A connection carries one request. Any further one is dropped.
@@ -80,6 +83,7 @@ export function serveAdminStream(
       )
     }
   }
+
   socket.once('close', () => {
     clearTimeout(timer)
     closed.abort()
@@ -105,6 +109,7 @@ export async function* requestAdmin(
   let abort = (): void => {}
   const onAbort = (): void => abort()
   signal.addEventListener('abort', onAbort)
+
   try {
     const { socket, head } = await new Promise<DialResult>((resolve, reject) => {
       const close = dial(context, address, 'admin', (result) =>

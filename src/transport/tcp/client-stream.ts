@@ -61,10 +61,12 @@ export class ClientConnections {
       [FrameType.pong]: 4,
       [FrameType.receipt]: 4,
     }
+
     const forget = (): void => {
       this.#totalBytes -= this.#usage.get(connection)?.bytes ?? 0
       this.#usage.delete(connection)
     }
+
     const connection: Connection = new Connection(
       socket,
       // The member sends its status instead of keepalives.
@@ -89,11 +91,13 @@ export class ClientConnections {
       undefined,
       head,
     )
+
     const held = new HeldResults(connection)
     const flush = (): void => {
       held.flush()
       this.#limit(connection)
     }
+
     let bytesSincePause = 0
     socket.on('data', ({ length }: Buffer) => {
       this.#limit(connection)
@@ -103,6 +107,7 @@ export class ClientConnections {
       socket.pause()
       setImmediate(() => socket.resume())
     })
+
     const channel: Channel = {
       get queuedBytes() {
         return connection.queuedBytes + held.bytes
@@ -121,6 +126,7 @@ export class ClientConnections {
         connection.close()
       },
     }
+
     const listener = serve(channel, caller, names)
     const measure = (): number => channel.queuedBytes + connection.partialBytes + (listener.watcherBytes ?? 0)
     this.#usage.set(connection, { bytes: 0, measure })
@@ -165,6 +171,7 @@ export function dialMember(
 ): Channel {
   const queued = new FrameBatch()
   let connection: Connection | null = null
+
   const onDialed = (result: DialResult | TransportError): void => {
     if (result instanceof TransportError) return listener.onClose(result)
     const limits = { [FrameType.data]: maxClientBytes, [FrameType.pong]: 4, [FrameType.receipt]: 4 }
@@ -185,6 +192,7 @@ export function dialMember(
       result.head,
     )
   }
+
   const cancel = dial(context, address, 'client', onDialed, expected)
   return {
     get queuedBytes() {

@@ -82,12 +82,15 @@ export class Connection {
     this.#callbacks = callbacks
     this.#batch = batch
     this.#reader = new FrameReader(options.limits, (type, payload) => this.#handleFrame(type, payload))
+
     this.#tickMs = Math.max(5, Math.min(options.pingIntervalMs, Math.ceil(options.frameTimeoutMs / 2)))
     this.#timer = setInterval(() => this.#tick(), this.#tickMs)
+
     socket.on('data', (chunk: Buffer) => this.#handleData(chunk))
     socket.on('drain', () => this.#flush())
     socket.on('error', (cause) => this.#fail(connectionLost(cause.message, cause)))
     socket.on('close', () => this.#fail(connectionLost('closed by the peer')))
+
     // Deferred so that the owner has a reference to this connection before its callbacks run.
     setImmediate(() => {
       if (this.#isClosed) return
@@ -96,6 +99,7 @@ export class Connection {
       if (head.length > 0) this.#handleData(head)
       socket.resume()
     })
+
     if (batch.bytes > 0) this.#scheduleFlush()
     // Measure the round-trip time right away.
     if (options.keepalive === FrameType.ping) this.#sendKeepalive()

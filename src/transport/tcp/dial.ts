@@ -60,6 +60,7 @@ export function dial(
   let socket: Socket | null = null
   let address: PeerAddress | null = null
   let isSettled = false
+
   const settle = (result: DialResult | TransportError): void => {
     if (isSettled) return
     isSettled = true
@@ -74,6 +75,7 @@ export function dial(
     const error = asTransportError(context, target, socket, cause)
     settle(target.expected === undefined ? error : asUnreachable(target.label, error))
   }
+
   const timer = setTimeout(() => {
     const phase = socket?.connecting === false ? ' waiting for a quorate handshake' : ''
     settle(
@@ -83,6 +85,7 @@ export function dial(
       ),
     )
   }, options.connectTimeoutMs)
+
   const connect = (remote: PeerAddress, credentials: Credentials | null): void => {
     const attempt = openSocket(credentials, remote)
     socket = attempt
@@ -96,6 +99,7 @@ export function dial(
       connect(remote, next)
     })
   }
+
   // Deferred so that address errors also reach `done` asynchronously.
   const start = setImmediate(() => {
     try {
@@ -112,6 +116,7 @@ export function dial(
       fail(error)
     }
   })
+
   return () => {
     isSettled = true
     clearTimeout(timer)
@@ -141,6 +146,7 @@ function clientHandshake(
 ): void {
   const { options, credentials, listenAddress, name, instanceId } = context
   let altNames: string | null = ''
+
   readHandshake(
     socket,
     (handshake, head) => {
@@ -159,6 +165,7 @@ function clientHandshake(
           : error,
       ),
   )
+
   socket.once(credentials === null ? 'connect' : 'secureConnect', () => {
     // Even `localhost` can resolve to another machine.
     if (credentials === null && !options.insecure && !isLoopback(socket.remoteAddress ?? ''))
@@ -201,6 +208,7 @@ function checkReply(
         : 'Check the options of both nodes',
     )
   }
+
   if (reply.version < versions.min || reply.version > versions.max)
     throw handshakeError(
       `Cannot connect to ${label}: it chose protocol version ${reply.version}, but this node supports ${versions.min} to ${versions.max}`,
@@ -211,6 +219,7 @@ function checkReply(
       `Expected ${label} of cluster ${cluster}, got node ${reply.from} of cluster ${reply.cluster}`,
       'Correct the address',
     )
+
   const error = validateIdentity(context, id, reply.name, altNames)
   if (error !== null) throw handshakeError(`Cannot connect to ${label}: ${error.problem}`, error.fix)
   return { instanceId: reply.instanceId, name: reply.name }

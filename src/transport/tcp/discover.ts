@@ -20,6 +20,7 @@ export function discover(
       if (result instanceof Error) reject(result)
       else resolve(result)
     }
+
     const checkAborted = (): void => {
       const aborted = signals.find((signal) => signal.aborted)
       if (aborted !== undefined) settle(abortError(aborted.reason))
@@ -31,6 +32,7 @@ export function discover(
           'Retry later',
         ),
       )
+
     const read = ({ socket, head }: DialResult): void => {
       const { connectTimeoutMs } = context.options
       timer = setTimeout(() => fail(`timed out after ${connectTimeoutMs} ms`), connectTimeoutMs)
@@ -50,6 +52,7 @@ export function discover(
         .resume()
       push(head)
     }
+
     const close = dial(context, address, stream, (result) =>
       result instanceof TransportError ? settle(result) : read(result),
     )

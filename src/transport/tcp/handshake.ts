@@ -166,6 +166,7 @@ export function decodeHello(bytes: Buffer): Hello | VersionRange {
   verifyChecksum(bytes)
   const [min, max] = [bytes[4] ?? 0, bytes[5] ?? 0]
   if (min > versions.max || max < versions.min) return { min, max }
+
   const body = bytes.subarray(headerSize, -4)
   return decodeBody(body, () => {
     const readText = textReader(body, 27)
@@ -291,6 +292,7 @@ export function readHandshake(
     socket.on('error', () => {})
     socket.pause()
   }
+
   const onError = (error: Error): void => {
     detach()
     fail(error)
@@ -303,6 +305,7 @@ export function readHandshake(
       ),
     )
   }
+
   const onData = (chunk: Buffer): void => {
     buffered = buffered.length === 0 ? chunk : Buffer.concat([buffered, chunk])
     let size = 0
@@ -315,6 +318,7 @@ export function readHandshake(
     detach()
     done(buffered.subarray(0, size), buffered.subarray(size))
   }
+
   socket.on('data', onData).on('error', onError).on('close', onClose)
 }
 
@@ -343,6 +347,7 @@ export function validateHello(
   // This precedes the other checks, which would report a wrong guess as a mistake of the operator.
   if (hello.expected !== undefined && !isExpected(hello.expected, { id, incarnation: instanceId, clusterId }))
     return { status: 'node', error: connectionError(`Node ${name} is not the expected member`, '') }
+
   const hasNoId = ['discovery', 'admin', 'invitation', 'client'].includes(hello.stream)
   if (!(isName(hello.name) || (hasNoId && hello.name === '')) || !(hasNoId || isNodeId(hello.from)))
     return rejection(
@@ -356,8 +361,10 @@ export function validateHello(
       `${hello.name === '' ? 'The connecting process expects' : `Node ${hello.name} is in`} cluster ${JSON.stringify(hello.cluster)}, but node ${name} is in ${JSON.stringify(options.cluster)}`,
       'Correct the address or the `cluster` option',
     )
+
   const misrouted = hasNoId ? null : validateRoute(context, hello)
   if (misrouted !== null) return misrouted
+
   if (hello.stream === 'admin' || hello.stream === 'client')
     return validateCaller(context, hello.stream, altNames) ?? { status: 'accepted', hello, version }
   const error = validateIdentity(context, hasNoId ? null : hello.from, hello.name, altNames)

@@ -165,10 +165,12 @@ export function resolveTcpOptions(options: TcpOptions): ResolvedTcpOptions {
     requestTimeoutMs: options.requestTimeoutMs ?? 5000,
     backoff: options.backoff ?? { min: 50, max: 1000 },
   }
+
   const names = Object.keys(resolved).flatMap((name) => (name === 'credentials' ? ['tls', 'secret'] : name))
   // The value is omitted because the option may be a misspelled `secret`.
   for (const name of Object.keys(options))
     if (!names.includes(name)) throw unknownOptionError(name, names, redacted)
+
   checkObjects(resolved)
   checkNumbers(resolved)
   checkSecure(resolved, resolved.listen.host, 'listen')

@@ -39,6 +39,7 @@ export class PendingRequests {
   ): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       if (signal?.aborted === true) return reject(abortError(signal.reason))
+
       const id = this.#nextId()
       const prefix = Buffer.allocUnsafe(4)
       prefix.writeUInt32LE(id, 0)
@@ -50,6 +51,7 @@ export class PendingRequests {
             false,
           ),
         )
+
       const cleanUp = (): void => {
         this.#pending.delete(id)
         clearTimeout(timer)
@@ -62,6 +64,7 @@ export class PendingRequests {
       const abort = (): void => fail(abortError(signal?.reason))
       const onTimeout = (): void =>
         fail(requestError(`Request to node ${this.#peer} timed out after ${this.#timeoutMs} ms`, true))
+
       const timer = signal === undefined ? setTimeout(onTimeout, this.#timeoutMs) : undefined
       signal?.addEventListener('abort', abort, { once: true })
       const succeed = (response: Uint8Array): void => {

@@ -252,18 +252,22 @@ export class Listener {
     const altNames = peerAltNames(context.credentials, socket)
     const untrusted = altNames === null ? null : validateCertificateChain(socket as TLSSocket, hostOf(socket))
     if (untrusted !== null) return this.#reject(socket, { status: 'identity', error: untrusted })
+
     let decoded: ReturnType<typeof decodeHello>
     try {
       decoded = decodeHello(handshake)
     } catch (error) {
       return this.#reject(socket, { status: 'malformed', error: error as TransportError })
     }
+
     const result = validateHello(context, decoded, altNames)
     if (result.status !== 'accepted') return this.#reject(socket, result)
+
     const { hello, version } = result
     const { cluster } = context.options
     const { self: from, name, instanceId } = context
     const reply = encodeReply({ status: 'accepted', version, from, instanceId, cluster, name })
+
     if (hello.stream === 'admin') return this.#administer(socket, head, reply, altNames)
     if (context.isAdminOnly) {
       const problem = `This port of node ${name} serves only the quorate command`
@@ -282,6 +286,7 @@ export class Listener {
       context.otherCluster(hello.from, error.problem)
       return this.#reject(socket, { status: 'other-cluster', error })
     }
+
     socket.write(reply)
     this.#onAccept(hello, socket)
     this.#inbound.add(hello, socket, head)
@@ -295,6 +300,7 @@ export class Listener {
         error: connectionError(`Node ${name} ${reason}`, 'Retry later'),
       })
     if (handler === null) return busy('is stopping')
+
     let description: Uint8Array | undefined
     try {
       description = handler.describe?.(inviter)
@@ -311,6 +317,7 @@ export class Listener {
           'Check the `describe` method of its transport handler',
         ),
       )
+
     socket.write(Buffer.concat([reply, encodeHeader(FrameType.description, [description]), description]))
     // A dialer that does not read must not keep the connection open.
     socket.setTimeout(options.connectTimeoutMs, () => socket.destroy()).destroySoon()
@@ -426,6 +433,7 @@ export class InboundConnections {
     // At the limit, the latest process makes room, so that copies cannot disconnect the one that was there first.
     const replaced = rivals.find((other) => other.instanceId === instanceId) ?? rivals[maxInstances - 1]
     if (replaced !== undefined) this.#remove(replaced)
+
     const { maxMessageBytes, maxSnapshotBytes, pingIntervalMs, frameTimeoutMs } = this.#context.options
     const isSnapshot = stream === 'snapshot'
     const connectionOptions = {
@@ -434,6 +442,7 @@ export class InboundConnections {
       pingIntervalMs,
       frameTimeoutMs,
     }
+
     // Either node may get its cluster only after the handshake. The ids are compared once both are known.
     let unverified = hello.clusterId
     const callbacks = {
@@ -451,6 +460,7 @@ export class InboundConnections {
       onProtocolError: (error: TransportError) => this.#context.report(error, peer),
       onClose: () => this.#remove(inbound),
     }
+
     const connection = new Connection(socket, connectionOptions, callbacks, undefined, head)
     const receiver = new MessageReceiver(
       this.#context,
@@ -459,6 +469,7 @@ export class InboundConnections {
       connection,
       this.#activeRequests,
     )
+
     const inbound: InboundConnection = { peer, name, stream, instanceId, connection }
     this.#connections.add(inbound)
     this.#context.registry.add(
@@ -582,6 +593,7 @@ class MessageReceiver {
     const request = payload.subarray(4)
     const { handler, options, addresses, registry } = this.#context
     let response: Uint8Array | null = null
+
     // Bound the memory that a peer's requests can hold.
     const owner = addresses.isCurrent(this.#peer) ? this.#peer : 'strangers'
     const maxBytes = Math.min(
@@ -590,6 +602,7 @@ class MessageReceiver {
     )
     const active = this.#activeRequests.get(owner) ?? { count: 0, bytes: 0 }
     const hasCapacity = active.count < maxConcurrentRequests && active.bytes + request.length <= maxBytes
+
     let status: number = ResponseStatus.rejected
     if (handler?.handleRequest !== undefined && hasCapacity) {
       status = ResponseStatus.failed
@@ -605,6 +618,7 @@ class MessageReceiver {
       active.count--
       if (active.count === 0) this.#activeRequests.delete(owner)
     }
+
     if (response !== null && response.length > options.maxMessageBytes) {
       this.#context.reportMessageError(
         `Cannot send a response of ${response.length} bytes to node ${this.#peer}; the limit is ${options.maxMessageBytes}`,

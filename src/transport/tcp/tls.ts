@@ -60,9 +60,11 @@ export function deriveKeys(option: unknown): Credentials {
       redacted,
       'Use `tls` instead',
     )
+
   const secrets: readonly unknown[] = Array.isArray(option) ? option : [option]
   if (secrets.length === 0 || secrets.length > maxSecrets)
     throw new OptionsError('secret', `a string, or a list of 1 to ${maxSecrets} strings`, redacted)
+
   const keys = Array.from(secrets, (text, index): PresharedKey => {
     // A secret from a file usually ends with a line break. One with several lines would lock out the
     // `quorate` command, which reads one secret per line.

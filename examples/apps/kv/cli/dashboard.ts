@@ -38,9 +38,11 @@ export function formatDashboard(
   const period = `last ${Math.round(samples.reduce((sum, { seconds }) => sum + seconds, 0))} s`
   const row = (label: string, chart: string, now: string, overall: string): string =>
     `${label.padEnd(labelWidth)} ${chart.padStart(chartWidth)}${now.padStart(valueWidth)}${overall.padStart(valueWidth + 1)}`
+
   const terms = reachableStatuses(nodes).map(({ term }) => term)
   const term = findLeader(nodes)?.term ?? (terms.length === 0 ? 'unknown' : Math.max(...terms))
   const timestamp = `${time.toISOString().slice(0, 19).replace('T', ' ')} UTC`
+
   return [
     `quorate kv · ${health(nodes)} · term ${term} · ${timestamp}`,
     `${count(nodes.length, 'node')}: ${formatRoles(nodes)}`,

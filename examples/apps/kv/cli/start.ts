@@ -126,6 +126,7 @@ async function start(options: StartOptions): Promise<void> {
   let advertiseHttp: Address
   // A join cannot be cancelled, and the log survives an abrupt exit.
   void shutdownRequested.then(() => service ?? process.exit())
+
   try {
     const serviceOptions = toServiceOptions(options)
     const token = readToken()
@@ -151,6 +152,7 @@ async function start(options: StartOptions): Promise<void> {
     listener?.server.close().closeAllConnections()
     throw new Error(`node ${name} cannot start: ${describeError(error)}`, { cause: error })
   }
+
   console.log(`node ${name} listening on http://${formatAddress(advertiseHttp)}, data in ${options.data}`)
   void announce(service, formatAddress(advertiseHttp))
 
@@ -193,10 +195,12 @@ function toServiceOptions(options: StartOptions): ServiceOptions {
   // Not an argument, because other users of the machine can read the command line.
   const text = secretFile === undefined ? process.env[secretVariable] : readFileSync(secretFile, 'utf8')
   const secrets = text?.trim().split(/\r?\n/)
+
   const { tlsCa: ca, tlsCert: cert, tlsKey: key } = options
   const tls = ca !== undefined && cert !== undefined && key !== undefined ? { ca, cert, key } : undefined
   if (tls === undefined && (ca ?? cert ?? key) !== undefined)
     throw new Error('--tls-ca, --tls-cert and --tls-key must be used together')
+
   return {
     name,
     cluster,

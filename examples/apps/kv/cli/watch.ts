@@ -35,9 +35,11 @@ async function watch(options: { endpoints: Address[]; seconds?: number }): Promi
   let { endpoints } = options
   const sampler = new Sampler()
   let nodes = await discoverNodes(endpoints, 2000)
+
   const { stdout } = process
   // Restore the terminal at once, even while a request to a stalled node is pending.
   if (stdout.isTTY) void shutdownRequested.then(takeOverTerminal())
+
   try {
     for (let second = 1; ; second++) {
       const start = performance.now()
@@ -57,6 +59,7 @@ async function watch(options: { endpoints: Address[]; seconds?: number }): Promi
   } finally {
     requestShutdown()
   }
+
   if (findLeader(nodes) === undefined) process.exitCode = 1
 }
 

@@ -56,6 +56,7 @@ export async function startHttpServer(
   app.setNotFoundHandler(({ method, url }) => {
     throw new HttpError(404, 'ERR_ROUTE', `No route for ${method} ${url}`)
   })
+
   await app.register(websocket, { options: { maxPayload: 1024 } })
   restrictUpgrades(app, '/events')
   checkHostAndOrigin(app, allowedHosts)
@@ -79,6 +80,7 @@ export async function startHttpServer(
       now: () => (injector?.clock ?? performance).now(),
     }),
   })
+
   app.register(async (scope) => {
     scope.setErrorHandler((error, request, reply) =>
       sendError(explainQuorumLoss(error, node), request, reply),

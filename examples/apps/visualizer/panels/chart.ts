@@ -38,9 +38,11 @@ export function renderChart(
     values.reduce((a, b) => Math.max(a, b)),
   )
   const [low = 0, high = 1] = [ticks[0], ticks.at(-1)]
+
   const x = (at: number): number => plot.left + ((at - from) / (to - from)) * (plot.right - plot.left)
   const y = (value: number): number => plot.bottom - ((value - low) / (high - low)) * (plot.bottom - plot.top)
   const steps = visible.map(({ at, value }) => `H${x(at).toFixed(1)}V${y(value).toFixed(1)}`)
+
   return h(
     'figure',
     {},

@@ -63,6 +63,7 @@ export class Controls implements Panel {
     this.#timeline = new Timeline(app)
     this.#play.id = 'play'
     this.#delay.element.id = 'delay'
+
     this.#pauseCluster.addEventListener('click', () => {
       const { source, player } = app
       player.isPlaying = true
@@ -73,6 +74,7 @@ export class Controls implements Panel {
       event.preventDefault()
       this.#send('submit')
     }
+
     byId('controls').append(
       h(
         'div',

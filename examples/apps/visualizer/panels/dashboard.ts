@@ -67,9 +67,11 @@ function messageRate({ source }: Frame, at: number): number {
 function replication({ view }: Frame): HTMLElement[] {
   const reference = referenceOf(view)
   if (reference === undefined) return []
+
   const last = Math.max(1, ...view.nodes.map(({ log }) => log.last))
   const segment = (className: string, index: number): HTMLElement =>
     h('em', { class: className, style: `width: ${((100 * index) / last).toFixed(1)}%` })
+
   const bars = view.nodes.map((node) => {
     const { match, text } = replicationOf(node, reference)
     return h(
@@ -86,6 +88,7 @@ function replication({ view }: Frame): HTMLElement[] {
       h('small', {}, node.isUp ? text : `down, ${text}`),
     )
   })
+
   return [
     h('h3', {}, 'Replication', h('small', {}, `compared with ${nodeName(reference.id)}; solid is committed`)),
     ...bars,

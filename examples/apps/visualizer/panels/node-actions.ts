@@ -12,12 +12,14 @@ export function actionsOf(node: NodeView, { view, source }: Frame): NodeAction[]
   const pause: NodeAction = isPaused
     ? ['Resume', 'Continue, and handle the queued messages', { kind: 'resume', node: id }]
     : ['Pause', 'Stop the node’s clock and queue its incoming messages', { kind: 'pause', node: id }]
+
   if (source.kind === 'live') {
     if ((source.faults ?? []).length === 0) return []
     return isUp
       ? [['Fail', 'Stop the node’s clock and drop its messages', { kind: 'crash', node: id }], pause]
       : [['Recover', 'Let the node continue from where it failed', { kind: 'restart', node: id }]]
   }
+
   const state = nodeStateOf(node, view)
   const { separated } = view
   const actions: NodeAction[] = isUp
@@ -36,11 +38,13 @@ export function actionsOf(node: NodeView, { view, source }: Frame): NodeAction[]
           { kind: 'partition', nodes: [...separated, id] },
         ],
   )
+
   if (state === 'follower' || state === 'candidate' || state === 'pre-candidate')
     actions.push(
       ['Start election', 'Campaign without waiting for the timer (§5.2)', { kind: 'campaign', node: id }],
       ['Make leader', 'Transfer leadership to this node (thesis §3.10)', { kind: 'transfer', to: id }],
     )
+
   const change = (type: 'AddNode' | 'RemoveNode'): Action => ({
     kind: 'change',
     changes: [{ type, nodeId: id }],

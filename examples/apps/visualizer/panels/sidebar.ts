@@ -17,6 +17,7 @@ export class Sidebar implements Panel {
     const tabs = Object.values(tabsByName)
     this.#app = app
     this.#tabs = tabs
+
     this.#buttons = Object.keys(tabsByName).map((name, tabIndex) =>
       h(
         'button',
@@ -32,6 +33,7 @@ export class Sidebar implements Panel {
         name,
       ),
     )
+
     const bar = h('div', { class: 'tabs', role: 'tablist', 'aria-label': 'Panels' }, ...this.#buttons)
     bar.addEventListener('keydown', (event) => {
       const delta = event.key === 'ArrowRight' ? 1 : event.key === 'ArrowLeft' ? -1 : 0
@@ -40,6 +42,7 @@ export class Sidebar implements Panel {
       this.#show((this.#activeIndex + delta + tabs.length) % tabs.length)
       this.#buttons[this.#activeIndex]?.focus()
     })
+
     byId('side').append(
       bar,
       ...tabs.map(({ element }, tabIndex) => {

@@ -73,6 +73,7 @@ export class LiveSource implements Source {
         this.#emit({ type: 'lost', id, node: message.from, message })
       },
     })
+
     this.#feeds = hosts.map((host) => ({
       host,
       api: new LiveApi(host),
@@ -84,6 +85,7 @@ export class LiveSource implements Source {
       retryMs: minRetryMs,
       timer: null,
     }))
+
     for (const feed of this.#feeds) {
       this.#connect(feed)
       void this.#pollFaults(feed)
@@ -270,12 +272,14 @@ export class LiveSource implements Source {
       }
       return
     }
+
     if (parsed.kind === 'newer' && !this.#hasWarnedAboutVersion) {
       this.#hasWarnedAboutVersion = true
       this.#onNotice(
         `${feed.host} uses feed version ${parsed.version}, which this page does not support. Its events are shown as raw text.`,
       )
     }
+
     this.#emitRaw(
       feed.node?.id ?? null,
       parsed.kind === 'invalid' ? `${feed.host}: ${parsed.reason}: ${text}` : text,

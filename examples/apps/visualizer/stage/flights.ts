@@ -48,9 +48,11 @@ export class FlightLayer {
       label.remove()
       this.#drawn.delete(flight)
     }
+
     this.#layout = layout
     for (const layer of [this.arrows, this.labels])
       layer.classList.toggle('crowded', flights.size > maxLabeled)
+
     for (const flight of flights) {
       const curve = curveOf(flight, layout)
       if (curve === null) continue
@@ -61,6 +63,7 @@ export class FlightLayer {
       const point = pointOn(curve, margin + (1 - 2 * margin) * progress)
       setAttr(label, 'transform', translate(point, Math.max(0.85, layout.scale)))
     }
+
     this.#losses.replaceChildren(
       ...view.losses.filter(isShown).flatMap((loss) => renderLoss(loss, t, layout)),
     )

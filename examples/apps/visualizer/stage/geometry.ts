@@ -76,6 +76,7 @@ function sideBySide(
   const home = (id: number): Point => ring.positions.get(id) as Point
   const meanX = (ids: readonly number[]): number => sum(ids.map((id) => home(id).x)) / ids.length
   const leftToRight = groups.toSorted((a, b) => meanX(a) - meanX(b))
+
   const attempts = scales.filter((scale) => scale <= ring.scale).map((scale) => ({ scale, isGrid: false }))
   for (const { scale, isGrid } of [...attempts, { scale: minScale, isGrid: true }]) {
     const widths = leftToRight.map(({ length }) =>
@@ -85,6 +86,7 @@ function sideBySide(
     )
     const spare = (area.width - sum(widths)) / groups.length
     if (!(spare >= 0)) continue
+
     const columns = widths.map((width, index) => ({
       y: area.y,
       height: area.height,
@@ -103,6 +105,7 @@ function sideBySide(
       columns: groups.map((ids) => columns[leftToRight.indexOf(ids)] as Box),
     }
   }
+
   return null
 }
 

@@ -53,16 +53,19 @@ export class Stage {
     // While playback is paused, most frames are identical.
     const inputs = [scope, view, t, selected, reducedMotion]
     if (this.#move === null && inputs.every((input, index) => input === this.#lastInputs[index])) return
+
     setAttr(document.body, 'data-parts', [...scope.parts].join(' '))
     drawLogs(view, scope)
     if (scope !== this.#lastInputs[0]) this.#measure()
     this.#lastInputs = inputs
+
     this.#syncGlyphs(view)
     const sides = sidesOf(view)
     this.#arrange(
       sides.map(({ ids }) => ids),
       reducedMotion,
     )
+
     // A live feed does not report the tick, so assume that of a RaftNode with the default heartbeat interval.
     const tickMicros = 1000 * (source.kind === 'live' ? 20 : source.recording.config.tickMs)
     for (const node of view.nodes) {
@@ -71,6 +74,7 @@ export class Stage {
       glyph.draw(node, view, (t - node.statusAt) / tickMicros, scope)
       glyph.element.classList.toggle('selected', selected === node.id)
     }
+
     this.#backdrop.draw(view, sides, this.#layout)
     this.#client.draw(view.requests, t, this.#clientOrigin, this.#layout, reducedMotion)
     this.#flights.draw(view, t, this.#layout, scope, reducedMotion)

@@ -141,15 +141,18 @@ function onTraced(view: ClusterView, { node: id, event }: RecordOf<'traced'>): C
         truncatedFrom,
       }
     })
+
   // A violation ends the run before the node reports its next status.
   if (event.type === 'roleChanged')
     return withNode(view, id, (node) => ({
       ...node,
       status: node.status && { ...node.status, role: event.to, term: event.term },
     }))
+
   if (event.type === 'electionStarted') return withNode(view, id, (node) => ({ ...node, votes: [] }))
   if (event.type === 'voteCounted' && event.granted)
     return withNode(view, id, (node) => ({ ...node, votes: [...new Set([...node.votes, event.voter])] }))
+
   if (event.type === 'committed') return withNode(view, id, (node) => ({ ...node, commit: event.to }))
   if (event.type === 'snapshotRestored')
     return withNode(view, id, (node) => ({ ...node, log: emptyLog(event.index), commit: event.index }))

@@ -26,6 +26,7 @@ export const statusRoutes: FastifyPluginCallback<{ service: Service; metrics: Me
       node.status()
     const names = (wanted: string): string[] =>
       node.members().flatMap((member) => (member.role === wanted ? member.name : []))
+
     return {
       name: node.name,
       id,
