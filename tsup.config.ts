@@ -29,8 +29,9 @@ const typeSources: Record<keyof typeof entryPoints, readonly string[]> = {
 }
 
 /**
- * Both formats share the CommonJS declarations, so that their classes are the same types. The compiler can name a type in a
- * user's own declarations only if it has read an entry point that exports it, so each file also imports those.
+ * Both formats share the CommonJS declarations, so that their classes are the same types. The compiler can
+ * name a type in a user's own declarations only if it has read an entry point that exports it, so each file
+ * also imports those.
  */
 async function writeDeclarations(): Promise<void> {
   for (const [name, sources] of Object.entries(typeSources))
@@ -57,8 +58,8 @@ const common = {
 // The builds run concurrently, so tsup's `clean` option could delete the output of one of them.
 rmSync('dist', { recursive: true, force: true })
 
-// Node.js loads the ES modules for both `import` and `require`. The CommonJS build is for loaders that cannot, such as
-// Jest's.
+// Node.js loads the ES modules for both `import` and `require`. The CommonJS build is for loaders that
+// cannot, such as Jest's.
 export default defineConfig([
   {
     ...common,
@@ -81,7 +82,8 @@ export default defineConfig([
     ...common,
     format: 'cjs',
     entry: entryPoints,
-    // This second copy of the code would otherwise take the package over its size limit. Functions and classes keep their names.
+    // This second copy of the code would otherwise take the package over its size limit. Functions and
+    // classes keep their names.
     minifyWhitespace: true,
     minifyIdentifiers: true,
     keepNames: true,

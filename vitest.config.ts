@@ -6,8 +6,8 @@ import { compiledSources } from './test/support/vitest/compiled-sources.ts'
 const folders = '{test,tools,examples}'
 
 /**
- * The files of `npm run test:all`. Every other `*.test.ts` file is in `npm test`, which must need nothing but Node.js
- * and stay within about 150 s of CPU time.
+ * The files of `npm run test:all`. Every other `*.test.ts` file is in `npm test`, which must need nothing but
+ * Node.js and stay within about 150 s of CPU time.
  */
 const extended = [
   // Everything but the library, the demo and the core's simulator.
@@ -43,8 +43,8 @@ const resolve = { tsconfigPaths: true }
 
 const setupFiles = ['test/support/vitest/seed.ts']
 
-// Node.js 20 parses all root certificates at every start if this variable names a file. The tests start hundreds of
-// processes, and none of them connects to another machine.
+// Node.js 20 parses all root certificates at every start if this variable names a file. The tests start
+// hundreds of processes, and none of them connects to another machine.
 const env = { NODE_EXTRA_CA_CERTS: '' }
 
 const common = {

@@ -11,7 +11,10 @@ export interface Benchmark<Result> {
   readonly targets?: (result: Result) => readonly Target[]
 }
 
-/** A bound on a count, or on a ratio measured within one run. Absolute rates depend on the machine and have none. */
+/**
+ * A bound on a count, or on a ratio measured within one run. Absolute rates depend on the machine and have
+ * none.
+ */
 export interface Target {
   readonly name: string
   readonly value: number

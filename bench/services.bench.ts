@@ -1,4 +1,6 @@
-/** Compares an application that embeds quorate with one that uses etcd through etcd3. See docs/performance.md. */
+/**
+ * Compares an application that embeds quorate with one that uses etcd through etcd3. See docs/performance.md.
+ */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { UnavailableError } from '../test/support/compile.ts'

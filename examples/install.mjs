@@ -3,8 +3,8 @@
  *
  *   node examples/install.mjs sqlite custom-storage
  *
- * A native module may download a binary or need a compiler, so the root `npm ci` leaves them out. Exits with 2 if an
- * example cannot be installed.
+ * A native module may download a binary or need a compiler, so the root `npm ci` leaves them out. Exits with
+ * 2 if an example cannot be installed.
  */
 
 import { spawnSync } from 'node:child_process'

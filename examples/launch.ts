@@ -1,6 +1,6 @@
 /**
- * Runs the members `a`, `b` and `c` of an example as processes, or only the named ones. They serve HTTP on the three
- * ports after the base port, and Raft on ports that are 10 higher.
+ * Runs the members `a`, `b` and `c` of an example as processes, or only the named ones. They serve HTTP on
+ * the three ports after the base port, and Raft on ports that are 10 higher.
  *
  * Usage: launch.ts <script> <base port> [name...]
  */
@@ -24,7 +24,8 @@ for (const name of selected.length > 0 ? selected : names) {
     DIRECTORY: join('.data', basename(dirname(script)), name),
     MEMBERS: JSON.stringify(members),
   }
-  // In a process group of its own, a member receives Ctrl-C only from the launcher, and not from the terminal too.
+  // In a process group of its own, a member receives Ctrl-C only from the launcher, and not from the terminal
+  // too.
   const child = spawn(process.execPath, [...process.execArgv, script], { env, detached: true })
   const print = (line: string): void => console.log(`[${name}] ${line}`)
   print(`pid ${child.pid}, http://127.0.0.1:${env.PORT}, data in ${env.DIRECTORY}`)

@@ -2,11 +2,11 @@
  * The Raft library, for Node.js and browsers.
  *
  * - {@link RawNode} is the synchronous core, for applications that manage timers and I/O themselves.
- * - {@link Storage} and {@link Transport} are the pluggable interfaces. {@link MemStorage} and {@link MemTransport}
- *   implement them in memory.
+ * - {@link Storage} and {@link Transport} are the pluggable interfaces. {@link MemStorage} and
+ *   {@link MemTransport} implement them in memory.
  *
- * This entry point loads nothing else. For a complete cluster member, use `openNode` from `quorate/node`, or `RaftNode` from
- * `quorate/cluster`.
+ * This entry point loads nothing else. For a complete cluster member, use `openNode` from `quorate/node`, or
+ * `RaftNode` from `quorate/cluster`.
  *
  * @example
  * ```ts

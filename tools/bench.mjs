@@ -1,6 +1,6 @@
 /**
- * Bundles bench/main.ts and its workers to plain JavaScript and runs it. A TypeScript loader would add overhead that
- * users do not have.
+ * Bundles bench/main.ts and its workers to plain JavaScript and runs it. A TypeScript loader would add
+ * overhead that users do not have.
  */
 
 import { spawnSync } from 'node:child_process'

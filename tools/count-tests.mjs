@@ -1,7 +1,8 @@
 #!/usr/bin/env node
 /**
- * Prints the last line of .ci/run: `N passed, N failed`. Takes the exit code of the run and the paths of vitest JSON
- * reports, which are missing if the run stopped early. A failed step counts as one failure if no test failed.
+ * Prints the last line of .ci/run: `N passed, N failed`. Takes the exit code of the run and the paths of
+ * vitest JSON reports, which are missing if the run stopped early. A failed step counts as one failure if no
+ * test failed.
  */
 
 import { existsSync, readFileSync } from 'node:fs'

@@ -11,7 +11,9 @@ const shared = 'core/(errors|validate|entry-size)\\.ts'
 /** The parts of the simulators' shared code that need Node.js. */
 const nodeOnlyEnv = '^tools/sim/common/env/(virtual-clock|file-system)\\.ts'
 
-/** Allows a layer to import only itself, the base modules and the listed layers. Paths are relative to src/. */
+/**
+ * Allows a layer to import only itself, the base modules and the listed layers. Paths are relative to src/.
+ */
 const layer = (path, ...allowed) => ({
   name: 'layers',
   from: { path: `^src/${path}` },

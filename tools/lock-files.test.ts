@@ -15,7 +15,8 @@ function find(folder: string, matches: (locked: LockedPackage) => boolean): stri
 }
 
 test('the root install runs no script that compiles or downloads', () => {
-  // The script of esbuild verifies a binary that comes from the registry. fsevents ships its binary, for macOS only.
+  // The script of esbuild verifies a binary that comes from the registry. fsevents ships its binary, for
+  // macOS only.
   const harmless = new Set(['node_modules/esbuild', 'node_modules/fsevents'])
   const scripted = find('.', ({ hasInstallScript }) => hasInstallScript === true)
   expect(scripted.filter((path) => !harmless.has(path))).toEqual([])

@@ -1,4 +1,5 @@
-# Publishes a tag through npm trusted publishing, which needs no stored token. See "Releasing" in docs/CONTRIBUTING.md.
+# Publishes a tag through npm trusted publishing, which needs no stored token. See "Releasing" in
+# docs/CONTRIBUTING.md.
 name: release
 
 on:

@@ -2,7 +2,8 @@
 name: site
 
 on:
-  # By default, Pages accepts deployments only from the default branch. This event runs there, unlike the push of a tag.
+  # By default, Pages accepts deployments only from the default branch. This event runs there, unlike the push
+  # of a tag.
   workflow_run:
     workflows: [release]
     types: [completed]

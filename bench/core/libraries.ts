@@ -9,7 +9,8 @@ import type { Variant } from './runner.ts'
 export const coreLibraryNames: readonly string[] = ['quorate', 'etcd', 'raft-rs']
 
 /**
- * Builds the workers of quorate, which is first because every ratio refers to it, and of the other selected libraries.
+ * Builds the workers of quorate, which is first because every ratio refers to it, and of the other selected
+ * libraries.
  * @throws UnavailableError if a toolchain is missing or a download fails
  */
 export async function buildVariants(names: readonly string[]): Promise<Variant[]> {

@@ -1,12 +1,14 @@
 /**
- * The protocol between the runner and a worker process. Each request is a line of text; each response is a line of JSON.
+ * The protocol between the runner and a worker process. Each request is a line of text; each response is a
+ * line of JSON.
  *
  *     Request                                            Response fields
  *     (on startup)                                       version, runtime
  *     load NODES IN_FLIGHT PAYLOAD_BYTES COMPACT_EVERY   nodes
  *     run CPU_MILLISECONDS                               entries, cpuMicros, applied, payloadBytes
  *
- * `load` creates a new cluster. Responses are validated so that a worker that loses entries cannot report a result.
+ * `load` creates a new cluster. Responses are validated so that a worker that loses entries cannot report a
+ * result.
  */
 
 import { isDeepStrictEqual } from 'node:util'
@@ -32,7 +34,10 @@ export interface Turn {
   readonly cpuMicros: number
 }
 
-/** Validates that every node has completely applied the `appliedBefore` entries of earlier turns and those of this one. */
+/**
+ * Validates that every node has completely applied the `appliedBefore` entries of earlier turns and those of
+ * this one.
+ */
 export function parseTurn(line: string, appliedBefore: number, { nodes, payloadBytes }: Workload): Turn {
   const response = parseObject(line)
   const entries = positiveNumber(response, 'entries', line)

@@ -1,4 +1,7 @@
-/** The worker for quorate: `raw-node-process [--no-coalescing]`. See protocol.ts for the requests and responses. */
+/**
+ * The worker for quorate: `raw-node-process [--no-coalescing]`. See protocol.ts for the requests and
+ * responses.
+ */
 
 import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'

@@ -1,4 +1,7 @@
-/** Runs worker processes one at a time in short alternating turns, so that background noise affects them equally. */
+/**
+ * Runs worker processes one at a time in short alternating turns, so that background noise affects them
+ * equally.
+ */
 
 import { type Command, type Hello, parseHello, turnOrder, Worker } from '../worker.ts'
 import { parseTurn, type Turn, validateLoaded, type Workload } from './protocol.ts'

@@ -1,6 +1,6 @@
 /**
- * Runs machines for one turn of a measurement per request. It uses only an API that earlier commits have too, so that the same
- * program can be bundled with their source.
+ * Runs machines for one turn of a measurement per request. It uses only an API that earlier commits have too,
+ * so that the same program can be bundled with their source.
  */
 
 import { join } from 'node:path'

@@ -1,4 +1,7 @@
-/** Builds a worker with the source of another commit, so that two versions of quorate can alternate in one run. */
+/**
+ * Builds a worker with the source of another commit, so that two versions of quorate can alternate in one
+ * run.
+ */
 
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdtempSync, rmSync } from 'node:fs'
@@ -10,8 +13,9 @@ import { bundledScript, bundlePath } from '../build.ts'
 import type { Library } from './libraries.ts'
 
 /**
- * Bundles the node worker at the commit `ref` with the options of tools/bench.mjs, and returns it as a library. The
- * worker comes from that commit too, because the current one may use an API that the commit does not have.
+ * Bundles the node worker at the commit `ref` with the options of tools/bench.mjs, and returns it as a
+ * library. The worker comes from that commit too, because the current one may use an API that the commit does
+ * not have.
  * @throws UnavailableError if Git is missing or does not know `ref`
  */
 export function bundleBaseline(ref: string): Library {

@@ -112,7 +112,9 @@ export class Cluster {
     Object.assign(this.#acknowledged, { commands, bytes })
   }
 
-  /** Waits up to 3 s for background work, such as compaction, which would slow down the next cluster's turn. */
+  /**
+   * Waits up to 3 s for background work, such as compaction, which would slow down the next cluster's turn.
+   */
   async waitUntilIdle(): Promise<void> {
     let before = await this.#cpuMicros()
     for (let poll = 0; poll < maxIdlePolls; poll++) {

@@ -8,7 +8,10 @@ import type { Command } from './state-machine.ts'
 
 /** The pause after a failed operation, so that immediate refusals do not occupy the event loop. */
 const retryDelayMs = 50
-/** As many sockets as Node.js polls at once. Without a limit, a generator that is behind would block the event loop for seconds. */
+/**
+ * As many sockets as Node.js polls at once. Without a limit, a generator that is behind would block the event
+ * loop for seconds.
+ */
 const maxStartsPerTurn = 1024
 
 const pool = randomBytes(4 * 1024 * 1024)
@@ -28,8 +31,9 @@ export function nextObject(length: number): Command {
 }
 
 /**
- * Starts `rate` operations per second for `ms`, whether or not earlier ones have ended. Latencies count from the time at
- * which an operation was due. Like a full listen queue, the generator skips those that are more than a second overdue.
+ * Starts `rate` operations per second for `ms`, whether or not earlier ones have ended. Latencies count from
+ * the time at which an operation was due. Like a full listen queue, the generator skips those that are more
+ * than a second overdue.
  * @param leadInMs - an additional time at the start, in which nothing is measured
  */
 export async function offer(

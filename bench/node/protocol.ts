@@ -1,6 +1,6 @@
 /**
- * The protocol between the runner and a process that runs one node. The last argument of the process is its `NodeSettings`
- * as JSON. The process exits when its stdin closes.
+ * The protocol between the runner and a process that runs one node. The last argument of the process is its
+ * `NodeSettings` as JSON. The process exits when its stdin closes.
  *
  *     Request                                  Response
  *     (once the process has started)           Hello (../worker.ts)
@@ -14,7 +14,10 @@
 
 import { parseObject, positiveNumber, WorkerError } from '../worker.ts'
 
-/** A subset of the options of `openNode`. The Go workers require `members` and ignore `listen`, `join` and `snapshots`. */
+/**
+ * A subset of the options of `openNode`. The Go workers require `members` and ignore `listen`, `join` and
+ * `snapshots`.
+ */
 export interface NodeSettings {
   readonly name: string
   readonly directory: string

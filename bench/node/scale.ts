@@ -1,4 +1,6 @@
-/** Measures how restart time and memory depend on the amount of data. Sizes are decimal: 1 MB is 10^6 bytes. */
+/**
+ * Measures how restart time and memory depend on the amount of data. Sizes are decimal: 1 MB is 10^6 bytes.
+ */
 
 import { spawnSync } from 'node:child_process'
 import { UnavailableError } from '../../test/support/compile.ts'
@@ -20,7 +22,9 @@ import { freeAddresses, withWorkspace } from './workspace.ts'
 export interface RestartResult {
   readonly bench: 'node'
   readonly part: 'restart'
-  /** Medians over the turns. `openMs` excludes the time that Node.js takes to start and to load the modules. */
+  /**
+   * Medians over the turns. `openMs` excludes the time that Node.js takes to start and to load the modules.
+   */
   readonly databases: readonly { readonly megabytes: number; readonly openMs: number }[]
 }
 
@@ -87,7 +91,10 @@ export function measureLog(megabytes: number): Promise<MemoryResult[]> {
   })
 }
 
-/** Adds a node to a SQLite cluster. The leader is a new process, so that its peak excludes writing the database. */
+/**
+ * Adds a node to a SQLite cluster. The leader is a new process, so that its peak excludes writing the
+ * database.
+ */
 export function measureSnapshot(megabytes: number): Promise<MemoryResult[]> {
   return withWorkspace(async (start) => {
     const command = sqliteCommand()

@@ -12,7 +12,9 @@ export const settings = JSON.parse(process.argv.at(-1) ?? '') as NodeSettings
 const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { readonly version: string }
 export const versions: Hello = { version, runtime: `Node ${process.version}` }
 
-/** Responds with `hello`, then serves requests until stdin closes. Adds the request `memory` (see scale.ts). */
+/**
+ * Responds with `hello`, then serves requests until stdin closes. Adds the request `memory` (see scale.ts).
+ */
 export async function serve(hello: object, handlers: Readonly<Record<string, Handler>>): Promise<void> {
   respond(hello)
   for await (const line of createInterface({ input: process.stdin })) {

@@ -1,4 +1,7 @@
-/** Measures throughput and latency under an open-loop load, from a fraction of a cluster's capacity to a multiple of it. */
+/**
+ * Measures throughput and latency under an open-loop load, from a fraction of a cluster's capacity to a
+ * multiple of it.
+ */
 
 import { bundledScript } from '../build.ts'
 import { atLeast, type Row, type Target } from '../report.ts'
@@ -35,7 +38,10 @@ export interface OverloadResult {
 type Sweep = (typeof sweeps)[number]
 type SweepSchedule = Schedule & { readonly levelMs: number }
 
-/** The leader's process generates the load, so only a slow state machine can be offered ten times its capacity. */
+/**
+ * The leader's process generates the load, so only a slow state machine can be offered ten times its
+ * capacity.
+ */
 export const sweeps = [
   { name: 'trivial apply', applyMs: 0, inFlight: 1024, multiples: [0.05, 0.25, 0.5, 0.75, 1, 2] },
   { name: 'apply takes 1 ms', applyMs: 1, inFlight: 128, multiples: [0.25, 0.5, 0.75, 1, 2, 10] },
@@ -68,7 +74,10 @@ export function measureOverload(schedule: SweepSchedule): Promise<OverloadResult
   )
 }
 
-/** Offers the client of a follower three times its capacity. Its queue is as long as the timeout allows after the lead-in. */
+/**
+ * Offers the client of a follower three times its capacity. Its queue is as long as the timeout allows after
+ * the lead-in.
+ */
 export function measureClientOverload(schedule: SweepSchedule): Promise<OverloadResult> {
   const { levelMs, warmUpMs, compileMs = warmUpMs } = schedule
   return withWorkspace(async (start) => {

@@ -45,9 +45,15 @@ export interface Schedule {
   readonly turns: number
   readonly turnMs: number
   readonly warmUpMs: number
-  /** A longer first warm-up for Node.js. V8 has optimized the code that runs once per batch only after thousands of batches. */
+  /**
+   * A longer first warm-up for Node.js. V8 has optimized the code that runs once per batch only after
+   * thousands of batches.
+   */
   readonly compileMs?: number
-  /** The duration of an unmeasured run before each turn, so that no cluster is measured just after it has been idle. */
+  /**
+   * The duration of an unmeasured run before each turn, so that no cluster is measured just after it has been
+   * idle.
+   */
   readonly leadInMs: number
 }
 

@@ -62,7 +62,10 @@ export async function deployQuorate(start: StartNode): Promise<Required<Deployme
   return { ...deployment, startClient }
 }
 
-/** etcd's defaults match quorate's: an fsync before each acknowledgment, heartbeats of 100 ms and an election timeout of 1 s. */
+/**
+ * etcd's defaults match quorate's: an fsync before each acknowledgment, heartbeats of 100 ms and an election
+ * timeout of 1 s.
+ */
 export async function deployEtcd(
   program: string,
   start: StartNode,

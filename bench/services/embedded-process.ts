@@ -1,4 +1,7 @@
-/** An application that embeds a quorate node with default options and a secret, or is a client of one. See service.ts for the requests. */
+/**
+ * An application that embeds a quorate node with default options and a secret, or is a client of one. See
+ * service.ts for the requests.
+ */
 
 import { connect } from 'quorate/client'
 import { locks, map } from 'quorate/machines'

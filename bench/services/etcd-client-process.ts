@@ -25,7 +25,8 @@ const { Etcd3 } = createRequire(resolve('bench/services/package.json'))('etcd3')
 const { name, members = {} } = settings
 /** Sends each request to a random member, and retries on another one. */
 const client = new Etcd3({ hosts: Object.values(members) })
-// The writes that time out in one outage would open the default circuit breaker, which adds up to 5 s to the next one.
+// The writes that time out in one outage would open the default circuit breaker, which adds up to 5 s to the
+// next one.
 const noPolicy = { execute: (call: () => unknown) => Promise.resolve().then(call) }
 const member = new Etcd3({
   hosts: [members[name] as string],

@@ -10,8 +10,9 @@ type Body =
 type Packet = Body & { from: number; to: number }
 
 /**
- * Connects the tabs of one origin, which trust each other. A BroadcastChannel does not tell whether anyone has received a message,
- * so each node holds a Web Lock while it runs. The browser releases the lock when the tab closes.
+ * Connects the tabs of one origin, which trust each other. A BroadcastChannel does not tell whether anyone
+ * has received a message, so each node holds a Web Lock while it runs. The browser releases the lock when the
+ * tab closes.
  */
 export class BroadcastTransport implements MinimalClusterTransport {
   readonly #channel: BroadcastChannel
@@ -44,7 +45,8 @@ export class BroadcastTransport implements MinimalClusterTransport {
       const { to, type } = message
       void navigator.locks.request(this.#lockOf(to), { mode: 'shared', ifAvailable: true }, (lock) => {
         const isRunning = lock === null
-        // The channel copies the whole buffer behind a view, and small messages are encoded into a shared one.
+        // The channel copies the whole buffer behind a view, and small messages are encoded into a shared
+        // one.
         if (isRunning) this.#post(to, { type: 'message', data: encodeMessage(message).slice() })
         else this.#handler?.unreachable(to)
         if (type === 'MsgSnap') this.#handler?.snapshotSent(to, isRunning ? 'finish' : 'failure')
@@ -84,7 +86,10 @@ export class BroadcastTransport implements MinimalClusterTransport {
     return `${this.#channel.name}/running/${node}`
   }
 
-  /** Reports when a peer releases its lock, so that the others replace a leader without waiting for an election timeout. */
+  /**
+   * Reports when a peer releases its lock, so that the others replace a leader without waiting for an
+   * election timeout.
+   */
   #watch(peer: number): void {
     if (this.#watched.has(peer)) return
     this.#watched.add(peer)

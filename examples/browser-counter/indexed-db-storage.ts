@@ -114,7 +114,8 @@ export class IndexedDbStorage implements AsyncStorage {
   }
 
   #commit(state: State, entries: readonly Entry[]): Promise<void> {
-    // By default, a transaction completes before its data is on the disk. A node could then vote twice after a power loss (§5.2).
+    // By default, a transaction completes before its data is on the disk. A node could then vote twice after
+    // a power loss (§5.2).
     const transaction = this.#database.transaction(['state', 'entries'], 'readwrite', {
       durability: 'strict',
     })

@@ -1,4 +1,7 @@
-/** The node of one tab. It runs in a worker, because a browser delays the timers of a hidden page, and so its heartbeats. */
+/**
+ * The node of one tab. It runs in a worker, because a browser delays the timers of a hidden page, and so its
+ * heartbeats.
+ */
 
 import { RaftNode } from 'quorate/cluster'
 import { BroadcastTransport } from './broadcast-transport.ts'
@@ -51,7 +54,8 @@ async function runNode(id: number): Promise<void> {
 }
 
 try {
-  // Two nodes on one database would overwrite each other's votes and entries, so a tab takes the first id that is free.
+  // Two nodes on one database would overwrite each other's votes and entries, so a tab takes the first id
+  // that is free.
   for (const id of voters)
     await navigator.locks.request(`counter-${id}`, { ifAvailable: true }, (lock) => lock && runNode(id))
   show('status', 'Three other tabs are open. Close one, and reload this page.')

@@ -21,9 +21,13 @@ export interface HttpTransportOptions {
   readonly peers?: ReadonlyMap<NodeId, string>
   /** Peers with another cluster name are rejected. */
   readonly cluster?: string | undefined
-  /** A random string that all members share. Without it, any host that reaches the port can write to the log. */
+  /**
+   * A random string that all members share. Without it, any host that reaches the port can write to the log.
+   */
   readonly secret?: string | undefined
-  /** If `false`, the transport opens no port, and the application passes requests for `/raft/` to `handle`. */
+  /**
+   * If `false`, the transport opens no port, and the application passes requests for `/raft/` to `handle`.
+   */
   readonly listen?: boolean
   /** Called when a peer starts to reject this node, which requires a change of configuration. */
   readonly onRejected?: (error: Error) => void
@@ -127,7 +131,9 @@ export class HttpTransport implements ClusterTransport {
     return queue
   }
 
-  /** Never retries. A batch that has failed may have arrived, and the leader would append its proposals twice. */
+  /**
+   * Never retries. A batch that has failed may have arrived, and the leader would append its proposals twice.
+   */
   async #sendBatch(to: NodeId, route: Route, messages: readonly TransportMessage[]): Promise<void> {
     if (this.#handler === null) return
     const address = this.#peers.get(to)

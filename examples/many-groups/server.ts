@@ -1,7 +1,10 @@
 import { type NodeId, type PeerMessage, seededRandom } from 'quorate'
 import { Replica } from './replica.ts'
 
-/** The messages of all groups from one server to another. A `RawNode` does not know its group, so the batch names it. */
+/**
+ * The messages of all groups from one server to another. A `RawNode` does not know its group, so the batch
+ * names it.
+ */
 export type Batch = { readonly group: number; readonly message: PeerMessage }[]
 
 /** Runs one replica of each group. All of them have the id of the server as their node id. */
@@ -12,7 +15,8 @@ export class Server {
 
   constructor(id: NodeId, voters: readonly NodeId[], groupCount: number) {
     this.id = id
-    // By default, nodes with the same id draw the same election timeouts, so one server would lead every group.
+    // By default, nodes with the same id draw the same election timeouts, so one server would lead every
+    // group.
     const random = seededRandom(id)
     this.replicas = Array.from({ length: groupCount }, () => new Replica(id, voters, random))
   }
@@ -21,7 +25,10 @@ export class Server {
     for (const { group, message } of batch) this.replicas[group]?.raw.step(message)
   }
 
-  /** Ticks every group, and returns one batch for each peer. All writes precede the batches, so they could share an fsync. */
+  /**
+   * Ticks every group, and returns one batch for each peer. All writes precede the batches, so they could
+   * share an fsync.
+   */
   tick(): Map<NodeId, Batch> {
     const batches = new Map<NodeId, Batch>()
     for (const [group, replica] of this.replicas.entries()) {

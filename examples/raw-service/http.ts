@@ -4,7 +4,9 @@ import { addLearner, promote, remove } from './membership.ts'
 import type { Replica } from './replica.ts'
 import { RequestError } from './requests.ts'
 
-/** An entry that the transport cannot send would block all later ones. Node.js limits the URL, and so the key. */
+/**
+ * An entry that the transport cannot send would block all later ones. Node.js limits the URL, and so the key.
+ */
 const maxBodyBytes = 64 * 1024
 
 export function createHttpServer(replica: Replica): Server {

@@ -1,6 +1,6 @@
 /**
- * Membership changes. They need the leader, which knows how far each node has got. It refuses a change until it has
- * applied all earlier ones, so a change that it accepts was checked against the current members.
+ * Membership changes. They need the leader, which knows how far each node has got. It refuses a change until
+ * it has applied all earlier ones, so a change that it accepts was checked against the current members.
  */
 
 import { setTimeout } from 'node:timers/promises'
@@ -8,7 +8,9 @@ import type { LogIndex, NodeId, Status } from 'quorate'
 import type { Replica } from './replica.ts'
 import { RequestError } from './requests.ts'
 
-/** A learner does not vote, so a wrong address or a long catch-up cannot cost the majority (thesis §4.2.1). */
+/**
+ * A learner does not vote, so a wrong address or a long catch-up cannot cost the majority (thesis §4.2.1).
+ */
 export function addLearner(replica: Replica, id: NodeId, address: string): Promise<void> {
   leaderStatus(replica)
   if (replica.machine.addresses.has(id)) throw new RequestError(409, `The ID ${id} has already been used`)
@@ -48,8 +50,9 @@ function leaderStatus({ raw }: Replica): Status {
 }
 
 /**
- * Gives the nodes half an election timeout to store a new entry, and returns its index. Old entries prove nothing: a
- * node that has just lost power has them all, and a majority that depends on it could not even undo the change.
+ * Gives the nodes half an election timeout to store a new entry, and returns its index. Old entries prove
+ * nothing: a node that has just lost power has them all, and a majority that depends on it could not even
+ * undo the change.
  */
 async function replicateEmptyEntry(replica: Replica): Promise<LogIndex> {
   const { lastIndex } = leaderStatus(replica)

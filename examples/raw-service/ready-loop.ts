@@ -15,7 +15,10 @@ export interface ReadyLoop {
   stop(): Promise<void>
 }
 
-/** An error in the loop ends the process as an unhandled rejection. A node must not continue after a failed write. */
+/**
+ * An error in the loop ends the process as an unhandled rejection. A node must not continue after a failed
+ * write.
+ */
 export function createReadyLoop(
   raw: RawNode,
   storage: AsyncStorage,

@@ -55,7 +55,10 @@ export class Requests {
     if (request !== undefined) request.readIndex = index
   }
 
-  /** A follower can receive the confirmation before the entries. Until it has applied them, its state is stale. */
+  /**
+   * A follower can receive the confirmation before the entries. Until it has applied them, its state is
+   * stale.
+   */
   finishReads(applied: LogIndex): void {
     for (const [id, { readIndex }] of this.#pending) if (readIndex <= applied) this.finish(id)
   }

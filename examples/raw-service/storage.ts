@@ -6,8 +6,9 @@ import { decode, encode, Machine } from './machine.ts'
 const cluster = 'raw-service'
 
 /**
- * Returns the transport's name for the cluster with these initial voters. Nodes that disagree on them could elect two
- * leaders in one term, and Raft would not notice. With different names, they refuse each other's connections.
+ * Returns the transport's name for the cluster with these initial voters. Nodes that disagree on them could
+ * elect two leaders in one term, and Raft would not notice. With different names, they refuse each other's
+ * connections.
  */
 export function clusterName(addresses: string[]): string {
   return `${cluster}-${createHash('sha256').update(encode(addresses)).digest('hex').slice(0, 16)}`

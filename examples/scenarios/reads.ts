@@ -3,7 +3,9 @@
 import type { DropReason, LogIndex, NodeId, ReadIndexResult, ReadState } from 'quorate'
 import type { KvStore } from './kv-store.ts'
 
-/** `result` is set when the read completes. If a message is lost, it stays `null` and the caller must retry. */
+/**
+ * `result` is set when the read completes. If a message is lost, it stays `null` and the caller must retry.
+ */
 export interface Read {
   readonly key: string
   readonly dropped: DropReason | null

@@ -1,4 +1,6 @@
-/** Runs a scenario with one task per node, on real timers. `RaftNode` runs the Ready loop that node.ts shows. */
+/**
+ * Runs a scenario with one task per node, on real timers. `RaftNode` runs the Ready loop that node.ts shows.
+ */
 
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -58,7 +60,10 @@ export class RealTimeContext {
     if (!isTrue) throw new ExpectationError(description)
   }
 
-  /** Checks that every node has these values once it has applied all committed entries. `null` stands for a missing key. */
+  /**
+   * Checks that every node has these values once it has applied all committed entries. `null` stands for a
+   * missing key.
+   */
   async checkValues(expected: Readonly<Record<string, string | null>>): Promise<void> {
     const format = (get: (key: string) => string | null | undefined): string =>
       Object.keys(expected)

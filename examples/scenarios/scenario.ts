@@ -17,7 +17,10 @@ export interface Scenario {
   readonly nodes: { readonly default: number; readonly allowed: readonly number[]; readonly reason: string }
   readonly raft?: ClusterOptions['raft']
   run(demo: ScenarioContext): void
-  /** The same events on `RaftNode`, for `--real-time` and `--data`. The logs may hold the entries of earlier runs. */
+  /**
+   * The same events on `RaftNode`, for `--real-time` and `--data`. The logs may hold the entries of earlier
+   * runs.
+   */
   readonly runInRealTime?: (demo: RealTimeContext) => Promise<void>
 }
 

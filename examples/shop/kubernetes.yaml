@@ -51,7 +51,8 @@ spec:
   replicas: 3
   # The first pod cannot become ready without the others.
   podManagementPolicy: Parallel
-  # A client that starts knows only DNS names. After a faster update, its cache could have the former addresses of all pods.
+  # A client that starts knows only DNS names. After a faster update, its cache could have the former
+  # addresses of all pods.
   minReadySeconds: 30
   selector:
     matchLabels: { app: shop }
@@ -88,7 +89,8 @@ spec:
           readinessProbe:
             httpGet: { port: 8000 }
             periodSeconds: 2
-          # Restarts a member that is stuck in an endless loop. It ignores the quorum, which a restart does not restore.
+          # Restarts a member that is stuck in an endless loop. It ignores the quorum, which a restart does
+          # not restore.
           livenessProbe:
             httpGet: { path: /live, port: 8000 }
             timeoutSeconds: 5

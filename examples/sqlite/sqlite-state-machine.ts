@@ -19,7 +19,9 @@ export interface Application {
   readonly queries: Readonly<Record<string, string>>
 }
 
-/** Names a command or a query. An unknown command stops the node, because a newer node may have applied it. */
+/**
+ * Names a command or a query. An unknown command stops the node, because a newer node may have applied it.
+ */
 export interface Call {
   readonly name: string
   readonly params?: Readonly<Record<string, unknown>>
@@ -79,12 +81,18 @@ export class SqliteStateMachine implements DurableStateMachine<Call, unknown[], 
     this.#connection.db.exec('ROLLBACK')
   }
 
-  /** Syncs SQLite's WAL, which `synchronous = NORMAL` skips at commit. A checkpoint would too, but a reader can block it. */
+  /**
+   * Syncs SQLite's WAL, which `synchronous = NORMAL` skips at commit. A checkpoint would too, but a reader
+   * can block it.
+   */
   sync(): Promise<void> {
     return promisify(fsync)(this.#connection.walFd)
   }
 
-  /** Streams the database file. Without checkpoints it does not change, because later commits go to SQLite's WAL. */
+  /**
+   * Streams the database file. Without checkpoints it does not change, because later commits go to SQLite's
+   * WAL.
+   */
   snapshot(): SnapshotView {
     const { db, fd } = this.#connection
     const [wal] = db.pragma('wal_checkpoint(PASSIVE)') as [
@@ -158,7 +166,8 @@ function connect(path: string, { schema, commands, queries }: Application) {
       const results = statements.map((each) => (each.reader ? each.all(params) : void each.run(params)))
       return results.at(-1) ?? []
     }),
-    // Stays open for snapshots, because closing any descriptor of the file would release SQLite's POSIX locks.
+    // Stays open for snapshots, because closing any descriptor of the file would release SQLite's POSIX
+    // locks.
     fd: openSync(path, 'r'),
     walFd: openSync(`${path}-wal`, 'r+'), // `sync` must work even if the process runs out of descriptors.
   }
@@ -171,8 +180,8 @@ function lookUp<T>(statements: ReadonlyMap<string, T>, name: string): T {
 }
 
 /**
- * Converts the errors that every replica gets for the same input. Any other, such as a full disk or a busy database,
- * occurs on this node alone and must stop it: rejecting the command would make the node diverge.
+ * Converts the errors that every replica gets for the same input. Any other, such as a full disk or a busy
+ * database, occurs on this node alone and must stop it: rejecting the command would make the node diverge.
  */
 function toRejection(error: unknown): unknown {
   if (error instanceof Database.SqliteError && /^SQLITE_(CONSTRAINT|MISMATCH|TOOBIG|ERROR$)/.test(error.code))

@@ -93,7 +93,8 @@ export class Service {
     // A bundle restarts much faster than the TypeScript sources.
     const script = join(directory, 'bundle/main.mjs')
     const resolveDir = dirname(resolve(entryPoint))
-    // Like the sources, the bundle finds the example's own modules, if it has any, and then those of the repository.
+    // Like the sources, the bundle finds the example's own modules, if it has any, and then those of the
+    // repository.
     mkdirSync(dirname(script))
     symlinkSync(join(resolveDir, 'node_modules'), join(dirname(script), 'node_modules'))
     symlinkSync(resolve('node_modules'), join(directory, 'node_modules'))
@@ -133,7 +134,10 @@ export class Service {
     throw new Error(`No member responded to ${path} within ${pollOptions.timeout} ms`)
   }
 
-  /** Kills and restarts each member while four clients repeat `operation`. They must make progress in every phase. */
+  /**
+   * Kills and restarts each member while four clients repeat `operation`. They must make progress in every
+   * phase.
+   */
   async killEachUnderLoad(operation: (client: number) => Promise<void>): Promise<void> {
     const load = { isRunning: true, completed: 0 }
     const clients = [0, 1, 2, 3].map(async (client) => {

@@ -1,6 +1,7 @@
 /**
- * A work queue. A worker calls `claim`, does the work, and calls `complete` or `fail`. If it dies instead, its lease expires and
- * another worker gets the job. A job can therefore run more than once, and must be idempotent.
+ * A work queue. A worker calls `claim`, does the work, and calls `complete` or `fail`. If it dies instead,
+ * its lease expires and another worker gets the job. A job can therefore run more than once, and must be
+ * idempotent.
  */
 
 import { CommandRejectedError } from 'quorate/cluster'

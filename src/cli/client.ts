@@ -133,7 +133,8 @@ export class Client {
     const expire = (): void =>
       limit.abort(connectionError(`${endpoint} has not responded within ${limitMs} ms`, ''))
     const timer = limitMs === undefined ? undefined : setTimeout(expire, limitMs)
-    // In Node.js 20, each `AbortSignal.any` leaves an entry in its sources, and `status --watch` may run for days.
+    // In Node.js 20, each `AbortSignal.any` leaves an entry in its sources, and `status --watch` may run for
+    // days.
     const interrupt = (): void => limit.abort()
     this.#signal.addEventListener('abort', interrupt)
     try {
@@ -165,7 +166,8 @@ export class Client {
       for (const endpoint of unasked) asked.add(endpoint)
       await Promise.all(
         unasked.map(async (endpoint) => {
-          // `--timeout` may be minutes, for the sake of a backup. A member that is down must not delay every command that long.
+          // `--timeout` may be minutes, for the sake of a backup. A member that is down must not delay every
+          // command that long.
           const view = await this.ask(endpoint, maxSurveyMs)
           if (view instanceof CommandError) return void errors.set(endpoint, view)
           // A member may respond at several addresses, and a copy of it at another.
@@ -181,7 +183,8 @@ export class Client {
     await visit([...this.#given, ...this.#known])
     const failures = this.endpoints.flatMap((endpoint, i) => {
       const found = (addressLists[i] as readonly string[]).map((address) => errors.get(address))
-      // A member need not listen at every address of its name. Typically, `localhost` also has an IPv6 address.
+      // A member need not listen at every address of its name. Typically, `localhost` also has an IPv6
+      // address.
       const isAllDown = found.every((error) => error !== undefined && isDown(error))
       const relevant = isAllDown ? found.slice(0, 1) : found.filter((error) => error && !isDown(error))
       return (relevant as CommandError[]).map((error) => ({ endpoint, error }))
@@ -199,12 +202,17 @@ export class Client {
     return { views: [best, ...others], failures }
   }
 
-  /** Returns whether the last survey reached a member at one of the endpoints, and not only through another member. */
+  /**
+   * Returns whether the last survey reached a member at one of the endpoints, and not only through another
+   * member.
+   */
   isGiven({ endpoint }: Reached): boolean {
     return this.#given.includes(endpoint)
   }
 
-  /** Asks a member until its view satisfies a condition or the timeout has passed, and returns its last view. */
+  /**
+   * Asks a member until its view satisfies a condition or the timeout has passed, and returns its last view.
+   */
   async waitFor(endpoint: string, condition: (view: MemberView) => boolean): Promise<MemberView> {
     const deadline = performance.now() + (this.#timeoutMs ?? confirmTimeoutMs)
     for (;;) {
@@ -215,11 +223,12 @@ export class Client {
   }
 
   /**
-   * Like {@link Client.survey}, but waits to learn the state of the members that do not respond to this command.
+   * Like {@link Client.survey}, but waits to learn the state of the members that do not respond to this
+   * command.
    *
-   * Such a member may only be unreachable from here, or may have failed a moment ago. The others still list it as ready
-   * then, and a script that restarts one member after another would stop the next. The survey is therefore repeated until
-   * they have heard from it again, or consider it down.
+   * Such a member may only be unreachable from here, or may have failed a moment ago. The others still list
+   * it as ready then, and a script that restarts one member after another would stop the next. The survey is
+   * therefore repeated until they have heard from it again, or consider it down.
    * @returns the survey, and the members whose state is still unknown
    */
   async confirmedSurvey(): Promise<Survey & { readonly unconfirmed: readonly string[] }> {
@@ -249,7 +258,10 @@ export function isDown(error: CommandError): boolean {
   return error.code === 'ERR_TRANSPORT_CONNECTION'
 }
 
-/** Sorts leaders first, then followers, then members without a leader, and last those that take no part in a cluster. */
+/**
+ * Sorts leaders first, then followers, then members without a leader, and last those that take no part in a
+ * cluster.
+ */
 function byReliability(a: Reached, b: Reached): number {
   const rank = ({ name, health, leader, members }: Reached): number => {
     if (health === 'removed' || health === 'shut-out' || members.length === 0) return 3

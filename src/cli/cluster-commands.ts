@@ -293,8 +293,9 @@ async function status(client: Client): Promise<Outcome> {
 }
 
 /**
- * Returns the endpoint of another member than the one that is about to be removed. If that one leads, it is first asked to
- * hand over, because its removal would leave the cluster without a leader for an election timeout (thesis §4.2.2).
+ * Returns the endpoint of another member than the one that is about to be removed. If that one leads, it is
+ * first asked to hand over, because its removal would leave the cluster without a leader for an election
+ * timeout (thesis §4.2.2).
  */
 async function handOver(
   client: Client,

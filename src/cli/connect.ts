@@ -13,7 +13,8 @@ export async function connect({ values, terminal }: Invocation): Promise<{ clien
   const client = new Client(values, terminal)
   const { views } = await client.survey()
   const isGiven = (view: Reached): boolean => view.clusterId !== null && client.isGiven(view)
-  // A member's recorded address may now belong to another cluster. Only the given endpoints decide which one is meant.
+  // A member's recorded address may now belong to another cluster. Only the given endpoints decide which one
+  // is meant.
   const [given = views[0], ...others] = views.filter(isGiven)
   const [conflict] = otherClusters([given, ...others])
   if (conflict !== undefined)
@@ -22,7 +23,8 @@ export async function connect({ values, terminal }: Invocation): Promise<{ clien
       `${conflict.problem} Check --endpoints`,
       exitCodes.cannotRun,
     )
-  // A copy lists the addresses of the originals. A command that was meant for a restore drill must not change those.
+  // A copy lists the addresses of the originals. A command that was meant for a restore drill must not change
+  // those.
   const isCopy = given.health === 'shut-out'
   const meant = views.filter(
     ({ clusterId, health }) => clusterId === given.clusterId && (health === 'shut-out') === isCopy,

@@ -18,15 +18,19 @@ export interface Finding {
 
 export interface Diagnosis {
   /**
-   * `degraded`: the cluster serves requests, but has a problem. `unavailable`: no member that responded has a leader.
-   * `split`: those that responded belong to different clusters, or have different histories, or a member is `split`.
+   * `degraded`: the cluster serves requests, but has a problem. `unavailable`: no member that responded has a
+   * leader. `split`: those that responded belong to different clusters, or have different histories, or a
+   * member is `split`.
    */
   readonly verdict: 'healthy' | 'degraded' | 'unavailable' | 'split'
   /** The members according to the most reliable view. A member that has responded has its own health. */
   readonly members: readonly MemberStatus[]
   /** The most urgent first. */
   readonly findings: readonly Finding[]
-  /** Risks that do not affect the verdict, such as differences between the data of machines and a member's release. */
+  /**
+   * Risks that do not affect the verdict, such as differences between the data of machines and a member's
+   * release.
+   */
   readonly warnings: readonly string[]
 }
 
@@ -82,7 +86,8 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
     if (view !== undefined && self !== undefined) return { ...self, role: member.role, health: view.health }
     // The process runs on data from before the member was replaced, so starting it again would not help.
     if (view?.health === 'removed' && !member.isAlive) return { ...member, health: view.health }
-    // A process that is joining does not list itself yet. It may have lost this member's disk, so `isAlive` is left as it is.
+    // A process that is joining does not list itself yet. It may have lost this member's disk, so `isAlive`
+    // is left as it is.
     const isJoining = views.some(
       ({ name, clusterId, health }) =>
         name === member.name && health === 'starting' && (clusterId ?? best.clusterId) === best.clusterId,
@@ -95,7 +100,8 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
   const quota = ofQuota(own)
   const warnings = [...new Set([...own, ...machines].flatMap((one) => one.warnings)), ...quota.warnings]
 
-  // Other advice would rest on the view of one side, and could remove a member that has the only copy of the data.
+  // Other advice would rest on the view of one side, and could remove a member that has the only copy of the
+  // data.
   const conflicts = [...otherClusters(views), ...ofRolledBackLeader(best, own)]
   if (conflicts.length > 0) return { verdict: 'split', members, findings: conflicts, warnings }
   const split = members.filter(({ health }) => health === 'split').map(({ name }) => ofHealth(name, 'split'))
@@ -211,7 +217,10 @@ function newestOf(views: readonly Reached[]): Reached {
   return views.reduce((a, b) => ((b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex) > 0 ? b : a))
 }
 
-/** A member that is shut out can rejoin only through a leader, so emptying too many of them would only lose their copies. */
+/**
+ * A member that is shut out can rejoin only through a leader, so emptying too many of them would only lose
+ * their copies.
+ */
 function ofRollback(views: readonly Reached[], members: readonly MemberStatus[]): Finding[] {
   const voters = members.filter(({ role }) => role === 'voter')
   const shutOut = voters.filter(({ health }) => health === 'shut-out').map(({ name }) => name)

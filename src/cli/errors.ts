@@ -23,7 +23,10 @@ export function usageError(message: string): CommandError {
 
 const checkStatus = 'Run `quorate status`'
 
-/** The advice for an operator, by `reason` or else by `code`. The library's own advice names methods and options. */
+/**
+ * The advice for an operator, by `reason` or else by `code`. The library's own advice names methods and
+ * options.
+ */
 const advice: Readonly<Record<string, string>> = {
   starting: 'Retry in a moment, or pass another member in --endpoints',
   timeout: checkStatus,

@@ -92,7 +92,10 @@ export const machineCommands: Commands = {
   },
 }
 
-/** The field of a table, and the beginning of a long value, cannot be decoded. They are printed as they are stored. */
+/**
+ * The field of a table, and the beginning of a long value, cannot be decoded. They are printed as they are
+ * stored.
+ */
 function toReadableRow({ key, text, isTruncated }: StoredRow): {
   key: string
   value?: unknown

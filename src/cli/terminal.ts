@@ -67,7 +67,10 @@ export class Terminal {
       throw new CommandError('ERR_REFUSED', 'Canceled; nothing has changed')
   }
 
-  /** Runs `work`, and shows its progress on a terminal. Without a total, the bar only shows that the command is running. */
+  /**
+   * Runs `work`, and shows its progress on a terminal. Without a total, the bar only shows that the command
+   * is running.
+   */
   async showProgress<T>(label: string, work: (progress: Progress) => Promise<T>): Promise<T> {
     const { stderr } = this.io
     const progress: Progress = { done: 0, total: null }
@@ -110,7 +113,10 @@ export function table(rows: readonly (readonly string[])[]): string[] {
   })
 }
 
-/** Breaks text at spaces, but not within `code`. Lines after the first are indented as far as `prefix` is long. */
+/**
+ * Breaks text at spaces, but not within `code`. Lines after the first are indented as far as `prefix` is
+ * long.
+ */
 export function wrap(text: string, prefix = ''): string[] {
   const lines: string[] = []
   for (const word of text.match(/(?:`[^`]*`|\S)+/g) ?? []) {
@@ -128,7 +134,10 @@ export function escapeControls(text: string): string {
   return text.replaceAll(/\p{Cc}/gu, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }
 
-/** Formats a name or a key of the application. It is quoted if it is empty, or has spaces, quotes or control characters. */
+/**
+ * Formats a name or a key of the application. It is quoted if it is empty, or has spaces, quotes or control
+ * characters.
+ */
 export function printable(text: string): string {
   return /^[^\s"\p{Cc}]+$/u.test(text) ? text : escapeControls(JSON.stringify(text))
 }

@@ -17,17 +17,21 @@ import type { ClientTransport } from './member-connection.ts'
 /** Options of {@link connect}. */
 export interface ConnectOptions<M extends Machines> {
   /**
-   * The addresses of one or more members, as `host:port`. A DNS name stands for all its addresses. Once it is connected, the
-   * client also knows the addresses of the other members.
+   * The addresses of one or more members, as `host:port`. A DNS name stands for all its addresses. Once it is
+   * connected, the client also knows the addresses of the other members.
    */
   readonly endpoints: readonly string[]
   /** The `machines` option of the members, or the part of it that this process uses. */
   readonly machines: M
-  /** The `secret` of the members. Whoever has it can also join the cluster, vote and administer it. To prevent that, use `tls`. */
+  /**
+   * The `secret` of the members. Whoever has it can also join the cluster, vote and administer it. To prevent
+   * that, use `tls`.
+   */
   readonly secret?: string | readonly string[] | undefined
   /**
-   * The files or PEM text for mutual TLS. With a certificate for `URI:quorate-client://<cluster>/<name>`, a process can use the machines, but
-   * can neither join nor administer the cluster. The files are read again whenever the client looks for a member.
+   * The files or PEM text for mutual TLS. With a certificate for `URI:quorate-client://<cluster>/<name>`, a
+   * process can use the machines, but can neither join nor administer the cluster. The files are read again
+   * whenever the client looks for a member.
    */
   readonly tls?: Omit<TlsFiles, 'reloadIntervalMs'> | undefined
   /**
@@ -41,12 +45,14 @@ export interface ConnectOptions<M extends Machines> {
    */
   readonly cluster?: string | undefined
   /**
-   * Identifies this process in logs, and as the holder of its locks and jobs. It has the form of a member's name.
+   * Identifies this process in logs, and as the holder of its locks and jobs. It has the form of a member's
+   * name.
    * @defaultValue the host name and the process id, such as `web-1-4711`
    */
   readonly name?: string | undefined
   /**
-   * The timeout of `connect`, and the default for commands and queries, in milliseconds. It includes failovers.
+   * The timeout of `connect`, and the default for commands and queries, in milliseconds. It includes
+   * failovers.
    * @defaultValue 10,000
    */
   readonly timeoutMs?: number | undefined
@@ -55,8 +61,9 @@ export interface ConnectOptions<M extends Machines> {
 }
 
 /**
- * When hundreds of clients reconnect, a handshake waits for seconds. A client that gave up would lose its place in the queue,
- * and none might ever reach the front. Failover does not depend on this timeout, because attempts run in parallel.
+ * When hundreds of clients reconnect, a handshake waits for seconds. A client that gave up would lose its
+ * place in the queue, and none might ever reach the front. Failover does not depend on this timeout, because
+ * attempts run in parallel.
  */
 const connectTimeoutMs = 10_000
 
@@ -73,9 +80,10 @@ const optionNames = [
 ]
 
 /**
- * Gives a process the machines of a cluster of nodes, without making it a member. The client needs no disk and no port. If its
- * member fails or loses the quorum, the client continues on another: pending commands are applied at most once, and watchers
- * resume at their positions. Locks stay held if it finds that member before their leases end.
+ * Gives a process the machines of a cluster of nodes, without making it a member. The client needs no disk
+ * and no port. If its member fails or loses the quorum, the client continues on another: pending commands are
+ * applied at most once, and watchers resume at their positions. Locks stay held if it finds that member
+ * before their leases end.
  *
  * @example
  * ```ts
@@ -92,8 +100,9 @@ const optionNames = [
  * ```
  *
  * @throws OptionsError if an option is invalid
- * @throws TransportError if every endpoint rejects the credentials or has no machines (`ERR_TRANSPORT_HANDSHAKE`), or a
- * non-loopback address is used without `secret` or `tls` (`ERR_TRANSPORT_INSECURE`)
+ * @throws TransportError if every endpoint rejects the credentials or has no machines
+ * (`ERR_TRANSPORT_HANDSHAKE`), or a non-loopback address is used without `secret` or `tls`
+ * (`ERR_TRANSPORT_INSECURE`)
  * @throws RefusedError (`timeout`) if no member with a quorum responds within `timeoutMs`
  * @experimental
  */

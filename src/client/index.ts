@@ -1,6 +1,6 @@
 /**
- * {@link connect} gives a Node.js process the machines of a cluster, without making it a member. This entry point loads neither
- * the Raft core, nor `RaftNode`, nor the write-ahead log.
+ * {@link connect} gives a Node.js process the machines of a cluster, without making it a member. This entry
+ * point loads neither the Raft core, nor `RaftNode`, nor the write-ahead log.
  *
  * The API of this entry point may change in a minor release.
  *

@@ -47,7 +47,10 @@ export class Link {
     return this.connection === null ? (this.#search?.problem ?? null) : null
   }
 
-  /** Continues the time of the latest status by the monotonic clock, so the wall clock of the client does not matter. */
+  /**
+   * Continues the time of the latest status by the monotonic clock, so the wall clock of the client does not
+   * matter.
+   */
   time(): ClusterTime {
     const { timestamp, elapsed } = this.status.time
     const passedMs = this.#statusAgeMs()

@@ -26,7 +26,10 @@ export interface ClientTransport {
 
 type Responder = (outcome: Outcome, value: string) => void
 
-/** If all clients left their members at each election, their handshakes could keep the members from completing it. */
+/**
+ * If all clients left their members at each election, their handshakes could keep the members from completing
+ * it.
+ */
 export const electionGraceMs = 2000
 
 export class MemberConnection {

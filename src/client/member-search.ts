@@ -1,6 +1,7 @@
 /**
- * Finds a member that can serve a client. As in RFC 8305, the attempts start one after the other and run in parallel, and the
- * first that succeeds ends the rest. Each address is then retried by itself, so one that drops packets delays no other.
+ * Finds a member that can serve a client. As in RFC 8305, the attempts start one after the other and run in
+ * parallel, and the first that succeeds ends the rest. Each address is then retried by itself, so one that
+ * drops packets delays no other.
  */
 
 import { type Deferred, deferred, settlesWithin } from '../common/async.ts'
@@ -91,7 +92,10 @@ export class MemberSearch {
     return sources.filter(({ address }) => !this.#knownAddresses.includes(address))
   }
 
-  /** The endpoints come first, because the addresses that the members use among themselves may not work from here. Sources come last. */
+  /**
+   * The endpoints come first, because the addresses that the members use among themselves may not work from
+   * here. Sources come last.
+   */
   #shuffledAddresses(): string[] {
     const rankOf = (address: string): number =>
       (this.endpoints.includes(address) ? 0 : 2) +
@@ -112,8 +116,8 @@ export class MemberSearch {
   }
 
   /**
-   * A connection to a member that is not ready stays open. If hundreds of clients kept reconnecting instead, their handshakes
-   * would keep the members from reaching each other, and the outage would never end.
+   * A connection to a member that is not ready stays open. If hundreds of clients kept reconnecting instead,
+   * their handshakes would keep the members from reaching each other, and the outage would never end.
    */
   async #dialRepeatedly(address: string, onFailure: () => void): Promise<void> {
     const { transport, clock, random } = this.#options
@@ -151,7 +155,10 @@ export class MemberSearch {
     this.#findings.delete(address)
   }
 
-  /** Returns the time after which a balancer gets to choose again. The member that has just failed needs none for an election. */
+  /**
+   * Returns the time after which a balancer gets to choose again. The member that has just failed needs none
+   * for an election.
+   */
   #redialMs(address: string, { name }: MemberStatus, count: number): number {
     const isUrgent = name === this.#previous?.status?.name && this.#isPreferred(address)
     return Math.min((isUrgent ? 3 * minBackoffMs : 3 * electionGraceMs) * 2 ** count, maxRedialMs)
@@ -170,7 +177,8 @@ export class MemberSearch {
     this.#attempts.add(attempt)
     await attempt.opened.promise.catch(() => {})
     this.#attempts.delete(attempt)
-    // The callback refers to this search, and so to the previous connection. Each connection would keep all earlier ones in memory.
+    // The callback refers to this search, and so to the previous connection. Each connection would keep all
+    // earlier ones in memory.
     attempt.onWaiting = null
     if (this.#isOver) return
     const { address, error, status } = attempt
@@ -200,7 +208,8 @@ export class MemberSearch {
       findings.has(one),
     )
     if (finding === (mostInformative ?? finding)) this.problem = error
-    // Another cluster may have taken over just one address. It has replaced this one only if no member of this one responds.
+    // Another cluster may have taken over just one address. It has replaced this one only if no member of
+    // this one responds.
     const isReplaced =
       findings.has('other-cluster') && !findings.has('own-cluster') && !findings.has('pending')
     const isRejected = this.#previous === null && findings.size === 1 && findings.has('rejection')

@@ -1,6 +1,7 @@
 /**
- * The messages between a client and a member (docs/reference/transport.md). Each is a line of JSON, followed by a value in the
- * encoding of the default codec. The member responds to requests, and pushes its status and the events of watchers.
+ * The messages between a client and a member (docs/reference/transport.md). Each is a line of JSON, followed
+ * by a value in the encoding of the default codec. The member responds to requests, and pushes its status and
+ * the events of watchers.
  */
 
 import { parseValue, stringifyValue } from '../common/codecs.ts'
@@ -27,14 +28,17 @@ import type { Consistency } from '../node/operations/node-calls.ts'
 import type { RequestId } from '../node/state/envelope.ts'
 import type { MemberProcess } from '../transport/tcp/member-process.ts'
 
-/** One end of a connection that delivers messages in order. It closes by itself once the other end has been silent for a while. */
+/**
+ * One end of a connection that delivers messages in order. It closes by itself once the other end has been
+ * silent for a while.
+ */
 export interface Channel {
   /** The size of the messages that have been sent, but that the other end has not taken yet. */
   readonly queuedBytes: number
   send(message: string): void
   /**
-   * Sends a result that other messages may overtake. Returns false if there is no room for it. Only a member's end
-   * that queues messages has this method.
+   * Sends a result that other messages may overtake. Returns false if there is no room for it. Only a
+   * member's end that queues messages has this method.
    */
   offer?(message: string): boolean
   close(): void
@@ -56,7 +60,10 @@ export interface ChannelError extends Error {
 export interface Request {
   /** Each gets one response, except that `watch` gets one only if it fails. */
   readonly type: 'open' | 'openSession' | 'closeSession' | 'command' | 'query' | 'position' | 'watch'
-  /** Whether `cancel` may follow. It is optional, because an `AbortController` costs the member more than a query. */
+  /**
+   * Whether `cancel` may follow. It is optional, because an `AbortController` costs the member more than a
+   * query.
+   */
   readonly isAbortable?: true | undefined
   readonly timeoutMs?: number | undefined
   readonly consistency?: Consistency | undefined
@@ -68,13 +75,19 @@ export interface Request {
   readonly version?: number | undefined
 }
 
-/** `busy` means that the member has discarded the request or its result, because the client has not read earlier responses. */
+/**
+ * `busy` means that the member has discarded the request or its result, because the client has not read
+ * earlier responses.
+ */
 export type Outcome = 'result' | 'error' | 'busy'
 
 /** The value of `busy` if the member has discarded the request itself, which therefore has no effect. */
 export const notStarted = '"not-started"'
 
-/** A guess at where a member is, for when its `recorded` address fails. The transport accepts only `expected` there. */
+/**
+ * A guess at where a member is, for when its `recorded` address fails. The transport accepts only `expected`
+ * there.
+ */
 export interface MemberSource {
   readonly address: string
   readonly recorded: string
@@ -104,7 +117,10 @@ export interface EventBatch {
   readonly deliveries: [id: number, eventIndex: number][]
 }
 
-/** The value of `progress`. The watchers up to `lastId` have received all their events up to `positions`, unless they are `behind`. */
+/**
+ * The value of `progress`. The watchers up to `lastId` have received all their events up to `positions`,
+ * unless they are `behind`.
+ */
 export interface Progress {
   readonly positions: readonly (readonly [machine: string, position: string])[]
   readonly lastId: number
@@ -115,8 +131,8 @@ export interface Progress {
 export const eventWindow: number = 2 ** 18
 
 /**
- * The number of unanswered requests that a connection may have, by kind. Each kind has its own limit, so that neither a
- * backlog of commands nor starting watchers can delay the renewal of a lease.
+ * The number of unanswered requests that a connection may have, by kind. Each kind has its own limit, so that
+ * neither a backlog of commands nor starting watchers can delay the renewal of a lease.
  */
 export const maxRequests = {
   session: 4,
@@ -127,7 +143,9 @@ export const maxRequests = {
 }
 export type RequestKind = keyof typeof maxRequests
 
-/** No request may be added once the values of the unanswered requests of its kind have this many characters. */
+/**
+ * No request may be added once the values of the unanswered requests of its kind have this many characters.
+ */
 export const maxPendingLength: number = 2 ** 20
 
 export function kindOf({ type, priority }: Request): RequestKind {

@@ -1,4 +1,7 @@
-/** A watcher of a client. While its queue is full, it leaves the subscription, so that it delays no other watcher. */
+/**
+ * A watcher of a client. While its queue is full, it leaves the subscription, so that it delays no other
+ * watcher.
+ */
 
 import type { Clock } from '../common/clock.ts'
 import { parseValue } from '../common/codecs.ts'
@@ -20,7 +23,9 @@ export interface RemoteSource {
   readonly subscription: Subscription
   /** Returns the error for `failIfStale`, or `null`. */
   staleness(): Error | null
-  /** Calls `listener` once the client has stopped: with `null` after `close()`, and otherwise with the error. */
+  /**
+   * Calls `listener` once the client has stopped: with `null` after `close()`, and otherwise with the error.
+   */
   onEnd(listener: (error: Error | null) => void): () => void
 }
 
@@ -64,7 +69,8 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
 
     if (signal?.aborted === true) abort()
     else if (withoutBarrier in options) subscription.add(this.#subscriber, after)
-    // The barrier of this request is also needed for `after`, which may come from a member that is ahead of the client's.
+    // The barrier of this request is also needed for `after`, which may come from a member that is ahead of
+    // the client's.
     else
       calls
         .call({ type: 'position', ...versions }, [machine], { signal: this.ended, timeoutMs: Infinity })

@@ -1,4 +1,7 @@
-/** The stream of events that the watchers of a client share. After a failover, each watcher continues from its position. */
+/**
+ * The stream of events that the watchers of a client share. After a failover, each watcher continues from its
+ * position.
+ */
 
 import type { MemberConnection } from './member-connection.ts'
 import {

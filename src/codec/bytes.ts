@@ -8,7 +8,9 @@ import { invariant } from '../core/errors.ts'
 import { isBytes, isUint } from '../core/validate.ts'
 import { decodeError, describeDecodeFailure, encodeError } from './codec-error.ts'
 
-/** Protobuf wire types. A field's tag is `fieldNumber * 8 + wireType`, so 0x22 is field 4, length-prefixed. */
+/**
+ * Protobuf wire types. A field's tag is `fieldNumber * 8 + wireType`, so 0x22 is field 4, length-prefixed.
+ */
 export const wireType = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const
 
 const textEncoder = /* @__PURE__ */ new TextEncoder()
@@ -154,7 +156,10 @@ export class ByteReader {
     return result
   }
 
-  /** Skips an unknown protobuf field. Throws for a field in `knownFields`, because its wire type must be wrong. */
+  /**
+   * Skips an unknown protobuf field. Throws for a field in `knownFields`, because its wire type must be
+   * wrong.
+   */
   skip(tag: number, knownFields: ReadonlySet<number>): void {
     const field = tag >>> 3
     const type = tag & 7
@@ -368,8 +373,8 @@ export class ByteWriter {
   }
 }
 
-// Throughout the codec, a `put` function encodes a value at `start` and returns the offset after it.
-// It does not check bounds: protobuf needs the size of a message first, so the caller has already computed it.
+// Throughout the codec, a `put` function encodes a value at `start` and returns the offset after it. It does
+// not check bounds: protobuf needs the size of a message first, so the caller has already computed it.
 
 /** Encodes a uint64. Throws unless `value` is a safe integer >= 0. */
 export function putVarint(bytes: Uint8Array, start: number, value: number): number {

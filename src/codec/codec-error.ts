@@ -1,6 +1,8 @@
 import { describeValue, RaftError } from '../core/errors.ts'
 
-/** Thrown for malformed input or a value that cannot be encoded (`ERR_CODEC`). A failed call writes nothing. */
+/**
+ * Thrown for malformed input or a value that cannot be encoded (`ERR_CODEC`). A failed call writes nothing.
+ */
 export class CodecError extends RaftError {
   static override readonly name = 'CodecError'
   /** Byte offset of the problem in the input, or `null` for an encoding error. */

@@ -1,4 +1,7 @@
-/** Encoding of raftpb.Entry and its configuration changes. Hex literals are field tags; see `wireType` in bytes.ts. */
+/**
+ * Encoding of raftpb.Entry and its configuration changes. Hex literals are field tags; see `wireType` in
+ * bytes.ts.
+ */
 
 import { confChangeSize, entrySize, varintSize } from '../core/entry-size.ts'
 import type { ProposedEntry } from '../core/messages.ts'
@@ -15,8 +18,9 @@ import { decodeError } from './codec-error.ts'
 import { changeTypes, entryTypes, enumNumber, transitions } from './enums.ts'
 
 /**
- * The limit on entries per message, and on the configuration changes in them. An empty entry takes 2 bytes on the wire
- * and about 50 when decoded. Without a limit, one 64 MiB message of empty entries would take 1.6 GiB of memory.
+ * The limit on entries per message, and on the configuration changes in them. An empty entry takes 2 bytes on
+ * the wire and about 50 when decoded. Without a limit, one 64 MiB message of empty entries would take 1.6 GiB
+ * of memory.
  */
 export const maxEntries: number = 2 ** 20
 
@@ -62,8 +66,8 @@ export function readEntry(reader: ByteReader): Entry {
   }
 
   if (type === 'EntryNormal') return { type, term, index, data }
-  // Protobuf decodes missing data as a change with default fields. etcd/raft sends a ConfChangeV2 without data to
-  // leave a joint configuration, which is `change: null` here.
+  // Protobuf decodes missing data as a change with default fields. etcd/raft sends a ConfChangeV2 without
+  // data to leave a joint configuration, which is `change: null` here.
   if (type === 'EntryConfChange') {
     const empty = { version: 1, type: 'AddNode', nodeId: 0, context: null } as const
     return {
@@ -195,7 +199,8 @@ export function encodeConfChange(change: ConfChange): Uint8Array {
 }
 
 /**
- * Decodes a raftpb.ConfChange. Only the entry type distinguishes it from a ConfChangeV2. `context` is a view of `bytes`.
+ * Decodes a raftpb.ConfChange. Only the entry type distinguishes it from a ConfChangeV2. `context` is a view
+ * of `bytes`.
  * @throws CodecError if the input is malformed
  * @example
  * ```ts

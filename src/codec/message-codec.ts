@@ -19,8 +19,9 @@ import { entryParts, hasLargePayload, putWire, readWire, WireMessage, wireSize }
 /** Options of {@link MessageCodec}. */
 export interface MessageCodecOptions {
   /**
-   * A non-empty cluster name to write into each message. `decode` rejects a message that names another cluster, and accepts
-   * one without a name, because etcd/raft sends none. Omit it if the transport's handshake checks the cluster.
+   * A non-empty cluster name to write into each message. `decode` rejects a message that names another
+   * cluster, and accepts one without a name, because etcd/raft sends none. Omit it if the transport's
+   * handshake checks the cluster.
    */
   readonly cluster?: string
 }
@@ -30,7 +31,8 @@ const slabSize = 64 * 1024
 const maxPooledSize = 8 * 1024
 
 /**
- * Encodes and decodes messages as raftpb.Message. Each message is self-contained; framing is up to the transport.
+ * Encodes and decodes messages as raftpb.Message. Each message is self-contained; framing is up to the
+ * transport.
  *
  * @example
  * ```ts
@@ -43,7 +45,10 @@ const maxPooledSize = 8 * 1024
 export class MessageCodec {
   /** The cluster name in UTF-8, or `null` to neither send nor check it. */
   readonly #cluster: Uint8Array | null
-  /** Small messages share this buffer, because allocating one costs more than encoding them. It is replaced when full. */
+  /**
+   * Small messages share this buffer, because allocating one costs more than encoding them. It is replaced
+   * when full.
+   */
   readonly #slab: ByteWriter = new ByteWriter(0)
 
   /** @throws OptionsError if an option is invalid */
@@ -55,8 +60,8 @@ export class MessageCodec {
   }
 
   /**
-   * Encodes `message`. The codec never overwrites the result. Small results share an `ArrayBuffer`, like Node's pooled
-   * Buffers, so copy one before transferring it to another thread.
+   * Encodes `message`. The codec never overwrites the result. Small results share an `ArrayBuffer`, like
+   * Node's pooled Buffers, so copy one before transferring it to another thread.
    * @throws CodecError if it is not a valid peer message
    */
   encode(message: TransportMessage): Uint8Array {
@@ -71,8 +76,8 @@ export class MessageCodec {
   }
 
   /**
-   * Encodes `message` as parts for a vectored write, without copying large payloads. `decode` accepts their concatenation,
-   * which may order the fields differently from {@link MessageCodec.encode}.
+   * Encodes `message` as parts for a vectored write, without copying large payloads. `decode` accepts their
+   * concatenation, which may order the fields differently from {@link MessageCodec.encode}.
    * @throws CodecError if it is not a valid peer message
    */
   encodeParts(message: TransportMessage): readonly Uint8Array[] {
@@ -84,8 +89,8 @@ export class MessageCodec {
   }
 
   /**
-   * Decodes one message. Payloads are views of `bytes` and keep them in memory. To reuse or modify the buffer,
-   * pass a copy: `new Uint8Array(bytes)`.
+   * Decodes one message. Payloads are views of `bytes` and keep them in memory. To reuse or modify the
+   * buffer, pass a copy: `new Uint8Array(bytes)`.
    *
    * Only the encoding is checked. `RawNode.step` validates the contents.
    * @throws CodecError if the input is malformed or names another cluster
@@ -254,8 +259,9 @@ function toWire(m: TransportMessage): WireMessage {
 }
 
 /**
- * Fails on the sender if the receiver would reject this many entries. Otherwise the receiver would drop the message,
- * the leader would send the same one again, and replication would stall without an error on the leader.
+ * Fails on the sender if the receiver would reject this many entries. Otherwise the receiver would drop the
+ * message, the leader would send the same one again, and replication would stall without an error on the
+ * leader.
  */
 function checkEntryCount<List extends readonly ProposedEntry[]>(entries: List): List {
   if (entries.length > maxEntries)
@@ -384,8 +390,8 @@ function encodeHeartbeatContext(context: HeartbeatContext): Uint8Array | null {
 }
 
 /**
- * Decodes a heartbeat context as a round number if possible, and otherwise keeps the bytes. Both forms encode to the
- * original bytes, so an etcd/raft leader gets its context back unchanged.
+ * Decodes a heartbeat context as a round number if possible, and otherwise keeps the bytes. Both forms encode
+ * to the original bytes, so an etcd/raft leader gets its context back unchanged.
  */
 function decodeHeartbeatContext(bytes: Uint8Array | null): HeartbeatContext {
   if (bytes === null || bytes.length === 0) return null

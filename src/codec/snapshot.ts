@@ -1,4 +1,7 @@
-/** Encoding of raftpb.HardState, ConfState and Snapshot. Hex literals are field tags; see `wireType` in bytes.ts. */
+/**
+ * Encoding of raftpb.HardState, ConfState and Snapshot. Hex literals are field tags; see `wireType` in
+ * bytes.ts.
+ */
 
 import { bytesSize, varintSize } from '../core/entry-size.ts'
 import type { ByteCount, ConfState, HardState, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
@@ -9,8 +12,9 @@ import { decodeError } from './codec-error.ts'
 const idLists = ['voters', 'learners', 'votersOutgoing', 'learnersNext'] as const
 
 /**
- * The limit on node ids in one list. Without it, a peer could send a long packed list of one-byte ids, each of which
- * takes eight bytes when decoded. V8 aborts the process, instead of throwing, when an array grows too large.
+ * The limit on node ids in one list. Without it, a peer could send a long packed list of one-byte ids, each
+ * of which takes eight bytes when decoded. V8 aborts the process, instead of throwing, when an array grows
+ * too large.
  */
 const maxIds = 2 ** 16
 

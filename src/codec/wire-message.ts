@@ -1,6 +1,6 @@
 /**
- * Encoding of raftpb.Message. Field numbers above 1000 are quorate extensions (docs/reference/wire-format.md).
- * Hex literals are field tags; see `wireType` in bytes.ts.
+ * Encoding of raftpb.Message. Field numbers above 1000 are quorate extensions
+ * (docs/reference/wire-format.md). Hex literals are field tags; see `wireType` in bytes.ts.
  */
 
 import { bytesSize, contentSize, entrySize, varintSize } from '../core/entry-size.ts'
@@ -146,7 +146,10 @@ export function hasLargePayload(entry: Entry): entry is Entry & { type: 'EntryNo
   return entry.type === 'EntryNormal' && entry.data !== null && entry.data.length >= minSharedPayloadSize
 }
 
-/** Encodes entries as field 7 of a message. The parts include the large payloads themselves rather than copies. */
+/**
+ * Encodes entries as field 7 of a message. The parts include the large payloads themselves rather than
+ * copies.
+ */
 export function entryParts(entries: readonly Entry[]): Uint8Array[] {
   const writer = new ByteWriter(32 * entries.length)
   const parts: Uint8Array[] = []
@@ -295,7 +298,8 @@ function decodeEntriesFast(reader: ByteReader, entries: Entry[]): boolean {
   let start = reader.offset
   while (entries.length < maxEntries) {
     let offset = start
-    // Varints of up to two bytes are decoded inline. Reading past the end gives `undefined`, which ends the loop.
+    // Varints of up to two bytes are decoded inline. Reading past the end gives `undefined`, which ends the
+    // loop.
     let size = bytes[offset++] as number
     if (size > 0x7f) {
       const highByte = bytes[offset++] as number
@@ -328,8 +332,9 @@ function decodeEntriesFast(reader: ByteReader, entries: Entry[]): boolean {
       length = (length & 0x7f) | (highByte << 7)
     }
 
-    // The reads above may have run past this entry or the message. Offsets only increase, so in that case the payload
-    // does not end where the entry does, or the entry ends beyond the limit. The general decoder then reports the error.
+    // The reads above may have run past this entry or the message. Offsets only increase, so in that case the
+    // payload does not end where the entry does, or the entry ends beyond the limit. The general decoder then
+    // reports the error.
     if (offset + length !== end || end > limit) break
     const data = new Uint8Array(buffer, byteOffset + offset, length)
     entries.push({ type: 'EntryNormal', term, index, data })

@@ -1,9 +1,10 @@
 /**
  * Keeps the `AsyncLocalStorage` context of one caller out of work that is done for others.
  *
- * Node.js passes the context on to every timer, promise and socket that a call creates. The first proposal in a turn of
- * the event loop schedules the pass that handles all of them. Without this module, `apply` would run in that request's
- * context for every command in the batch, and logs and traces would name the wrong tenant.
+ * Node.js passes the context on to every timer, promise and socket that a call creates. The first proposal in
+ * a turn of the event loop schedules the pass that handles all of them. Without this module, `apply` would
+ * run in that request's context for every command in the batch, and logs and traces would name the wrong
+ * tenant.
  */
 
 interface Scope {

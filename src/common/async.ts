@@ -25,8 +25,8 @@ export function promiseTry<T>(operation: () => T | PromiseLike<T>): Promise<T> {
 }
 
 /**
- * Returns whether `promise` settles within `ms` milliseconds. Do not poll one promise with it: as with `Promise.race`, each call
- * stays in memory until the promise settles.
+ * Returns whether `promise` settles within `ms` milliseconds. Do not poll one promise with it: as with
+ * `Promise.race`, each call stays in memory until the promise settles.
  */
 export function settlesWithin(clock: Clock, ms: number, promise: Promise<unknown>): Promise<boolean> {
   return new Promise((resolve) => {

@@ -1,4 +1,7 @@
-/** Members and clients validate the options of a call with the same function, so a client sends none that a member rejects. */
+/**
+ * Members and clients validate the options of a call with the same function, so a client sends none that a
+ * member rejects.
+ */
 
 import { OptionsError, redacted } from '../core/errors.ts'
 

@@ -51,7 +51,10 @@ export function encodeUint32(value: number): Uint8Array {
   return Uint8Array.of(value >>> 24, value >>> 16, value >>> 8, value)
 }
 
-/** Copies chunks into one array. Each chunk is copied before the next is read, so the source may reuse its buffer. */
+/**
+ * Copies chunks into one array. Each chunk is copied before the next is read, so the source may reuse its
+ * buffer.
+ */
 export async function concatChunks(chunks: Chunks): Promise<Uint8Array> {
   const writer = new ByteWriter()
   for await (const chunk of chunks) writer.raw(chunk)

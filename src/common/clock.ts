@@ -6,7 +6,10 @@ import type { Random } from '../core/random.ts'
 export interface Clock {
   /** Returns monotonic time in milliseconds. */
   now(): number
-  /** Returns the time in milliseconds since the epoch, like `Date.now`. It is used for timestamps only, and may jump. */
+  /**
+   * Returns the time in milliseconds since the epoch, like `Date.now`. It is used for timestamps only, and
+   * may jump.
+   */
   wallTime(): number
   /** Invokes `callback` once after `ms` milliseconds. Returns a function that cancels the timer. */
   setTimer(ms: number, callback: () => void): () => void
@@ -39,7 +42,10 @@ export const ticksPerHeartbeat = 5
 /** The longest time that a node works on one backlog before it yields to the event loop. */
 export const timeSliceMs = 4
 
-/** Long work awaits this function between its steps. It returns a promise if the work must yield to the event loop. */
+/**
+ * Long work awaits this function between its steps. It returns a promise if the work must yield to the event
+ * loop.
+ */
 export type Pause = () => Promise<void> | undefined
 
 /** Returns a {@link Pause} that yields after each time slice. */
@@ -56,7 +62,10 @@ export function timeSlices(clock: Clock): Pause {
 const pool = /* @__PURE__ */ new Uint32Array(256)
 let poolSize = 0
 
-/** The default source of randomness. Unlike `Math.random`, it cannot be seeded or mocked to repeat across processes. */
+/**
+ * The default source of randomness. Unlike `Math.random`, it cannot be seeded or mocked to repeat across
+ * processes.
+ */
 export function systemRandom(): number {
   if (poolSize === 0) poolSize = crypto.getRandomValues(pool).length
   return (pool[--poolSize] as number) / 2 ** 32

@@ -1,8 +1,9 @@
 /**
  * Built-in codecs for commands and results.
  *
- * The default codec writes JSON if that represents the value exactly, and otherwise `~` followed by the output of devalue.
- * That is an array of values, of which the first is the root, and in which containers refer to others by index.
+ * The default codec writes JSON if that represents the value exactly, and otherwise `~` followed by the
+ * output of devalue. That is an array of values, of which the first is the root, and in which containers
+ * refer to others by index.
  */
 
 // The declarations of devalue refer to Float16Array.
@@ -24,15 +25,19 @@ const noBytes = /* @__PURE__ */ new Uint8Array()
 /**
  * Passes bytes through unchanged. `decode` returns a copy, which may be kept and changed.
  *
- * A result has its own ArrayBuffer. The commands that a node passes to `apply` share a pool, like small Buffers, so do not
- * transfer one to a worker or a byte stream, even after a query has returned it. That would empty the others. Transfer a copy.
+ * A result has its own ArrayBuffer. The commands that a node passes to `apply` share a pool, like small
+ * Buffers, so do not transfer one to a worker or a byte stream, even after a query has returned it. That
+ * would empty the others. Transfer a copy.
  */
 export const bytesCodec: Codec<Uint8Array> = {
   encode: (bytes) => bytes,
   decode: (bytes) => new Uint8Array(bytes),
 }
 
-/** Replaces `bytesCodec` for commands. An ArrayBuffer for each small command would cost a fifth of the throughput. */
+/**
+ * Replaces `bytesCodec` for commands. An ArrayBuffer for each small command would cost a fifth of the
+ * throughput.
+ */
 export const pooledBytesCodec: Codec<Uint8Array> = {
   encode: (bytes) => bytes,
   decode(bytes) {
@@ -43,11 +48,13 @@ export const pooledBytesCodec: Codec<Uint8Array> = {
 }
 
 /**
- * Returns the default codec, which never changes a value silently. It encodes JSON values as UTF-8 JSON, and also
- * preserves `undefined`, `NaN`, infinities, `-0`, `BigInt`, `Date`, `Map`, `Set`, `Uint8Array` and `Buffer`.
+ * Returns the default codec, which never changes a value silently. It encodes JSON values as UTF-8 JSON, and
+ * also preserves `undefined`, `NaN`, infinities, `-0`, `BigInt`, `Date`, `Map`, `Set`, `Uint8Array` and
+ * `Buffer`.
  *
- * `encode` throws a {@link UsageError} that names the property for anything else, such as a function, an instance of
- * another class, a circular reference, more than 200 levels of nesting or a BigInt of more than 4,096 bits.
+ * `encode` throws a {@link UsageError} that names the property for anything else, such as a function, an
+ * instance of another class, a circular reference, more than 200 levels of nesting or a BigInt of more than
+ * 4,096 bits.
  *
  * @example
  * ```ts
@@ -61,14 +68,17 @@ export function jsonCodec<T>(): Codec<T> {
   return { encode: encodeJson, decode: decodeJson as (bytes: Uint8Array) => T }
 }
 
-/** Returns whether a codec is known to decode whatever it encodes, and neither to keep nor to change its input. */
+/**
+ * Returns whether a codec is known to decode whatever it encodes, and neither to keep nor to change its
+ * input.
+ */
 export function isBuiltIn(codec: Readonly<Record<keyof Codec<unknown>, unknown>>): boolean {
   return codec === pooledBytesCodec || (codec.encode === encodeJson && codec.decode === decodeJson)
 }
 
 /**
- * Gives `decode` its own copy of the input. Most binary decoders return views of it, through which the application could change
- * an entry that a follower has yet to receive, or a cached result.
+ * Gives `decode` its own copy of the input. Most binary decoders return views of it, through which the
+ * application could change an entry that a follower has yet to receive, or a cached result.
  */
 export function withOwnInput(codec: Codec<unknown>): Codec<unknown> {
   if (isBuiltIn(codec) || codec === bytesCodec) return codec
@@ -134,7 +144,10 @@ export function stringifyRow(value: unknown): string {
   return stringifyValue(value, valueLimits.row)
 }
 
-/** The size of the result is proportional to the length of the text, whoever wrote it. @throws if the text is invalid */
+/**
+ * The size of the result is proportional to the length of the text, whoever wrote it. @throws if the text is
+ * invalid
+ */
 export function parseValue(text: string): unknown {
   if (text.startsWith('!'))
     throw unsupportedFormatError('Cannot decode a value in the encoding of quorate 1.0.0-rc.3', 'earlier')
@@ -155,8 +168,8 @@ function assertDepth(value: unknown, levels: number): void {
 }
 
 /**
- * Refuses what devalue would decode, although `stringifyValue` never writes it. With shared references or a sparse array, a
- * few bytes could stand for a value that takes gigabytes to encode again.
+ * Refuses what devalue would decode, although `stringifyValue` never writes it. With shared references or a
+ * sparse array, a few bytes could stand for a value that takes gigabytes to encode again.
  */
 function assertTree(nodes: readonly unknown[]): void {
   const depths = new Map([[0, 0]])

@@ -1,6 +1,6 @@
 /**
- * Errors of RaftNode. The error class shows whether a failed request may have taken effect: a refused request is
- * safe to retry, and a request with an unknown outcome is not.
+ * Errors of RaftNode. The error class shows whether a failed request may have taken effect: a refused request
+ * is safe to retry, and a request with an unknown outcome is not.
  */
 
 import { describeCause, isRaftError, isUnsupportedFormat, LogLostError, RaftError } from '../core/errors.ts'
@@ -10,7 +10,10 @@ import type { EntryId, LogIndex, NodeId, Term } from '../core/types.ts'
 export type RefusalReason =
   /** The node that was to carry out the request is not the leader, or not yet ready to act as one. */
   | 'not-leader'
-  /** The request could not complete within its timeout at the current throughput, or too many requests are waiting. */
+  /**
+   * The request could not complete within its timeout at the current throughput, or too many requests are
+   * waiting.
+   */
   | 'overloaded'
   /** A leadership transfer is in progress. */
   | 'transferring'
@@ -77,7 +80,9 @@ export type RefusalReason =
   /** The transport could not deliver the request to a peer. */
   | 'unreachable'
 
-/** The reasons that only a peer receives. Its node handles them, so no call of the application fails with one. */
+/**
+ * The reasons that only a peer receives. Its node handles them, so no call of the application fails with one.
+ */
 export type PeerRefusalReason =
   /** The peer does not recognize the sending process as a member of its cluster. */
   | 'unknown-sender'
@@ -86,14 +91,19 @@ export type PeerRefusalReason =
   /** The peer does not accept this part of a snapshot, so the transfer must start again. */
   | 'snapshot-rejected'
 
-/** A member that is emptied while the rest of its cluster runs could rejoin that one, so all of them stop first. */
+/**
+ * A member that is emptied while the rest of its cluster runs could rejoin that one, so all of them stop
+ * first.
+ */
 export const splitAdvice =
   'Choose the cluster to keep, and stop all members of the other. Then move their directories aside, and start each with an empty directory, and with a running member in `join`'
 
 /** A node cannot tell a wrong address from a second cluster that a restore or a lost disk has left behind. */
 export const wrongAddressAdvice = 'If the address is wrong, correct it. Otherwise only one cluster can remain'
 
-/** A higher `maxDataBytes` on the same heap would replace the refusals with members that run out of memory. */
+/**
+ * A higher `maxDataBytes` on the same heap would replace the refusals with members that run out of memory.
+ */
 export const quotaAdvice =
   'For more room, restart each member with a higher `--max-old-space-size`. With `openNode`, that raises the default of `maxDataBytes`'
 
@@ -127,7 +137,10 @@ const fixes: Readonly<Partial<Record<RefusalReason | PeerRefusalReason, string>>
   removed: 'Stop this node, and send the request to a member',
 }
 
-/** Refusals that show that the request has not reached a working leader. A later attempt, possibly on another node, can succeed. */
+/**
+ * Refusals that show that the request has not reached a working leader. A later attempt, possibly on another
+ * node, can succeed.
+ */
 const retryableReasons: ReadonlySet<RefusalReason | PeerRefusalReason> = new Set([
   'unreachable',
   'unknown-sender',
@@ -168,7 +181,9 @@ export class RefusedError extends RaftError {
   readonly leader: string | null
   /** The request was not applied and never will be. */
   readonly applied = 'no'
-  /** For the reason `overloaded`, the minimum delay before a retry, in whole milliseconds. Otherwise `null`. */
+  /**
+   * For the reason `overloaded`, the minimum delay before a retry, in whole milliseconds. Otherwise `null`.
+   */
   readonly retryAfterMs: number | null
 
   /** @internal */
@@ -189,14 +204,17 @@ export function overloadedError(what: string, retryAfterMs?: number): RefusedErr
 }
 
 /**
- * The request was submitted, but no result arrived (`ERR_OUTCOME_UNKNOWN`). It may have been applied or may be applied
- * later. A retry can apply a command twice unless the command has an idempotency key.
+ * The request was submitted, but no result arrived (`ERR_OUTCOME_UNKNOWN`). It may have been applied or may
+ * be applied later. A retry can apply a command twice unless the command has an idempotency key.
  */
 export class OutcomeUnknownError extends RaftError {
   static override readonly name = 'OutcomeUnknownError'
   /** The request may or may not be applied. */
   readonly applied = 'unknown'
-  /** `'session-expired'` if the cluster has discarded the session of a client, or the result of this call. Retrying will not help. */
+  /**
+   * `'session-expired'` if the cluster has discarded the session of a client, or the result of this call.
+   * Retrying will not help.
+   */
   readonly reason: 'session-expired' | null
 
   /** @internal */
@@ -229,8 +247,9 @@ function saysNotApplied(error: unknown): boolean {
 }
 
 /**
- * The state machine rejected the command (`ERR_COMMAND_REJECTED`). Throw it in `apply`, before changing any state; the node
- * keeps running, and the proposer receives a copy. Like a result, it must be the same on every node.
+ * The state machine rejected the command (`ERR_COMMAND_REJECTED`). Throw it in `apply`, before changing any
+ * state; the node keeps running, and the proposer receives a copy. Like a result, it must be the same on
+ * every node.
  *
  * @example
  * ```ts
@@ -250,7 +269,10 @@ export class CommandRejectedError<Details = unknown> extends RaftError {
   /** `undefined` if the state machine passed none. */
   readonly details: Details
 
-  /** @param options - a `message` for people, by default the reason, and `details` that {@link jsonCodec} can encode */
+  /**
+   * @param options - a `message` for people, by default the reason, and `details` that {@link jsonCodec} can
+   * encode
+   */
   constructor(
     reason: string,
     options: { readonly message?: string | undefined; readonly details?: Details | undefined } = {},
@@ -263,15 +285,15 @@ export class CommandRejectedError<Details = unknown> extends RaftError {
 }
 
 /**
- * A command, a query or a schema of a machine has failed (`ERR_HANDLER_FAILED`). That is usually a bug in the application.
- * An idempotency key does not store it, so a retry with the same key runs the command again.
+ * A command, a query or a schema of a machine has failed (`ERR_HANDLER_FAILED`). That is usually a bug in the
+ * application. An idempotency key does not store it, so a retry with the same key runs the command again.
  * @experimental
  */
 export class HandlerError extends RaftError {
   static override readonly name = 'HandlerError'
   /**
-   * - `exception`: it threw something other than a {@link CommandRejectedError}, or produced a value that cannot be encoded.
-   *   The member that ran it has logged the stack trace.
+   * - `exception`: it threw something other than a {@link CommandRejectedError}, or produced a value that
+   *   cannot be encoded. The member that ran it has logged the stack trace.
    * - `too-slow`: it exceeded the time limit.
    * - `too-large`: the rows, events and result of a command exceeded the size limit.
    */
@@ -308,9 +330,11 @@ export class ResultCodecError extends RaftError {
 }
 
 /**
- * An earlier call with the same idempotency key was applied, but its stored result may not have the shape that the caller expects (`ERR_RESULT_OUTDATED`). The command was not applied again.
+ * An earlier call with the same idempotency key was applied, but its stored result may not have the shape
+ * that the caller expects (`ERR_RESULT_OUTDATED`). The command was not applied again.
  *
- * The result is either from before the caller's `minVersion` of the machine, or from after a migration that the called member lacks.
+ * The result is either from before the caller's `minVersion` of the machine, or from after a migration that
+ * the called member lacks.
  * @experimental
  */
 export class ResultOutdatedError extends RaftError {
@@ -329,8 +353,8 @@ export class ResultOutdatedError extends RaftError {
 }
 
 /**
- * A membership change stopped after some of its steps (`ERR_CHANGE_INCOMPLETE`). The completed steps remain in effect.
- * Repeat the change to resume it.
+ * A membership change stopped after some of its steps (`ERR_CHANGE_INCOMPLETE`). The completed steps remain
+ * in effect. Repeat the change to resume it.
  */
 export class IncompleteChangeError extends RaftError {
   static override readonly name = 'IncompleteChangeError'
@@ -349,7 +373,10 @@ export class IncompleteChangeError extends RaftError {
   }
 }
 
-/** The node has stopped, but `stop()` timed out waiting for the storage or the state machine (`ERR_SHUTDOWN_TIMEOUT`). */
+/**
+ * The node has stopped, but `stop()` timed out waiting for the storage or the state machine
+ * (`ERR_SHUTDOWN_TIMEOUT`).
+ */
 export class ShutdownTimeoutError extends RaftError {
   static override readonly name = 'ShutdownTimeoutError'
 
@@ -373,8 +400,9 @@ export function wipedError(id: NodeId, peer: NodeId): LogLostError {
 }
 
 /**
- * The node runs on a copy of a member's data, or on data that is older than what the cluster has seen of that member
- * (`ERR_SHUT_OUT`). It keeps running and gives local backups, but takes no part in the cluster, even after a restart.
+ * The node runs on a copy of a member's data, or on data that is older than what the cluster has seen of that
+ * member (`ERR_SHUT_OUT`). It keeps running and gives local backups, but takes no part in the cluster, even
+ * after a restart.
  */
 export class ShutOutError extends RaftError {
   static override readonly name = 'ShutOutError'
@@ -401,7 +429,8 @@ export class JoinError extends RaftError {
    * - `rejected`: the peers belong to another cluster, or do not accept this node's credentials or address.
    * - `name-in-use`: a member with the same name is running.
    * - `timeout`: a node responded, but the join did not complete within `joinTimeoutMs`.
-   * - `other-cluster`: the storage holds a cluster of which this node is the only member, and a peer belongs to another.
+   * - `other-cluster`: the storage holds a cluster of which this node is the only member, and a peer belongs
+   *   to another.
    */
   readonly reason: 'unreachable' | 'rejected' | 'name-in-use' | 'timeout' | 'other-cluster'
 
@@ -429,7 +458,10 @@ export class BackupError extends RaftError {
   }
 }
 
-/** The database of a {@link DurableStateMachine} does not match the log (`ERR_DATABASE_MISMATCH`). Neither was changed. */
+/**
+ * The database of a {@link DurableStateMachine} does not match the log (`ERR_DATABASE_MISMATCH`). Neither was
+ * changed.
+ */
 export class DatabaseMismatchError extends RaftError {
   static override readonly name = 'DatabaseMismatchError'
 
@@ -439,7 +471,10 @@ export class DatabaseMismatchError extends RaftError {
   }
 }
 
-/** Fatal: the cluster or the backup needs a version of the application that this code lacks (`ERR_APP_VERSION`). No data is lost. */
+/**
+ * Fatal: the cluster or the backup needs a version of the application that this code lacks
+ * (`ERR_APP_VERSION`). No data is lost.
+ */
 export class VersionError extends RaftError {
   static override readonly name = 'VersionError'
   /** The version that the data needs. */
@@ -453,8 +488,8 @@ export class VersionError extends RaftError {
 }
 
 /**
- * The state machine threw or returned an invalid value (`ERR_STATE_MACHINE`). The node stops, so that replicas cannot diverge, unless the method was
- * `snapshot`, which is retried, or `checksum`.
+ * The state machine threw or returned an invalid value (`ERR_STATE_MACHINE`). The node stops, so that
+ * replicas cannot diverge, unless the method was `snapshot`, which is retried, or `checksum`.
  */
 export class StateMachineError extends RaftError {
   static override readonly name = 'StateMachineError'
@@ -484,7 +519,10 @@ export class StateMachineError extends RaftError {
   }
 }
 
-/** Wraps the exception of a state machine, unless one of quorate's own has found a format that needs an upgrade. */
+/**
+ * Wraps the exception of a state machine, unless one of quorate's own has found a format that needs an
+ * upgrade.
+ */
 export function toStateMachineError(...args: ConstructorParameters<typeof StateMachineError>): RaftError {
   const [, cause] = args
   return isUnsupportedFormat(cause) ? cause : new StateMachineError(...args)
@@ -500,8 +538,8 @@ export async function callStateMachine<T>(method: string, call: () => T | Promis
 }
 
 /**
- * Returns whether an error means that this node's stored data is damaged. A read that fails with EIO does not count,
- * because a volume that was detached for a moment fails in the same way.
+ * Returns whether an error means that this node's stored data is damaged. A read that fails with EIO does not
+ * count, because a volume that was detached for a moment fails in the same way.
  */
 export function isCorruption(error: unknown): boolean {
   // An error of a state machine may wrap that of a log of its own.

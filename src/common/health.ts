@@ -1,26 +1,39 @@
 /** Whether a member can serve requests. */
 
-/** The result of {@link RaftNode.health}. Every value except `ready` is a reason why the member cannot serve requests. */
+/**
+ * The result of {@link RaftNode.health}. Every value except `ready` is a reason why the member cannot serve
+ * requests.
+ */
 export type Health =
-  /** The member has caught up, and is in contact with a leader. It may still refuse requests with `overloaded`. */
+  /**
+   * The member has caught up, and is in contact with a leader. It may still refuse requests with
+   * `overloaded`.
+   */
   | 'ready'
-  /** The member is bootstrapping or joining its cluster, or is catching up after a start or from a snapshot. */
+  /**
+   * The member is bootstrapping or joining its cluster, or is catching up after a start or from a snapshot.
+   */
   | 'starting'
   /** The member has lost its leader. Requests wait for the next one. */
   | 'electing'
-  /** The member has had no leader for five election timeouts: a majority of the voters is down, or it is cut off. */
+  /**
+   * The member has had no leader for five election timeouts: a majority of the voters is down, or it is cut
+   * off.
+   */
   | 'no-quorum'
   /** A write to the log has been in flight for five election timeouts. */
   | 'disk-stalled'
   /** Committed entries are waiting, and the state machine has applied none for five election timeouts. */
   | 'apply-stalled'
-  /** The member receives the leader's heartbeats, but has had no response from it for five election timeouts. */
+  /**
+   * The member receives the leader's heartbeats, but has had no response from it for five election timeouts.
+   */
   | 'network-stalled'
   /** The member has yet to apply entries that another member applied five election timeouts ago. */
   | 'lagging'
   /**
-   * The cluster was restored or recovered, and a peer belongs to an old cluster that has a leader. The member refuses the
-   * application's calls, locks and jobs until that ends.
+   * The cluster was restored or recovered, and a peer belongs to an old cluster that has a leader. The member
+   * refuses the application's calls, locks and jobs until that ends.
    */
   | 'split'
   /** The member was removed from the cluster. */

@@ -1,4 +1,7 @@
-/** Looks up short-lived items by an id that the table has chosen. linked-list.ts explains why it is not a `Map`. */
+/**
+ * Looks up short-lived items by an id that the table has chosen. linked-list.ts explains why it is not a
+ * `Map`.
+ */
 export class IdTable<Item extends { readonly id: number }> {
   /** Each item is at its id modulo the length. */
   #slots: (Item | undefined)[] = emptySlots(minSlots)
@@ -9,7 +12,10 @@ export class IdTable<Item extends { readonly id: number }> {
     return this.#size
   }
 
-  /** Returns an id that is higher than all earlier ones. It is valid for {@link IdTable.add} until the next call. */
+  /**
+   * Returns an id that is higher than all earlier ones. It is valid for {@link IdTable.add} until the next
+   * call.
+   */
   nextId(): number {
     const { length } = this.#slots
     if (2 * this.#size >= length) this.#resize(2 * length)

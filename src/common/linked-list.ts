@@ -1,9 +1,10 @@
 /**
  * A list for items that are added and deleted at a high rate.
  *
- * A `Set` or `Map` is unsuitable for them. V8 keeps a pointer from each of its replaced hash tables to the next one. Once one
- * table is in the old generation, all later tables and their items survive the young collections, although they are garbage.
- * Under a high load of proposals, copying them takes a third of the CPU time.
+ * A `Set` or `Map` is unsuitable for them. V8 keeps a pointer from each of its replaced hash tables to the
+ * next one. Once one table is in the old generation, all later tables and their items survive the young
+ * collections, although they are garbage. Under a high load of proposals, copying them takes a third of the
+ * CPU time.
  */
 
 export interface Link<Item> {

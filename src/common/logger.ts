@@ -55,12 +55,13 @@ export function createLog(node: string, clock: Clock, logger: Logger | false | u
 }
 
 /**
- * Returns the stack traces of an error and its causes, for the default logger. Other properties of an error are omitted,
- * because they may hold a whole request with its credentials.
+ * Returns the stack traces of an error and its causes, for the default logger. Other properties of an error
+ * are omitted, because they may hold a whole request with its credentials.
  */
 function formatTrace(level: keyof Logger, error: unknown): string {
   if (!isObject(error)) return ''
-  // Iterating over a Set also visits the elements that are added meanwhile, and ends although the causes form a cycle.
+  // Iterating over a Set also visits the elements that are added meanwhile, and ends although the causes form
+  // a cycle.
   const chain = new Set<unknown>([error])
   for (const link of chain) {
     if (link instanceof AggregateError) for (const inner of link.errors) chain.add(inner)
@@ -71,7 +72,10 @@ function formatTrace(level: keyof Logger, error: unknown): string {
   return `\n${[...chain].map(stackOf).join('\nCaused by: ')}`
 }
 
-/** Returns whether the message of an error says all there is to know, as for a refused connection or a full disk. */
+/**
+ * Returns whether the message of an error says all there is to know, as for a refused connection or a full
+ * disk.
+ */
 function isOperational(error: object): boolean {
   return isRaftError(error) || 'syscall' in error
 }

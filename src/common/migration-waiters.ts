@@ -1,6 +1,7 @@
 /**
- * Holds the commands that were refused with `migrating`, until the migration in progress has ended. If they were repeated
- * meanwhile, thousands of them would overload the leader, and the commands of other machines would be refused.
+ * Holds the commands that were refused with `migrating`, until the migration in progress has ended. If they
+ * were repeated meanwhile, thousands of them would overload the leader, and the commands of other machines
+ * would be refused.
  */
 
 import type { Clock } from './clock.ts'
@@ -15,8 +16,8 @@ export class MigrationWaiters<Command> {
   #cancelTimer = (): void => {}
 
   /**
-   * @param migration - returns the machine that is being converted. It may be behind the leader, so with `null` the commands
-   * only wait for a moment
+   * @param migration - returns the machine that is being converted. It may be behind the leader, so with
+   * `null` the commands only wait for a moment
    */
   constructor(clock: Clock, migration: () => string | null, release: (commands: Command[]) => void) {
     this.#clock = clock

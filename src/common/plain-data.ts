@@ -1,6 +1,6 @@
 /**
- * Decides which values the default codec accepts. It copies a value and reads each property once, so a getter or a Proxy
- * cannot show one value to the check and another to the encoder.
+ * Decides which values the default codec accepts. It copies a value and reads each property once, so a getter
+ * or a Proxy cannot show one value to the check and another to the encoder.
  */
 
 import { argumentError } from '../core/errors.ts'
@@ -14,8 +14,8 @@ export interface ValueLimits {
 }
 
 /**
- * Each kind leaves room for the one before it, so a row fits into an event, and both fit into a result. The depths are far
- * below the stack limit, so every node can decode what one node can encode.
+ * Each kind leaves room for the one before it, so a row fits into an event, and both fit into a result. The
+ * depths are far below the stack limit, so every node can decode what one node can encode.
  */
 export const valueLimits: Readonly<Record<'row' | 'event' | 'any', ValueLimits>> = {
   // A stored NaN nearly always comes from arithmetic on a property that an old row lacks.
@@ -101,8 +101,8 @@ export class PlainData {
   }
 
   /**
-   * Classes are compared by name, because values may come from another realm, as they do under Jest. A name can be forged,
-   * so the contents are read with the built-in methods, which throw for any other object.
+   * Classes are compared by name, because values may come from another realm, as they do under Jest. A name
+   * can be forged, so the contents are read with the built-in methods, which throw for any other object.
    */
   #copyInstance(value: object): object {
     this.isJson = false
@@ -130,7 +130,10 @@ export class PlainData {
     return copy
   }
 
-  /** An array that refers to another one twice, which does the same, has an encoding that doubles with each level. */
+  /**
+   * An array that refers to another one twice, which does the same, has an encoding that doubles with each
+   * level.
+   */
   #count(size: number): void {
     this.#size += size
     if (this.#size > this.#limits.size)

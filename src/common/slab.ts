@@ -3,7 +3,10 @@
 /** The size of Node's Buffer pool. */
 const slabSize = 8192
 
-/** Returns an allocator of zeroed bytes. Small arrays share a slab, because allocating each one costs more than replicating it. */
+/**
+ * Returns an allocator of zeroed bytes. Small arrays share a slab, because allocating each one costs more
+ * than replicating it.
+ */
 export function createAllocator(): (length: number) => Uint8Array {
   let slab = new ArrayBuffer(0)
   let offset = 0

@@ -12,34 +12,44 @@ export interface VersionContext {
 /** The time of a cluster, in whole milliseconds. */
 export interface ClusterTime {
   /**
-   * The time since the epoch, for dates. It follows the majority of the voters' clocks: a minority of wrong clocks changes
-   * it by at most one second. It may decrease: slightly at a leader change, and by any amount when that majority is set
-   * back. Order commands by their `revision`, and measure durations with `elapsed`.
+   * The time since the epoch, for dates. It follows the majority of the voters' clocks: a minority of wrong
+   * clocks changes it by at most one second. It may decrease: slightly at a leader change, and by any amount
+   * when that majority is set back. Order commands by their `revision`, and measure durations with `elapsed`.
    */
   readonly timestamp: number
   /**
-   * The time for which the cluster has run, for leases and timeouts. It is measured with monotonic clocks, so no wall clock
-   * affects it. It never decreases, never advances faster than real time, and stands still while all members are down.
+   * The time for which the cluster has run, for leases and timeouts. It is measured with monotonic clocks, so
+   * no wall clock affects it. It never decreases, never advances faster than real time, and stands still
+   * while all members are down.
    */
   readonly elapsed: number
 }
 
 /**
- * The position of a command in the history of a cluster, like a revision in etcd: a safe integer that is unique, the same on
- * every node, and higher for each later command, also after a restore or a recovery on a machine with a correct clock.
- * Revisions may have gaps. They are not log indexes, because a log entry may hold several commands.
+ * The position of a command in the history of a cluster, like a revision in etcd: a safe integer that is
+ * unique, the same on every node, and higher for each later command, also after a restore or a recovery on a
+ * machine with a correct clock. Revisions may have gaps. They are not log indexes, because a log entry may
+ * hold several commands.
  */
 export type Revision = number
 
-/** Describes the command being applied, with the time at which the leader appended it. It is the same on every node. */
+/**
+ * Describes the command being applied, with the time at which the leader appended it. It is the same on every
+ * node.
+ */
 export interface ApplyContext extends ClusterTime, VersionContext {
-  /** Identifies the command or migration. Use it as a unique id or a fencing token. The first revision is 1. */
+  /**
+   * Identifies the command or migration. Use it as a unique id or a fencing token. The first revision is 1.
+   */
   readonly revision: Revision
   /** The term of the leader that appended the command. */
   readonly term: Term
 }
 
-/** Serialized state: a single buffer, or chunks of any size. Each is copied before the next is read, so a buffer may be reused. */
+/**
+ * Serialized state: a single buffer, or chunks of any size. Each is copied before the next is read, so a
+ * buffer may be reused.
+ */
 export type SnapshotBytes = Uint8Array | Iterable<Uint8Array> | AsyncIterable<Uint8Array>
 
 /** An immutable copy or view of the state, which the node serializes while it applies later commands. */
@@ -51,11 +61,12 @@ export interface SnapshotView {
 }
 
 /**
- * The replicated application state. It must be deterministic: the same commands in the same order must produce the
- * same state and results on every node. Do not read clocks, random numbers or external state in `apply`.
+ * The replicated application state. It must be deterministic: the same commands in the same order must
+ * produce the same state and results on every node. Do not read clocks, random numbers or external state in
+ * `apply`.
  *
- * The state lives in memory: after a restart, the node restores the latest snapshot and replays the log. For state on
- * disk, implement {@link DurableStateMachine}.
+ * The state lives in memory: after a restart, the node restores the latest snapshot and replays the log. For
+ * state on disk, implement {@link DurableStateMachine}.
  *
  * @example
  * ```ts
@@ -80,38 +91,42 @@ export interface SnapshotView {
  */
 export interface StateMachine<Command = Uint8Array, Result = unknown, Query = void, QueryResult = never> {
   /**
-   * The latest version of the application that this code supports, from 1 to 10,000. The version in effect rises to it once
-   * all members support it; until then, behave as the earlier version did. Afterwards, earlier code refuses to start.
+   * The latest version of the application that this code supports, from 1 to 10,000. The version in effect
+   * rises to it once all members support it; until then, behave as the earlier version did. Afterwards,
+   * earlier code refuses to start.
    * @defaultValue 1
    */
   readonly version?: number | undefined
   /**
-   * Returns the version that introduced a command, on the node that proposes it. While an earlier version is in effect, the
-   * command is refused with `version-not-active`, and no member decodes it. Without this method, every command has version 1.
+   * Returns the version that introduced a command, on the node that proposes it. While an earlier version is
+   * in effect, the command is refused with `version-not-active`, and no member decodes it. Without this
+   * method, every command has version 1.
    */
   commandVersion?(command: Command): number
   /**
-   * Converts the state from `context.version - 1` to `context.version` when that version is activated, at the same revision on
-   * every node. A new state machine counts as version 1, so a new cluster runs every migration before its first command.
-   * An exception stops the node.
+   * Converts the state from `context.version - 1` to `context.version` when that version is activated, at the
+   * same revision on every node. A new state machine counts as version 1, so a new cluster runs every
+   * migration before its first command. An exception stops the node.
    */
   migrate?(context: ApplyContext): void | PromiseLike<void>
   /**
-   * Applies a committed command. If it returns a promise, the node waits for it before the next command or query.
+   * Applies a committed command. If it returns a promise, the node waits for it before the next command or
+   * query.
    *
-   * To reject the command, throw a {@link CommandRejectedError} before changing any state. Any other exception stops the node.
+   * To reject the command, throw a {@link CommandRejectedError} before changing any state. Any other
+   * exception stops the node.
    * @returns the result for the proposer, which receives a copy made by the result codec
    */
   apply(command: Command, context: ApplyContext): Result | PromiseLike<Result>
   /**
-   * Runs a read-only query. The caller receives the return value itself, so do not return mutable internal state.
-   * Asynchronous queries may overlap each other, but no command is applied until they have completed.
+   * Runs a read-only query. The caller receives the return value itself, so do not return mutable internal
+   * state. Asynchronous queries may overlap each other, but no command is applied until they have completed.
    */
   query?(query: Query, context: VersionContext): QueryResult | PromiseLike<QueryResult>
   /**
-   * Serializes the state (§7). It may be async or a generator: no command is applied until the last chunk has been read.
-   * To avoid that pause for a large state, capture a copy and return a {@link SnapshotView}. Every member that supports
-   * `context.version` must be able to restore the result.
+   * Serializes the state (§7). It may be async or a generator: no command is applied until the last chunk has
+   * been read. To avoid that pause for a large state, capture a copy and return a {@link SnapshotView}. Every
+   * member that supports `context.version` must be able to restore the result.
    *
    * @example
    * ```ts
@@ -130,9 +145,9 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    */
   snapshot(context: VersionContext): SnapshotBytes | SnapshotView | PromiseLike<SnapshotBytes | SnapshotView>
   /**
-   * Replaces the entire state with a snapshot that was taken at `context.version`. No command or query runs until it
-   * completes. Required unless `restoreFrom` exists. The bytes have their own ArrayBuffer, and may be kept, changed or
-   * transferred.
+   * Replaces the entire state with a snapshot that was taken at `context.version`. No command or query runs
+   * until it completes. Required unless `restoreFrom` exists. The bytes have their own ArrayBuffer, and may
+   * be kept, changed or transferred.
    */
   restore?(snapshot: Uint8Array, context: VersionContext): void | PromiseLike<void>
   /**
@@ -143,26 +158,26 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    */
   restoreFrom?(snapshot: AsyncIterable<Uint8Array>, context: VersionContext): PromiseLike<void>
   /**
-   * Returns a digest of the state of at most 256 characters, which must be equal for equal states. The replicas compare it at
-   * the same index every `checksumIntervalMs`, and emit `stateMismatch` if it differs. Members that declare different versions
-   * are not compared. No command is applied until it completes.
+   * Returns a digest of the state of at most 256 characters, which must be equal for equal states. The
+   * replicas compare it at the same index every `checksumIntervalMs`, and emit `stateMismatch` if it differs.
+   * Members that declare different versions are not compared. No command is applied until it completes.
    */
   checksum?(context: VersionContext): string | PromiseLike<string>
 }
 
 /**
- * A state machine that keeps its state on disk, and resumes after a restart without restoring a snapshot or replaying
- * the log.
+ * A state machine that keeps its state on disk, and resumes after a restart without restoring a snapshot or
+ * replaying the log.
  *
- * The node applies each batch of commands between `begin` and `commit`. With each commit, the state machine stores a few
- * opaque records that hold the applied index, the membership and the deduplication state, so that these always match
- * the data. Queries and snapshots run only between batches.
+ * The node applies each batch of commands between `begin` and `commit`. With each commit, the state machine
+ * stores a few opaque records that hold the applied index, the membership and the deduplication state, so
+ * that these always match the data. Queries and snapshots run only between batches.
  *
  * The node treats a state machine as durable if it has all five methods that this interface adds.
  *
- * `snapshot` is called only for a peer, a backup or a recovery, and to compare initial states if there is no `checksum`. It may
- * include or omit the records. `restoreFrom` need not be atomic, because the node calls it again after a crash. It is never
- * called while a {@link SnapshotView} is open.
+ * `snapshot` is called only for a peer, a backup or a recovery, and to compare initial states if there is no
+ * `checksum`. It may include or omit the records. `restoreFrom` need not be atomic, because the node calls it
+ * again after a crash. It is never called while a {@link SnapshotView} is open.
  *
  * @example
  * ```ts
@@ -200,25 +215,33 @@ export interface DurableStateMachine<
   /** Starts a transaction. */
   begin(): void | PromiseLike<void>
   /**
-   * Stores the records and commits the transaction, atomically. After a power loss, commits since the last `sync` may be
-   * missing, provided that no later one is present.
-   * @param records - copies of the changed records. Keys are short ASCII strings, and a `null` value deletes the record
+   * Stores the records and commits the transaction, atomically. After a power loss, commits since the last
+   * `sync` may be missing, provided that no later one is present.
+   * @param records - copies of the changed records. Keys are short ASCII strings, and a `null` value deletes
+   * the record
    * @param index - the last applied index. The records already include it
    */
   commit(records: ReadonlyMap<string, Uint8Array | null>, index: LogIndex): void | PromiseLike<void>
   /** Discards the transaction after a failure, before the node stops. */
   rollback(): void | PromiseLike<void>
-  /** Makes all commits durable. The node calls it before it compacts the log. Leave it empty if `commit` is durable. */
+  /**
+   * Makes all commits durable. The node calls it before it compacts the log. Leave it empty if `commit` is
+   * durable.
+   */
   sync(): void | PromiseLike<void>
 }
 
-/** Serializes values. `decode` must accept the output of `encode` from every application version in the cluster. */
+/**
+ * Serializes values. `decode` must accept the output of `encode` from every application version in the
+ * cluster.
+ */
 export interface Codec<T> {
   /** Encodes a value. The node copies the returned bytes. */
   encode(value: T): Uint8Array
   /**
-   * Decodes a value. The bytes are a plain Uint8Array with its own ArrayBuffer, and may be kept, changed or transferred. It may
-   * throw to refuse a command, and is also called before a command is submitted, so it must have no side effects.
+   * Decodes a value. The bytes are a plain Uint8Array with its own ArrayBuffer, and may be kept, changed or
+   * transferred. It may throw to refuse a command, and is also called before a command is submitted, so it
+   * must have no side effects.
    */
   decode(bytes: Uint8Array): T
 }

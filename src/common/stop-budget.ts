@@ -10,8 +10,9 @@ type StopPhase = 'tasks' | 'hooks' | 'leaderTasks' | 'transfer' | 'requests'
 export type StopBudget = (phase: StopPhase) => number
 
 /**
- * The fraction of the timeout at which each phase ends. With one deadline for all, a job that never returns would leave no
- * time to release locks or to transfer leadership, and the cluster would wait for leases to expire and for an election.
+ * The fraction of the timeout at which each phase ends. With one deadline for all, a job that never returns
+ * would leave no time to release locks or to transfer leadership, and the cluster would wait for leases to
+ * expire and for an election.
  */
 const phaseEnds = { tasks: 2 / 3, hooks: 0.8, leaderTasks: 0.85, transfer: 0.95, requests: 1 }
 

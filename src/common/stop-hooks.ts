@@ -1,6 +1,7 @@
 /**
- * The work that a node or a client completes before it stops or leaves, while it still serves requests. It first lets its tasks finish,
- * such as the runs of jobs, and only then calls the hooks, because a task may need a lock that a hook would give up.
+ * The work that a node or a client completes before it stops or leaves, while it still serves requests. It
+ * first lets its tasks finish, such as the runs of jobs, and only then calls the hooks, because a task may
+ * need a lock that a hook would give up.
  */
 
 import { detached } from './async-context.ts'
@@ -27,7 +28,10 @@ export class StopHooks {
     this.#lifecycle = lifecycle
   }
 
-  /** Returns a function that removes the hook. If the hooks have already been called, this one is also called at once. */
+  /**
+   * Returns a function that removes the hook. If the hooks have already been called, this one is also called
+   * at once.
+   */
   add(hook: Hook): () => void {
     this.#hooks.add(hook)
     if (this.#run !== null) void call(hook, this.#run.signal)
@@ -51,7 +55,10 @@ export class StopHooks {
     return result.finally(() => this.#tasks.delete(controller))
   }
 
-  /** Waits for the tasks. Then aborts those that remain, calls the hooks unless an earlier call has, and waits for both. */
+  /**
+   * Waits for the tasks. Then aborts those that remain, calls the hooks unless an earlier call has, and waits
+   * for both.
+   */
   async run(budget: StopBudget): Promise<void> {
     if (budget('hooks') === 0 || !this.#lifecycle.isServing) return
     const { clock } = this.#options

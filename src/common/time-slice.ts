@@ -1,8 +1,9 @@
 import { type Clock, timeSliceMs } from './clock.ts'
 
 /**
- * Limits the time that several tasks together spend in one turn of the event loop. Promises alone never let timers and I/O
- * run, so a thousand watchers that each read a batch of events would otherwise delay the heartbeats.
+ * Limits the time that several tasks together spend in one turn of the event loop. Promises alone never let
+ * timers and I/O run, so a thousand watchers that each read a batch of events would otherwise delay the
+ * heartbeats.
  */
 export class TimeSlice {
   /** `null` until the machines have a node. There is no limit until then. */

@@ -6,7 +6,9 @@ export interface VersionRange {
   readonly version: number
 }
 
-/** An activation passes through every version below its own, so a date as the number would block all members. */
+/**
+ * An activation passes through every version below its own, so a date as the number would block all members.
+ */
 const maxVersion = 10_000
 
 const numberingFix = 'Versions are consecutive, and the first migration has the number 2'

@@ -55,7 +55,9 @@ export function unknownOutcomeError(what: string, cancellation: Cancellation): E
 
 const errorsByCancellation = new WeakMap<Cancellation, Map<string, Error>>()
 
-/** One abort or stop may cancel a whole backlog, and creating an error per request would block for seconds. */
+/**
+ * One abort or stop may cancel a whole backlog, and creating an error per request would block for seconds.
+ */
 function sharedError(cancellation: Cancellation, problem: string, create: () => Error): Error {
   const errors = errorsByCancellation.get(cancellation) ?? new Map<string, Error>()
   const error = errors.get(problem) ?? create()
@@ -67,7 +69,10 @@ export function abortCancellation(signal: AbortSignal): Cancellation {
   return { reason: 'aborted', message: 'the signal was aborted', cause: signal.reason }
 }
 
-/** Cancels requests when they time out or their signal is aborted. Deadlines are polled, which saves a timer per request. */
+/**
+ * Cancels requests when they time out or their signal is aborted. Deadlines are polled, which saves a timer
+ * per request.
+ */
 export class Waiters {
   readonly #waiters = new LinkedList<Waiter>()
   /** One listener per signal, because many requests may share a signal and Node warns above ten listeners. */

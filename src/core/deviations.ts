@@ -1,11 +1,13 @@
 /**
  * The deliberate deviations from etcd/raft that change the output of a comparison script (ADR 0009).
  *
- * Applications always run with all of them enabled. Only tests disable them, mainly through {@link etcdCompat}, so that the
- * remaining behavior can be compared with etcd/raft message by message. Nothing here is exported from the package.
+ * Applications always run with all of them enabled. Only tests disable them, mainly through
+ * {@link etcdCompat}, so that the remaining behavior can be compared with etcd/raft message by message.
+ * Nothing here is exported from the package.
  *
  * Each deviation names the test of its behavior, relative to test/core. It also has a script in
- * test/datadriven/etcd/interaction/deviations that shows what etcd/raft does instead, except for `readerCompletesQuorum`, because the scripts have no command that reads.
+ * test/datadriven/etcd/interaction/deviations that shows what etcd/raft does instead, except for
+ * `readerCompletesQuorum`, because the scripts have no command that reads.
  */
 
 /** The default: every deviation is enabled. */
@@ -17,14 +19,15 @@ export const allDeviations = {
    */
   replicationSessions: true,
   /**
-   * Safety. A follower that extends the leader's lease persists its term first and grants no vote until the lease
-   * expires (ADR 0006).
+   * Safety. A follower that extends the leader's lease persists its term first and grants no vote until the
+   * lease expires (ADR 0006).
    *
    * Test: features/read-index-lease.test.ts
    */
   followerLease: true,
   /**
-   * Safety. With asynchronous writes, a candidate requests votes only once its term and log are durable (ADR 0008).
+   * Safety. With asynchronous writes, a candidate requests votes only once its term and log are durable (ADR
+   * 0008).
    *
    * Test: features/async-storage.test.ts
    */
@@ -37,15 +40,15 @@ export const allDeviations = {
    */
   durableSnapshot: true,
   /**
-   * Liveness. The commit index is synced before a configuration change is applied, so a restart cannot bring back a
-   * removed voter (ADR 0004).
+   * Liveness. The commit index is synced before a configuration change is applied, so a restart cannot bring
+   * back a removed voter (ADR 0004).
    *
    * Test: features/durable-membership.test.ts
    */
   durableConfChange: true,
   /**
-   * Liveness. A removed leader keeps replicating, and steps down only after the remaining voters know of its removal
-   * (ADR 0004). etcd/raft steps down immediately.
+   * Liveness. A removed leader keeps replicating, and steps down only after the remaining voters know of its
+   * removal (ADR 0004). etcd/raft steps down immediately.
    *
    * Test: features/step-down-on-removal.test.ts
    */
@@ -70,42 +73,44 @@ export const allDeviations = {
    */
   forgetLeaderOnTimeout: true,
   /**
-   * Liveness. Appends, heartbeats and vote requests with a stale term receive a response with the current term
-   * (figure 2). etcd/raft ignores MsgVote, and also the others unless `preVote` or `checkQuorum` is set.
+   * Liveness. Appends, heartbeats and vote requests with a stale term receive a response with the current
+   * term (figure 2). etcd/raft ignores MsgVote, and also the others unless `preVote` or `checkQuorum` is set.
    *
    * Test: raft/step.test.ts
    */
   respondToStaleTerm: true,
   /**
-   * Liveness. A dropped proposal to leave a joint configuration is retried every election timeout. etcd/raft retries
-   * only when another entry is applied.
+   * Liveness. A dropped proposal to leave a joint configuration is retried every election timeout. etcd/raft
+   * retries only when another entry is applied.
    *
    * Test: raft/tick.test.ts
    */
   retryAutoLeave: true,
   /**
-   * Liveness. A leadership transfer has its own timer, so repeated transfers cannot postpone the quorum check.
+   * Liveness. A leadership transfer has its own timer, so repeated transfers cannot postpone the quorum
+   * check.
    *
    * Test: raft/transfer.test.ts
    */
   separateTransferTimer: true,
   /**
-   * Liveness. The leader repeats MsgTimeoutNow whenever the target of a transfer responds to a heartbeat, and the target
-   * repeats its vote requests every heartbeat interval. etcd/raft sends each once, so if one is lost or the target cannot
-   * campaign yet, the cluster drops proposals for an election timeout.
+   * Liveness. The leader repeats MsgTimeoutNow whenever the target of a transfer responds to a heartbeat, and
+   * the target repeats its vote requests every heartbeat interval. etcd/raft sends each once, so if one is
+   * lost or the target cannot campaign yet, the cluster drops proposals for an election timeout.
    *
    * Test: features/transfer.test.ts
    */
   repeatTransferMessages: true,
   /**
-   * Liveness. A probe that is repeated after a heartbeat response has no entries. etcd/raft sends them again each time,
-   * which is faster than a slow link can carry them.
+   * Liveness. A probe that is repeated after a heartbeat response has no entries. etcd/raft sends them again
+   * each time, which is faster than a slow link can carry them.
    *
    * Test: raft/replication.test.ts
    */
   emptyRepeatedProbe: true,
   /**
-   * Performance. An asynchronous write that only advances the commit index needs no fsync, even if it has responses for peers.
+   * Performance. An asynchronous write that only advances the commit index needs no fsync, even if it has
+   * responses for peers.
    *
    * Test: ready.test.ts
    */
@@ -136,7 +141,10 @@ export function onlyDeviations(enabled: readonly string[]): object {
   return { [optionKey]: Object.fromEntries(entries) as Deviations }
 }
 
-/** Returns an object to spread into `RaftOptions` that has the deviations of the options `base`, except for `changes`. */
+/**
+ * Returns an object to spread into `RaftOptions` that has the deviations of the options `base`, except for
+ * `changes`.
+ */
 export function withDeviations(changes: Partial<Deviations>, base: object = {}): object {
   return { [optionKey]: { ...deviationsOf(base), ...changes } }
 }

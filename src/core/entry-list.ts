@@ -2,8 +2,8 @@ import { countWithin } from './entry-size.ts'
 import type { ByteCount, Entry, LogIndex } from './types.ts'
 
 /**
- * A contiguous range of log entries in memory. Appending and truncating at either end take amortized O(1) time per
- * entry. Freed slots are reused, which avoids regrowing the array for every Ready.
+ * A contiguous range of log entries in memory. Appending and truncating at either end take amortized O(1)
+ * time per entry. Freed slots are reused, which avoids regrowing the array for every Ready.
  */
 export class EntryList {
   /** Slots outside the log range `[#first, #next)` are empty. */
@@ -40,7 +40,9 @@ export class EntryList {
     return index < this.#first ? undefined : this.#slots[index - this.#base]
   }
 
-  /** Returns entries `[lo, hi)`, limited to `maxSize` bytes but at least one. The range must be in the list. */
+  /**
+   * Returns entries `[lo, hi)`, limited to `maxSize` bytes but at least one. The range must be in the list.
+   */
   slice(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): Entry[] {
     const slots = this.#slots as Entry[]
     const from = lo - this.#base

@@ -1,6 +1,6 @@
 /**
- * Entry sizes. Memory limits count the payload. Message limits count the raftpb encoding, so that batches split at the
- * same points as in etcd/raft.
+ * Entry sizes. Memory limits count the payload. Message limits count the raftpb encoding, so that batches
+ * split at the same points as in etcd/raft.
  */
 
 import type { ProposedEntry } from './messages.ts'
@@ -38,8 +38,8 @@ export function entriesSize(entries: readonly Entry[]): ByteCount {
 }
 
 /**
- * Returns how many leading entries of `[from, to)` fit in `maxSize` bytes. The first entry always counts, so that an
- * oversized entry cannot block progress.
+ * Returns how many leading entries of `[from, to)` fit in `maxSize` bytes. The first entry always counts, so
+ * that an oversized entry cannot block progress.
  */
 export function countWithin(
   entries: readonly Entry[],

@@ -1,6 +1,6 @@
 /**
- * The base error class, the core's errors, and assertions. Expected outcomes, such as a proposal without a leader or
- * a read of a compacted index, are return values instead.
+ * The base error class, the core's errors, and assertions. Expected outcomes, such as a proposal without a
+ * leader or a read of a compacted index, are return values instead.
  */
 
 import type { LogIndex } from './types.ts'
@@ -61,8 +61,8 @@ export type RaftErrorCode =
 export const redacted: unique symbol = Symbol('redacted')
 
 /**
- * The base class of this library's errors. `instanceof` also recognizes errors from another copy of the package, such as
- * its CommonJS build.
+ * The base class of this library's errors. `instanceof` also recognizes errors from another copy of the
+ * package, such as its CommonJS build.
  */
 export class RaftError extends Error {
   static override readonly name: string = 'RaftError'
@@ -100,8 +100,8 @@ export class RaftError extends Error {
    */
   declare readonly method?: string
 
-  // The published declarations have only this signature, which no argument satisfies. Without it, every subclass would appear
-  // to have the constructor of `Error`.
+  // The published declarations have only this signature, which no argument satisfies. Without it, every
+  // subclass would appear to have the constructor of `Error`.
   /**
    * Only quorate creates these errors, except for `CommandRejectedError`.
    * @hidden
@@ -155,8 +155,8 @@ export class UsageError extends RaftError {
 }
 
 /**
- * A message was rejected and had no effect. `ERR_UNKNOWN_PEER` is normal for a late response from a removed member.
- * `ERR_INVALID_MESSAGE` and `ERR_LOCAL_MESSAGE` indicate a faulty peer or transport.
+ * A message was rejected and had no effect. `ERR_UNKNOWN_PEER` is normal for a late response from a removed
+ * member. `ERR_INVALID_MESSAGE` and `ERR_LOCAL_MESSAGE` indicate a faulty peer or transport.
  */
 export class MessageError extends RaftError {
   static override readonly name = 'MessageError'
@@ -203,12 +203,16 @@ export class ReadyMisuseError extends RaftError {
 }
 
 /**
- * Fatal: this node has lost data that it had stored durably (`ERR_LOG_LOST`). Its votes and acknowledgments can no longer be
- * trusted, so it must not take part under the same id (thesis §3.8). A `RaftNode` with a `name` takes a new id instead.
+ * Fatal: this node has lost data that it had stored durably (`ERR_LOG_LOST`). Its votes and acknowledgments
+ * can no longer be trusted, so it must not take part under the same id (thesis §3.8). A `RaftNode` with a
+ * `name` takes a new id instead.
  */
 export class LogLostError extends RaftError {
   static override readonly name = 'LogLostError'
-  /** The index up to which the node had acknowledged entries, or `null` if that is unknown because its storage is empty. */
+  /**
+   * The index up to which the node had acknowledged entries, or `null` if that is unknown because its storage
+   * is empty.
+   */
   declare readonly commit: LogIndex | null
 
   /** @internal */
@@ -223,7 +227,10 @@ export class LogLostError extends RaftError {
   }
 }
 
-/** Fatal: storage threw or violated its contract (`ERR_STORAGE`). The node stops, and later calls rethrow the error. */
+/**
+ * Fatal: storage threw or violated its contract (`ERR_STORAGE`). The node stops, and later calls rethrow the
+ * error.
+ */
 export class StorageError extends RaftError {
   static override readonly name = 'StorageError'
 
@@ -233,7 +240,10 @@ export class StorageError extends RaftError {
   }
 }
 
-/** Fatal: an internal invariant is violated (`ERR_INVARIANT`), by a library bug, mutated data or a throwing callback. */
+/**
+ * Fatal: an internal invariant is violated (`ERR_INVARIANT`), by a library bug, mutated data or a throwing
+ * callback.
+ */
 export class InvariantError extends RaftError {
   static override readonly name = 'InvariantError'
 
@@ -301,7 +311,9 @@ export function describeValue(value: unknown): string {
   return `${type === 'string' ? JSON.stringify(text) : text} (${type})`
 }
 
-/** Returns the message of any thrown value, such as an Error from another realm or a Proxy. It never throws. */
+/**
+ * Returns the message of any thrown value, such as an Error from another realm or a Proxy. It never throws.
+ */
 export function describeCause(cause: unknown): string {
   try {
     const message = (cause as { readonly message?: unknown } | null | undefined)?.message
@@ -334,7 +346,10 @@ function truncate(value: string | number | bigint | boolean): string {
   return text.length > 60 ? `${text.slice(0, 60)}…` : text
 }
 
-/** Throws an {@link InvariantError} unless `condition` holds. Use it for internal assertions, not for input validation. */
+/**
+ * Throws an {@link InvariantError} unless `condition` holds. Use it for internal assertions, not for input
+ * validation.
+ */
 export function invariant(condition: boolean, property: string): asserts condition {
   if (!condition) throw new InvariantError(property)
 }

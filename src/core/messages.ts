@@ -1,4 +1,6 @@
-/** Messages between nodes, and between a node and its storage threads. The names follow etcd/raft and raft-rs. */
+/**
+ * Messages between nodes, and between a node and its storage threads. The names follow etcd/raft and raft-rs.
+ */
 
 import type {
   ConfChangeV1,
@@ -13,8 +15,8 @@ import type {
 } from './types.ts'
 
 /**
- * A value that the follower echoes in its heartbeat response: the leader's read round, or `null` if no round needs
- * confirming (thesis §6.4). Leaders of other implementations send opaque bytes.
+ * A value that the follower echoes in its heartbeat response: the leader's read round, or `null` if no round
+ * needs confirming (thesis §6.4). Leaders of other implementations send opaque bytes.
  */
 export type HeartbeatContext = number | Uint8Array | null
 
@@ -39,9 +41,9 @@ export interface MsgApp {
   readonly to: NodeId
   readonly term: Term
   /**
-   * Identifies one generation of the leader's Progress for this follower. The follower echoes it, so that the leader can
-   * ignore responses from before the follower was removed and re-added in the same term. Peers that do not support
-   * sessions send `null`, which is accepted.
+   * Identifies one generation of the leader's Progress for this follower. The follower echoes it, so that the
+   * leader can ignore responses from before the follower was removed and re-added in the same term. Peers
+   * that do not support sessions send `null`, which is accepted.
    */
   readonly session: number | null
   readonly prevLogIndex: LogIndex
@@ -91,11 +93,19 @@ export interface MsgVote {
   readonly term: Term
   readonly lastLogIndex: LogIndex
   readonly lastLogTerm: Term
-  /** Set for a leadership transfer, so that voters respond despite a live leader (thesis §3.10, thesis §4.2.3). */
+  /**
+   * Set for a leadership transfer, so that voters respond despite a live leader (thesis §3.10, thesis
+   * §4.2.3).
+   */
   readonly transfer: boolean
-  /** The candidate's priority. A voter with an equally up-to-date log and a higher priority rejects the request. */
+  /**
+   * The candidate's priority. A voter with an equally up-to-date log and a higher priority rejects the
+   * request.
+   */
   readonly priority: number
-  /** The sender's last committed entry, or `null` if omitted. A receiver that has the entry commits up to it. */
+  /**
+   * The sender's last committed entry, or `null` if omitted. A receiver that has the entry commits up to it.
+   */
   readonly committed: EntryId | null
 }
 
@@ -110,7 +120,9 @@ export interface MsgVoteResp {
   readonly committed: EntryId | null
 }
 
-/** Pre-vote request for `term`, the sender's term plus one (thesis §9.6). It changes no node's term or vote. */
+/**
+ * Pre-vote request for `term`, the sender's term plus one (thesis §9.6). It changes no node's term or vote.
+ */
 export interface MsgPreVote {
   readonly type: 'MsgPreVote'
   readonly from: NodeId
@@ -167,7 +179,9 @@ export interface MsgSnap {
   readonly snapshot: Snapshot
 }
 
-/** A leadership transfer request forwarded by a follower (thesis §3.10). As in etcd, `from` is the transferee. */
+/**
+ * A leadership transfer request forwarded by a follower (thesis §3.10). As in etcd, `from` is the transferee.
+ */
 export interface MsgTransferLeader {
   readonly type: 'MsgTransferLeader'
   readonly from: NodeId
@@ -243,9 +257,15 @@ export interface MsgStorageAppend {
   readonly hardState: HardState | null
   readonly entries: readonly Entry[]
   readonly snapshot: Snapshot | null
-  /** Whether the write must be synced. If false, at most the commit index changed, but `responses` still wait for all earlier writes. */
+  /**
+   * Whether the write must be synced. If false, at most the commit index changed, but `responses` still wait
+   * for all earlier writes.
+   */
   readonly mustSync: boolean
-  /** Messages to deliver in order after the write: to peers through the transport, and to this node through `step`. */
+  /**
+   * Messages to deliver in order after the write: to peers through the transport, and to this node through
+   * `step`.
+   */
   readonly responses: readonly (PeerMessage | MsgStorageAppendResp)[]
 }
 

@@ -18,9 +18,9 @@ export interface RaftOptions {
   /** The storage from which the node reads its persisted state, such as a `MemStorage`. */
   readonly storage: LogReader
   /**
-   * The last index that the state machine durably applied before a restart. Entries up to it are not returned again.
-   * Must be between the storage's `firstIndex() - 1` and `lastIndex()`. If the stored snapshot has a later
-   * index than the state machine, restore that snapshot first, and pass its index.
+   * The last index that the state machine durably applied before a restart. Entries up to it are not returned
+   * again. Must be between the storage's `firstIndex() - 1` and `lastIndex()`. If the stored snapshot has a
+   * later index than the state machine, restore that snapshot first, and pass its index.
    * @defaultValue the index of the stored snapshot
    */
   readonly applied?: LogIndex | undefined
@@ -36,30 +36,33 @@ export interface RaftOptions {
    */
   readonly heartbeatTick?: number | undefined
   /**
-   * Runs a pre-vote before each election, so that a partitioned node does not disrupt the cluster with a higher term
-   * when it rejoins (thesis §9.6). Use it with `checkQuorum`, so that nodes with a live leader withhold their pre-vote.
+   * Runs a pre-vote before each election, so that a partitioned node does not disrupt the cluster with a
+   * higher term when it rejoins (thesis §9.6). Use it with `checkQuorum`, so that nodes with a live leader
+   * withhold their pre-vote.
    * @defaultValue true
    */
   readonly preVote?: boolean | undefined
   /**
-   * Makes a leader step down after an election timeout without contact with a quorum, and makes nodes with a live
-   * leader ignore vote requests (thesis §4.2.3, thesis §6.2).
+   * Makes a leader step down after an election timeout without contact with a quorum, and makes nodes with a
+   * live leader ignore vote requests (thesis §4.2.3, thesis §6.2).
    * @defaultValue true
    */
   readonly checkQuorum?: boolean | undefined
   /**
    * How the leader confirms `readIndex`.
    * - `safe`: with a round of heartbeats.
-   * - `lease-based`: without messages, if the last acknowledged round is less than `electionTick - 1` ticks old. This
-   *   is correct only if all nodes tick at the same rate: a paused leader's lease never expires (thesis §6.4.1).
+   * - `lease-based`: without messages, if the last acknowledged round is less than `electionTick - 1` ticks
+   *   old. This is correct only if all nodes tick at the same rate: a paused leader's lease never expires
+   *   (thesis §6.4.1).
    *
-   * Leases require `checkQuorum`, and the same `readOnly` and `electionTick` on every node. While you change these in a
-   * running cluster, read with `requireQuorum`, because any node may become the leader.
+   * Leases require `checkQuorum`, and the same `readOnly` and `electionTick` on every node. While you change
+   * these in a running cluster, read with `requireQuorum`, because any node may become the leader.
    * @defaultValue 'safe'
    */
   readonly readOnly?: 'safe' | 'lease-based' | undefined
   /**
-   * Maximum total size of the entries in one MsgApp, in bytes. A larger entry is sent alone, so 0 disables batching.
+   * Maximum total size of the entries in one MsgApp, in bytes. A larger entry is sent alone, so 0 disables
+   * batching.
    * @defaultValue 1 MiB
    */
   readonly maxSizePerMsg?: ByteCount | undefined
@@ -70,8 +73,8 @@ export interface RaftOptions {
    */
   readonly maxCommittedSizePerReady?: ByteCount | undefined
   /**
-   * Maximum total payload of a leader's unapplied proposals, in bytes. At least 1. A proposal that would exceed it
-   * is dropped, unless its payload is empty or no other payload is pending.
+   * Maximum total payload of a leader's unapplied proposals, in bytes. At least 1. A proposal that would
+   * exceed it is dropped, unless its payload is empty or no other payload is pending.
    * @defaultValue Infinity
    */
   readonly maxUncommittedSize?: ByteCount | undefined
@@ -91,14 +94,14 @@ export interface RaftOptions {
    */
   readonly asyncStorageWrites?: boolean | undefined
   /**
-   * Makes followers drop proposals instead of forwarding them to the leader. Set it if the transport can deliver a
-   * message twice, because the leader appends every copy of a forwarded proposal.
+   * Makes followers drop proposals instead of forwarding them to the leader. Set it if the transport can
+   * deliver a message twice, because the leader appends every copy of a forwarded proposal.
    * @defaultValue false
    */
   readonly disableProposalForwarding?: boolean | undefined
   /**
-   * Makes the leader append configuration changes without validating them, for applications that do so themselves.
-   * An invalid change then fails on every node when it is applied.
+   * Makes the leader append configuration changes without validating them, for applications that do so
+   * themselves. An invalid change then fails on every node when it is applied.
    * @defaultValue false
    */
   readonly disableConfChangeValidation?: boolean | undefined
@@ -109,14 +112,15 @@ export interface RaftOptions {
    */
   readonly stepDownOnRemoval?: boolean | undefined
   /**
-   * Election priority, a safe integer. A voter rejects a candidate of lower priority, unless the candidate's log is
-   * more up to date, the voter cannot campaign itself, or the election is a leadership transfer (thesis §3.10).
+   * Election priority, a safe integer. A voter rejects a candidate of lower priority, unless the candidate's
+   * log is more up to date, the voter cannot campaign itself, or the election is a leadership transfer
+   * (thesis §3.10).
    * @defaultValue 0
    */
   readonly priority?: number | undefined
   /**
-   * Source of numbers in `[0, 1)` for election timeouts. Each node needs a different sequence, or split votes can
-   * repeat forever. Values out of range are clamped, and non-numbers count as 0.
+   * Source of numbers in `[0, 1)` for election timeouts. Each node needs a different sequence, or split votes
+   * can repeat forever. Values out of range are clamped, and non-numbers count as 0.
    * @defaultValue a generator seeded with `id`
    */
   readonly random?: Random | undefined
@@ -126,7 +130,8 @@ export interface RaftOptions {
    */
   readonly trace?: Trace | undefined
   /**
-   * Checks the node's invariants after every call, which slows it down. Pass `invariants` from `quorate/testing`.
+   * Checks the node's invariants after every call, which slows it down. Pass `invariants` from
+   * `quorate/testing`.
    * @defaultValue no checks
    */
   readonly invariants?: InvariantCheck | undefined

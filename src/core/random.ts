@@ -1,6 +1,6 @@
 /**
- * The default generator for election timeouts (§5.2). It uses only 32-bit integer arithmetic, so a seed produces the
- * same sequence in every JavaScript engine.
+ * The default generator for election timeouts (§5.2). It uses only 32-bit integer arithmetic, so a seed
+ * produces the same sequence in every JavaScript engine.
  */
 
 import { unexpectedArgumentError } from './errors.ts'

@@ -32,9 +32,9 @@ import { checkBoolean, checkBytes, checkId, copyConfChange } from './validate.ts
 export type ProposeResult =
   | {
       /**
-       * The leader appended the proposal to its log at this index. A batch occupies consecutive indexes starting here.
-       * The proposal succeeds if an entry with this index and term commits. If an entry of another term commits at this
-       * index, the proposal is lost.
+       * The leader appended the proposal to its log at this index. A batch occupies consecutive indexes
+       * starting here. The proposal succeeds if an entry with this index and term commits. If an entry of
+       * another term commits at this index, the proposal is lost.
        */
       readonly index: LogIndex
       readonly term: Term
@@ -43,7 +43,10 @@ export type ProposeResult =
       readonly refused?: undefined
     }
   | {
-      /** ID of the leader to which the proposal was forwarded. There is no response; watch the committed entries for it. */
+      /**
+       * ID of the leader to which the proposal was forwarded. There is no response; watch the committed
+       * entries for it.
+       */
       readonly forwarded: NodeId
       readonly index?: undefined
       readonly term?: undefined
@@ -102,13 +105,13 @@ export type TransferResult =
   | { readonly refused: TransferRefusal; readonly started?: undefined; readonly forwarded?: undefined }
 
 /**
- * A synchronous Raft node that performs no I/O. The caller invokes `tick` at a fixed interval, passes incoming
- * messages to `step`, and processes the work that `ready` returns. See docs/guide/raw-node.md.
+ * A synchronous Raft node that performs no I/O. The caller invokes `tick` at a fixed interval, passes
+ * incoming messages to `step`, and processes the work that `ready` returns. See docs/guide/raw-node.md.
  *
  * A call that throws leaves the node unchanged, unless the error is fatal (`ERR_LOG_LOST`, `ERR_STORAGE`,
- * `ERR_INVARIANT`). A fatal error stops the node, and later calls rethrow it. Methods throw {@link UsageError} for
- * invalid arguments (`ERR_INVALID_ARGUMENT`) and when called from inside `trace`, `random` or a storage method
- * (`ERR_REENTRANT`).
+ * `ERR_INVARIANT`). A fatal error stops the node, and later calls rethrow it. Methods throw
+ * {@link UsageError} for invalid arguments (`ERR_INVALID_ARGUMENT`) and when called from inside `trace`,
+ * `random` or a storage method (`ERR_REENTRANT`).
  *
  * @example
  * ```ts
@@ -167,8 +170,9 @@ export class RawNode {
   }
 
   /**
-   * Appends the initial members of a new cluster to an empty log, one entry for each, as etcd/raft does. Prefer
-   * `bootstrapBatch`, which stores the whole configuration as a snapshot, so that nodes added later receive it at once.
+   * Appends the initial members of a new cluster to an empty log, one entry for each, as etcd/raft does.
+   * Prefer `bootstrapBatch`, which stores the whole configuration as a snapshot, so that nodes added later
+   * receive it at once.
    * @throws UsageError if the storage is not empty or `peers` is empty
    */
   bootstrap(peers: readonly BootstrapPeer[]): void {
@@ -185,8 +189,8 @@ export class RawNode {
   /**
    * Processes a message from a peer or a response from this node's storage threads.
    * @returns the reason if a proposal or read was dropped, otherwise `null`
-   * @throws MessageError if the message is rejected; discard it. `ERR_UNKNOWN_PEER` is normal for a late response
-   * from a removed member. The other codes indicate a bug in the peer or the transport
+   * @throws MessageError if the message is rejected; discard it. `ERR_UNKNOWN_PEER` is normal for a late
+   * response from a removed member. The other codes indicate a bug in the peer or the transport
    * @throws ReadyMisuseError if the message acknowledges a write or an apply that has not happened
    * @throws LogLostError (fatal) if a heartbeat carries a commit index beyond this node's log
    */
@@ -223,9 +227,9 @@ export class RawNode {
 
   /**
    * Proposes a command. A leader appends it, and a follower forwards it to the leader (§8).
-   * @param data - stored by reference; do not modify it afterwards. It must fit in a message of the transport, or it
-   * blocks all later entries. A `Buffer` comes back from a network or a disk as a plain `Uint8Array`, so
-   * decode entries with a `TextDecoder`, not with `toString()`
+   * @param data - stored by reference; do not modify it afterwards. It must fit in a message of the
+   * transport, or it blocks all later entries. A `Buffer` comes back from a network or a disk as a plain
+   * `Uint8Array`, so decode entries with a `TextDecoder`, not with `toString()`
    */
   propose(data: Uint8Array): ProposeResult {
     return this.#run(this.#propose, data)
@@ -265,15 +269,16 @@ export class RawNode {
   /**
    * Applies a committed configuration change. Ignores changes that a snapshot already includes.
    * @returns the new configuration, to be stored with the next snapshot
-   * @throws ConfChangeError if the change is invalid in the current configuration; call `skipConfChange` to continue
+   * @throws ConfChangeError if the change is invalid in the current configuration; call `skipConfChange` to
+   * continue
    */
   applyConfChange(entry: ConfChangeEntry): ConfState {
     return this.#run(() => applyConfChange(this.#raft, this.#cycle.verifier.checkConfChange(entry)))
   }
 
   /**
-   * Skips a committed configuration change. Every node must skip the same changes. The log does not record the skip,
-   * so persist the result with `storage.saveConfState`; otherwise a restart applies the change.
+   * Skips a committed configuration change. Every node must skip the same changes. The log does not record
+   * the skip, so persist the result with `storage.saveConfState`; otherwise a restart applies the change.
    * @returns the unchanged configuration
    */
   skipConfChange(entry: ConfChangeEntry): ConfState {
@@ -290,8 +295,8 @@ export class RawNode {
   }
 
   /**
-   * Returns whether there is work to process. Call it in a loop, because one Ready can produce another. On a leader it
-   * may build pending MsgApps, which updates `status().progress`.
+   * Returns whether there is work to process. Call it in a loop, because one Ready can produce another. On a
+   * leader it may build pending MsgApps, which updates `status().progress`.
    */
   hasReady(): boolean {
     return this.#run(this.#hasReady)
@@ -302,7 +307,8 @@ export class RawNode {
   }
 
   /**
-   * Returns the next batch of work. Without `asyncStorageWrites`, pass it to `advance` before requesting another.
+   * Returns the next batch of work. Without `asyncStorageWrites`, pass it to `advance` before requesting
+   * another.
    * @throws ReadyMisuseError if the previous Ready is still pending
    */
   ready(): Ready {
@@ -328,9 +334,9 @@ export class RawNode {
   }
 
   /**
-   * Requests a linearizable read. When a ReadState with this `context` arrives, wait until its index is applied, then
-   * read. The request can be lost to message loss or a leader change, so retry with a new context after a timeout.
-   * `Ready.droppedReads` reports only reads that were issued on the leader itself.
+   * Requests a linearizable read. When a ReadState with this `context` arrives, wait until its index is
+   * applied, then read. The request can be lost to message loss or a leader change, so retry with a new
+   * context after a timeout. `Ready.droppedReads` reports only reads that were issued on the leader itself.
    * @param context - identifies the read; stored by reference, so do not modify it
    * @param requireQuorum - confirm with a quorum even if the leader holds a lease
    */
@@ -353,8 +359,8 @@ export class RawNode {
   }
 
   /**
-   * Transfers leadership to the voter `target`. A follower forwards the request to the leader. The leader aborts the
-   * transfer after an election timeout.
+   * Transfers leadership to the voter `target`. A follower forwards the request to the leader. The leader
+   * aborts the transfer after an election timeout.
    */
   transferLeadership(target: NodeId): TransferResult {
     return this.#run(() => {
@@ -372,17 +378,19 @@ export class RawNode {
   }
 
   /**
-   * Makes a follower forget its leader, so that it grants votes before the election timeout. Use it when the leader is
-   * known to be down. Has no effect in other roles or with lease reads, where it would violate the lease.
+   * Makes a follower forget its leader, so that it grants votes before the election timeout. Use it when the
+   * leader is known to be down. Has no effect in other roles or with lease reads, where it would violate the
+   * lease.
    */
   forgetLeader(): void {
     this.#run(() => forgetLeader(this.#raft))
   }
 
   /**
-   * Makes a leader give up its read lease until a quorum has acknowledged a later heartbeat. The lease is measured in
-   * ticks, so call this after a period in which the node was not ticked (thesis §6.4.1). Do not run the
-   * missed ticks instead: a follower that runs them after a heartbeat can vote during its leader's lease.
+   * Makes a leader give up its read lease until a quorum has acknowledged a later heartbeat. The lease is
+   * measured in ticks, so call this after a period in which the node was not ticked (thesis §6.4.1). Do not
+   * run the missed ticks instead: a follower that runs them after a heartbeat can vote during its leader's
+   * lease.
    */
   releaseLease(): void {
     this.#run(() => {
@@ -398,7 +406,10 @@ export class RawNode {
     })
   }
 
-  /** Reports the outcome of sending a snapshot to `id`. Call it for every MsgSnap, so that replication can resume. */
+  /**
+   * Reports the outcome of sending a snapshot to `id`. Call it for every MsgSnap, so that replication can
+   * resume.
+   */
   reportSnapshot(id: NodeId, outcome: 'finish' | 'failure'): void {
     this.#run(() => {
       checkId('id', id)
@@ -418,8 +429,8 @@ export class RawNode {
   }
 
   /**
-   * Runs the body of a public method, guarding against reentrancy and use after a fatal error. Hot paths pass a stored function
-   * and its argument, because a closure per call would double the allocation per entry.
+   * Runs the body of a public method, guarding against reentrancy and use after a fatal error. Hot paths pass
+   * a stored function and its argument, because a closure per call would double the allocation per entry.
    */
   #run<T, Argument = undefined>(operation: (argument: Argument) => T, argument?: Argument): T {
     if (this.#fatal !== null) throw this.#fatal

@@ -1,9 +1,9 @@
 /**
- * Enforces the Ready contract. Without these checks, a skipped write or configuration change would go unnoticed until
- * it lost data.
+ * Enforces the Ready contract. Without these checks, a skipped write or configuration change would go
+ * unnoticed until it lost data.
  *
- * If storage still holds the previous state, the caller skipped the write and can recover (ReadyMisuseError). If it
- * holds neither the previous state nor the written one, the storage is faulty (StorageError, fatal).
+ * If storage still holds the previous state, the caller skipped the write and can recover (ReadyMisuseError).
+ * If it holds neither the previous state nor the written one, the storage is faulty (StorageError, fatal).
  */
 
 import { changesOf } from './confchange/changer.ts'
@@ -61,7 +61,9 @@ export class ReadyVerifier {
     this.#pendingSnapshots.push(index)
   }
 
-  /** Checks that `entry` is the next configuration change to apply, or one already applied. Returns a copy. */
+  /**
+   * Checks that `entry` is the next configuration change to apply, or one already applied. Returns a copy.
+   */
   checkConfChange(entry: ConfChangeEntry): ConfChangeEntry {
     const copy = copyCommittedConfChange(entry, this.#raft.log)
     const next = this.#nextConfChange()
@@ -134,7 +136,8 @@ export class ReadyVerifier {
   }
 
   /**
-   * Checks an asynchronous write acknowledgment against storage, ignoring the parts that have been superseded.
+   * Checks an asynchronous write acknowledgment against storage, ignoring the parts that have been
+   * superseded.
    * @returns the acknowledged snapshot if it is installed, otherwise `null`
    */
   checkAppended({ term, lastEntry, snapshot, commit }: MsgStorageAppendResp): Snapshot | null {
@@ -161,8 +164,8 @@ export class ReadyVerifier {
   }
 
   /**
-   * Returns the durable commit index, trusting an acknowledgment only as far as storage confirms it. A premature one
-   * would otherwise release a configuration change that a power loss could undo (ADR 0004).
+   * Returns the durable commit index, trusting an acknowledgment only as far as storage confirms it. A
+   * premature one would otherwise release a configuration change that a power loss could undo (ADR 0004).
    */
   writtenCommit(acknowledged: LogIndex): LogIndex {
     if (acknowledged > this.#writtenCommit) {
@@ -183,7 +186,9 @@ export class ReadyVerifier {
       throw this.#notPersistedError(`the hard state of term ${m.term}`)
   }
 
-  /** Returns the index of the first configuration change that is neither applied nor covered by a snapshot. */
+  /**
+   * Returns the index of the first configuration change that is neither applied nor covered by a snapshot.
+   */
   #nextConfChange(): LogIndex | undefined {
     const pending = this.#pendingConfChanges
     while (pending[0] !== undefined && pending[0] <= this.#raft.appliedConfigIndex) pending.shift()
@@ -202,7 +207,8 @@ export class ReadyVerifier {
   #holdsSnapshot(index: LogIndex): boolean {
     const first = this.#raft.log.storedFirstIndex()
     if (first > index) return true
-    // Before the install, only compaction of applied entries or an earlier snapshot can have moved the first index.
+    // Before the install, only compaction of applied entries or an earlier snapshot can have moved the first
+    // index.
     if (first <= this.#raft.log.applying + 1 || this.#pendingSnapshots.includes(first - 1)) return false
     throw invalidStorageResult('firstIndex()', mismatch, first)
   }
@@ -225,8 +231,8 @@ function isSameHardState(a: HardState | null, b: HardState | null): boolean {
 }
 
 /**
- * Checks `entry` against the committed log and copies it. The application may veto a step by setting its `nodeId`
- * to 0. Any other difference would make this node's configuration diverge from the cluster's.
+ * Checks `entry` against the committed log and copies it. The application may veto a step by setting its
+ * `nodeId` to 0. Any other difference would make this node's configuration diverge from the cluster's.
  */
 function copyCommittedConfChange(entry: ConfChangeEntry, log: RaftLog): ConfChangeEntry {
   const fix = 'Pass the committed entry'

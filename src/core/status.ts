@@ -35,8 +35,9 @@ export interface Status {
   readonly firstIndex: LogIndex
   readonly lastIndex: LogIndex
   /**
-   * The configuration as of the last applied change. Between Readys, store it in a snapshot at `applied`, provided
-   * that `applied >= confIndex`. After a restart, a configuration from `saveConfState` can be ahead of `applied`.
+   * The configuration as of the last applied change. Between Readys, store it in a snapshot at `applied`,
+   * provided that `applied >= confIndex`. After a restart, a configuration from `saveConfState` can be ahead
+   * of `applied`.
    */
   readonly confState: ConfState
   /** The index of the change, snapshot or saved state from which `confState` comes. */

@@ -103,7 +103,10 @@ export type TraceEvent = { readonly node: NodeId; readonly term: Term } & (
   | { readonly type: 'confChangeRefused'; readonly index: LogIndex; readonly reason: ConfChangeRefusal }
   | { readonly type: 'configChanged'; readonly confState: ConfState }
   | { readonly type: 'snapshotSent'; readonly to: NodeId; readonly index: LogIndex }
-  /** `to` runs another implementation, which would reject a snapshot that does not list it. Take a newer snapshot. */
+  /**
+   * `to` runs another implementation, which would reject a snapshot that does not list it. Take a newer
+   * snapshot.
+   */
   | { readonly type: 'snapshotWithheld'; readonly to: NodeId; readonly index: LogIndex }
   /** A snapshot replaced the log. Everything up to `index` is committed. */
   | { readonly type: 'snapshotRestored'; readonly index: LogIndex }

@@ -1,6 +1,7 @@
 /** Raft's data types. Numbers are safe integers in memory and u64 on the wire (ADR 0001). */
 
-// The numeric types are weakly branded: a plain number is assignable to each, but a number of another brand is not.
+// The numeric types are weakly branded: a plain number is assignable to each, but a number of another brand
+// is not.
 declare const brand: unique symbol
 
 /** A period with at most one leader (§5.1). 0 before the first election; a safe integer. */
@@ -27,8 +28,8 @@ export interface EntryNormal {
   readonly term: Term
   readonly index: LogIndex
   /**
-   * The proposed command, stored by reference; do not modify it. `null` marks an empty entry, such as the no-op
-   * that starts a leader's term (§8). State machines skip empty entries.
+   * The proposed command, stored by reference; do not modify it. `null` marks an empty entry, such as the
+   * no-op that starts a leader's term (§8). State machines skip empty entries.
    */
   readonly data: Uint8Array | null
 }
@@ -59,7 +60,9 @@ export type ConfChangeEntry = EntryConfChange | EntryConfChangeV2
 /** The operation on a node. `UpdateNode` leaves the configuration unchanged and only replicates a context. */
 export type ConfChangeType = 'AddNode' | 'RemoveNode' | 'UpdateNode' | 'AddLearnerNode'
 
-/** One step of a {@link ConfChangeV2}. The application can veto a step at apply time by setting `nodeId` to 0. */
+/**
+ * One step of a {@link ConfChangeV2}. The application can veto a step at apply time by setting `nodeId` to 0.
+ */
 export interface ConfChangeSingle {
   readonly type: ConfChangeType
   readonly nodeId: NodeId
@@ -125,8 +128,8 @@ export interface HardState {
   /** The candidate that this node voted for in `term`, if any. */
   readonly vote: NodeId | null
   /**
-   * The commit index. A crash may lose a commit-only update, but must not lose one written together with entries:
-   * configuration changes rely on that (ADR 0004).
+   * The commit index. A crash may lose a commit-only update, but must not lose one written together with
+   * entries: configuration changes rely on that (ADR 0004).
    */
   readonly commit: LogIndex
 }

@@ -1,6 +1,6 @@
 /**
- * Validates every message before it reaches the protocol. Rejecting a message leaves the node unchanged, and the
- * protocol code can assume that its input is well formed.
+ * Validates every message before it reaches the protocol. Rejecting a message leaves the node unchanged, and
+ * the protocol code can assume that its input is well formed.
  */
 
 import { isMember } from './conf-state.ts'
@@ -42,7 +42,9 @@ const localType = /^Msg(Hup|Beat|CheckQuorum|Unreachable|SnapStatus|ForgetLeader
 const senderAdvice = 'Check the sending node'
 const storageAdvice = 'Step the storage responses unmodified'
 
-/** Throws {@link MessageError} unless a correct peer or this node's storage threads could have sent `value`. */
+/**
+ * Throws {@link MessageError} unless a correct peer or this node's storage threads could have sent `value`.
+ */
 export function checkMessage(raft: Raft, value: unknown): asserts value is Message {
   if (!isObject(value)) throw invalidMessage('a message to be an object', value)
   const m = value as Message
@@ -152,8 +154,8 @@ function checkNotFromSelf(raft: Raft, m: Omit<Header, 'term'>): void {
 }
 
 /**
- * Validates a response's header. Responses must come from members. Requests need not, because this node may not yet
- * know that the sender has joined (thesis §4.2.2).
+ * Validates a response's header. Responses must come from members. Requests need not, because this node may
+ * not yet know that the sender has joined (thesis §4.2.2).
  */
 function checkResponse(raft: Raft, m: Header): void {
   checkAddressing(raft, m)
@@ -171,7 +173,10 @@ function checkResponse(raft: Raft, m: Header): void {
     )
 }
 
-/** Validates a self-addressed response. These pass through `step` only with asynchronous writes, even after removal. */
+/**
+ * Validates a self-addressed response. These pass through `step` only with asynchronous writes, even after
+ * removal.
+ */
 function checkOwnResponse(raft: Raft, m: Header & { readonly reject?: unknown }): void {
   const isExpectedType = m.type === 'MsgAppResp' || m.type === 'MsgVoteResp' || m.type === 'MsgPreVoteResp'
   // A granted pre-vote carries the proposed term.
@@ -300,7 +305,9 @@ function checkSnapshot(m: MsgSnap): void {
     throw invalidField(m, 'snapshot', 'a snapshot with at least one voter', confState)
 }
 
-/** Accepts storage responses only from this node's threads. A forged one would discard unpersisted entries. */
+/**
+ * Accepts storage responses only from this node's threads. A forged one would discard unpersisted entries.
+ */
 function checkStorageResponse(raft: Raft, m: StorageResponse): void {
   const thread = m.type === 'MsgStorageAppendResp' ? 'AppendThread' : 'ApplyThread'
   if (m.from !== thread || m.to !== raft.id || !raft.options.asyncStorageWrites)

@@ -193,7 +193,8 @@ function validateConfChangeSingle(value: unknown): string | null {
   const single = value as { type?: unknown; nodeId?: unknown } | null | undefined
   if (!changeTypes.has(single?.type))
     return 'a type is not one of AddNode, RemoveNode, UpdateNode, AddLearnerNode'
-  // The application sets nodeId to 0 to skip a step when it applies the change. copyConfChange rejects 0 in proposals.
+  // The application sets nodeId to 0 to skip a step when it applies the change. copyConfChange rejects 0 in
+  // proposals.
   return isUint(single?.nodeId) ? null : 'a nodeId is not a safe integer >= 0'
 }
 
@@ -207,8 +208,8 @@ type WithDefaults<Options, Defaults> = {
 /**
  * Returns a copy of `options` in which missing and `undefined` values are replaced by their defaults.
  * @param defaults - returns a new object that lists every option, with `undefined` for the required ones
- * @throws OptionsError for an unknown option, `null` for an optional one, or a value of the wrong type where the
- * default is a boolean or a function
+ * @throws OptionsError for an unknown option, `null` for an optional one, or a value of the wrong type where
+ * the default is a boolean or a function
  */
 export function withDefaults<
   Options extends object,
@@ -353,7 +354,8 @@ export function frozenConfChange(change: ConfChange): ConfChange {
 }
 
 /**
- * Returns the size of an entry's raftpb encoding, in bytes. This size counts toward `maxSize` and `maxSizePerMsg`.
+ * Returns the size of an entry's raftpb encoding, in bytes. This size counts toward `maxSize` and
+ * `maxSizePerMsg`.
  * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `entry` is malformed
  * @example
  * ```ts

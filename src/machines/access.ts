@@ -1,4 +1,7 @@
-/** Gives the `quorate` command and clients access to the machines of a member, by their names and without their types. */
+/**
+ * Gives the `quorate` command and clients access to the machines of a member, by their names and without
+ * their types.
+ */
 
 import { RefusedError } from '../common/errors.ts'
 import type { TimeSlice } from '../common/time-slice.ts'
@@ -40,7 +43,8 @@ export class MachineAccess {
   }
 
   /**
-   * Runs a command or a query as the application would, so the schemas validate its arguments. It bypasses the machine's `client`.
+   * Runs a command or a query as the application would, so the schemas validate its arguments. It bypasses
+   * the machine's `client`.
    * @throws UsageError if there is no such machine, or if it has no such method of the given type
    */
   call(
@@ -60,7 +64,8 @@ export class MachineAccess {
   }
 
   /**
-   * A client may run a later release than its member, so a call that the member does not know can succeed after the rollout.
+   * A client may run a later release than its member, so a call that the member does not know can succeed
+   * after the rollout.
    * @throws RefusedError unless the member has the machine, and the command or query if one is given
    */
   assertDefined(member: string, name: unknown, method: unknown): void {
@@ -75,8 +80,10 @@ export class MachineAccess {
   }
 
   /**
-   * Compares a client's definition of a machine with this member's, whose queries and events the client would use.
-   * @throws RefusedError if this release no longer handles the client, or if the data is too old for the client
+   * Compares a client's definition of a machine with this member's, whose queries and events the client would
+   * use.
+   * @throws RefusedError if this release no longer handles the client, or if the data is too old for the
+   * client
    */
   assertServes(name: unknown, client: VersionRange): void {
     const instance = this.find(name)

@@ -56,8 +56,8 @@ export class MachineSet
   /** The machines of this release, in the order of their names. */
   protected readonly instances: Map<string, Instance> = new Map()
   /**
-   * Also has the machines that only another release defines. If this member dropped their data, they would be lost for all
-   * members once it leads and sends its snapshot.
+   * Also has the machines that only another release defines. If this member dropped their data, they would be
+   * lost for all members once it leads and sends its snapshot.
    */
   protected readonly allInstances: Map<string, Instance> = new Map()
   protected readonly upgrade: MachineUpgrade
@@ -104,7 +104,8 @@ export class MachineSet
     const clients = {}
     for (const instance of this.instances.values()) {
       const { name, machine } = instance
-      // The node is running by now, so an exception in the `client` function must reach its first user and not fail the start.
+      // The node is running by now, so an exception in the `client` function must reach its first user and
+      // not fail the start.
       const get = once(() => {
         const client = createClient(
           name,
@@ -140,7 +141,10 @@ export class MachineSet
     })
   }
 
-  /** Only validates the call. The leader compares versions, because it knows the data on which a command would run. */
+  /**
+   * Only validates the call. The leader compares versions, because it knows the data on which a command would
+   * run.
+   */
   commandVersion(call: MachineCall): number {
     if (Array.isArray(call) && (call.length === 0 || (call.length === 1 && this.allInstances.has(call[0]))))
       return 1
@@ -148,7 +152,9 @@ export class MachineSet
     return 1
   }
 
-  /** Evaluates a command and applies its effect, without limits. A node does not call it, but a unit test may. */
+  /**
+   * Evaluates a command and applies its effect, without limits. A node does not call it, but a unit test may.
+   */
   apply(call: MachineCall, context: ApplyContext): unknown {
     // Without a node, there are no members that could confirm the version.
     this.upgrade.require(context.version)
@@ -166,8 +172,8 @@ export class MachineSet
   }
 
   /**
-   * Follows the version in effect, which may also decrease. The leader then converts the data of each machine in steps, which are
-   * effects like those of commands.
+   * Follows the version in effect, which may also decrease. The leader then converts the data of each machine
+   * in steps, which are effects like those of commands.
    */
   migrate({ version, term }: VersionContext & Partial<ApplyContext>): void {
     this.upgrade.setActiveVersion(version, term)
@@ -271,7 +277,9 @@ export class MachineSet
     return instance
   }
 
-  /** Returns the machines that have data. They are the same on all replicas, whichever release each one runs. */
+  /**
+   * Returns the machines that have data. They are the same on all replicas, whichever release each one runs.
+   */
   #written(): [string, Instance][] {
     return [...this.allInstances].filter(([, { store }]) => storedVersion(store) > 0).sort(byName)
   }

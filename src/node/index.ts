@@ -1,6 +1,7 @@
 /**
- * {@link RaftNode} runs a cluster member on any storage and transport, in Node.js and browsers. It drives a `RawNode`,
- * and replicates a {@link StateMachine}. For a member on the included log and TCP, use `openNode` from `quorate/node`.
+ * {@link RaftNode} runs a cluster member on any storage and transport, in Node.js and browsers. It drives a
+ * `RawNode`, and replicates a {@link StateMachine}. For a member on the included log and TCP, use `openNode`
+ * from `quorate/node`.
  *
  * @example
  * ```ts

@@ -1,8 +1,9 @@
 /**
  * Checks the certificate of an operator against the revocations.
  *
- * The transport refuses the names that this member knows to be revoked. That is not enough, because a member that is new,
- * behind or cut off has not applied the latest revocations, and would forward a change to the leader in its own name.
+ * The transport refuses the names that this member knows to be revoked. That is not enough, because a member
+ * that is new, behind or cut off has not applied the latest revocations, and would forward a change to the
+ * leader in its own name.
  */
 
 import { RefusedError } from '../common/errors.ts'
@@ -12,14 +13,17 @@ import type { StartedNode } from '../node/operations/start.ts'
 import { revokedError } from '../transport/tcp/errors.ts'
 
 /**
- * - `quorum`: a change or a consistent backup. It is checked against all revocations that were committed before it arrived.
+ * - `quorum`: a change or a consistent backup. It is checked against all revocations that were committed
+ *   before it arrived.
  * - `local`: a local backup. It must work without a quorum, so it is checked against this member's list.
- * - `query`: like `local`, but a node without a cluster also responds. It has no data, and its operator needs its status.
+ * - `query`: like `local`, but a node without a cluster also responds. It has no data, and its operator needs
+ *   its status.
  */
 export type Access = 'quorum' | 'local' | 'query'
 
 /**
- * @param names - The names in the caller's certificate. Without certificates there are none, and nothing can be revoked.
+ * @param names - The names in the caller's certificate. Without certificates there are none, and nothing can
+ * be revoked.
  * @throws TransportError (`ERR_TRANSPORT_HANDSHAKE`) if one of the names is revoked
  * @throws RefusedError if this member cannot tell
  */

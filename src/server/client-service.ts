@@ -47,7 +47,10 @@ const maxHeaderLength = 2 ** 20
 const maxArguments = 256
 /** Applies to requests and results. At three bytes per character, such a value still fits into a frame. */
 const maxValueLength = 16 * 2 ** 20
-/** Above this, the member neither runs requests nor sends the results of queries. The client repeats them once it has caught up. */
+/**
+ * Above this, the member neither runs requests nor sends the results of queries. The client repeats them once
+ * it has caught up.
+ */
 const maxQueuedBytes = 2 ** 20
 const statusIntervalMs = 500
 
@@ -100,8 +103,8 @@ export class ClientConnection implements ChannelListener {
   }
 
   /**
-   * Every request with an id gets a response. If an invalid one closed the connection, the client would repeat it on each
-   * member in turn, and its other calls would fail too.
+   * Every request with an id gets a response. If an invalid one closed the connection, the client would
+   * repeat it on each member in turn, and its other calls would fail too.
    * @throws if the client has been revoked, or the message has no id
    */
   #receive(message: string): void {
@@ -197,7 +200,8 @@ export class ClientConnection implements ChannelListener {
         const { history } = machines.find(call[0])
         return machines.node.barrier({ signal, timeoutMs }).then(() => history.positionOf(history.last))
       }
-      // The client waits for a migration itself. Here the call would use up the limits of the connection and of the session.
+      // The client waits for a migration itself. Here the call would use up the limits of the connection and
+      // of the session.
       case 'query':
         this.#checkCall(request, call)
         return machines.call('queries', call, { signal, timeoutMs, consistency }, { failsIfMigrating: true })
@@ -236,15 +240,17 @@ export class ClientConnection implements ChannelListener {
   }
 
   /**
-   * After the barrier, this member has applied everything that the client has seen on other members. Otherwise a `local` query
-   * after a failover could miss the client's own writes, and a job would repeat a slot that it has recorded.
+   * After the barrier, this member has applied everything that the client has seen on other members.
+   * Otherwise a `local` query after a failover could miss the client's own writes, and a job would repeat a
+   * slot that it has recorded.
    */
   async #open(signal: AbortSignal): Promise<MemberStatus> {
     const { machines, node, config } = this.#member
     this.#state = 'opening'
     this.#pushStatus()
     for (;;) {
-      // A refusal would end the connection, and all waiting clients would repeat their handshakes throughout the split.
+      // A refusal would end the connection, and all waiting clients would repeat their handshakes throughout
+      // the split.
       if (node.health() !== 'split') await machines.node.barrier({ signal, timeoutMs: Infinity })
       if (node.health() === 'ready') break
       await new Promise<void>((resolve) => config.clock.setTimer(statusIntervalMs, resolve))
@@ -284,7 +290,9 @@ export class ClientConnection implements ChannelListener {
   }
 }
 
-/** On a slow link, a client's large results must not cost it its leases, whose renewal may need a new session. */
+/**
+ * On a slow link, a client's large results must not cost it its leases, whose renewal may need a new session.
+ */
 function isUrgent(request: Request): boolean {
   const kind = kindOf(request)
   return kind === 'urgent' || kind === 'session'

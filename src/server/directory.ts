@@ -11,16 +11,18 @@ import { checkCluster, checkName } from '../transport/tcp/options.ts'
 
 /** Identifies a member and its data. */
 export interface DirectoryOptions {
-  /** The member's name, such as a pod name: 1 to 128 letters, digits, `.`, `_` or `-`. Unique in the cluster. */
+  /**
+   * The member's name, such as a pod name: 1 to 128 letters, digits, `.`, `_` or `-`. Unique in the cluster.
+   */
   readonly name: string
   /**
-   * The member's data directory. The log and the snapshots are stored in its subdirectory `raft`, so the application
-   * can keep its own files here too.
+   * The member's data directory. The log and the snapshots are stored in its subdirectory `raft`, so the
+   * application can keep its own files here too.
    */
   readonly directory: string
   /**
-   * The cluster's name: 1 to 64 letters, digits, `.`, `_` or `-`. Connections and directories of other clusters are
-   * rejected.
+   * The cluster's name: 1 to 64 letters, digits, `.`, `_` or `-`. Connections and directories of other
+   * clusters are rejected.
    * @defaultValue `'quorate'`
    */
   readonly cluster?: string | undefined

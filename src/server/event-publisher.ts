@@ -1,6 +1,6 @@
 /**
- * Pushes events to the watchers of one client. They share one window, so that events cannot fill the connection and delay
- * the responses to calls. Events that do not fit stay in the history of their machine.
+ * Pushes events to the watchers of one client. They share one window, so that events cannot fill the
+ * connection and delay the responses to calls. Events that do not fit stay in the history of their machine.
  */
 
 import {
@@ -86,7 +86,10 @@ export class EventPublisher {
     if (!this.#isPublishing) void this.#publish()
   }
 
-  /** Without this, the position of a quiet watcher would leave the history, and it could not continue on another member. */
+  /**
+   * Without this, the position of a quiet watcher would leave the history, and it could not continue on
+   * another member.
+   */
   reportProgress(): void {
     if (this.#cursors.size === 0) return
     const progress = JSON.stringify({

@@ -4,9 +4,9 @@ import { getHeapStatistics } from 'node:v8'
 import { resourceLimits } from 'node:worker_threads'
 
 /**
- * A member that receives a snapshot holds its data and its histories twice. If the snapshot was taken during a migration, it
- * holds the data three times. These copies get half of the room. The rest is for the application and for fragmentation:
- * only two rows of 90 KB fit into a V8 page of 256 KiB.
+ * A member that receives a snapshot holds its data and its histories twice. If the snapshot was taken during
+ * a migration, it holds the data three times. These copies get half of the room. The rest is for the
+ * application and for fragmentation: only two rows of 90 KB fit into a V8 page of 256 KiB.
  */
 export function defaultMaxDataBytes(maxHistoryBytes: number): number {
   const heapBytes = oldGenerationBytes()
@@ -15,8 +15,9 @@ export function defaultMaxDataBytes(maxHistoryBytes: number): number {
 }
 
 /**
- * Only the old generation holds lasting data, and V8 reports only the sum of both generations. By default, the young one has
- * less than a tenth. It does not shrink with `--max-old-space-size`, however: with 64 MiB, Node.js 24 reports up to 256 MiB.
+ * Only the old generation holds lasting data, and V8 reports only the sum of both generations. By default,
+ * the young one has less than a tenth. It does not shrink with `--max-old-space-size`, however: with 64 MiB,
+ * Node.js 24 reports up to 256 MiB.
  */
 function oldGenerationBytes(): number {
   const total = getHeapStatistics().heap_size_limit

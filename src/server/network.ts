@@ -18,50 +18,55 @@ import {
 import type { TcpOptions } from '../transport/tcp/options.ts'
 import type { TlsFiles } from '../transport/tcp/tls-files.ts'
 
-/** How a member reaches its peers. Addresses have the form `host:port`, such as `app-0.app:7100` or `[::1]:7100`. */
+/**
+ * How a member reaches its peers. Addresses have the form `host:port`, such as `app-0.app:7100` or
+ * `[::1]:7100`.
+ */
 export interface NetworkOptions {
   /**
    * The address to listen on. Use `0.0.0.0:7100` for all interfaces.
-   * @defaultValue the advertised address. If that has a host name other than `localhost`, its port on all interfaces, except
-   * with `insecure`. A free port on 127.0.0.1 for a node without `members` and `join`
+   * @defaultValue the advertised address. If that has a host name other than `localhost`, its port on all
+   * interfaces, except with `insecure`. A free port on 127.0.0.1 for a node without `members` and `join`
    */
   readonly listen?: string | undefined
   /**
-   * The address at which the other members reach this one. If it differs from the previous start, the member updates it
-   * in the cluster.
-   * @defaultValue `members[name]`, or else `listen`. If that stands for all interfaces, the IP address from which this
-   * machine reaches its peers
+   * The address at which the other members reach this one. If it differs from the previous start, the member
+   * updates it in the cluster.
+   * @defaultValue `members[name]`, or else `listen`. If that stands for all interfaces, the IP address from
+   * which this machine reaches its peers
    */
   readonly advertise?: string | undefined
   /**
-   * The initial members of a new cluster, as addresses by name. Pass the same value to all of them, at every start. The
-   * cluster forms once all of them are running. A node that is not listed, or has lost its directory, joins through
-   * these addresses.
+   * The initial members of a new cluster, as addresses by name. Pass the same value to all of them, at every
+   * start. The cluster forms once all of them are running. A node that is not listed, or has lost its
+   * directory, joins through these addresses.
    */
   readonly members?: Readonly<Record<string, string>> | undefined
   /**
-   * Addresses of running members, of which one must be reachable at the first start. A DNS name stands for all its
-   * addresses. Without this option and `members`, a new node bootstraps a cluster of its own.
+   * Addresses of running members, of which one must be reachable at the first start. A DNS name stands for
+   * all its addresses. Without this option and `members`, a new node bootstraps a cluster of its own.
    */
   readonly join?: readonly string[] | undefined
   /**
-   * A random string of at least 16 characters that all members share. It authenticates and encrypts their connections.
-   * Non-loopback addresses require this option, `tls` or `insecure`.
+   * A random string of at least 16 characters that all members share. It authenticates and encrypts their
+   * connections. Non-loopback addresses require this option, `tls` or `insecure`.
    *
-   * With a list of up to four secrets, two members can connect if they have any in common. To change the secret, do one rolling
-   * restart with `[oldSecret, newSecret]`, and then another with `newSecret`.
+   * With a list of up to four secrets, two members can connect if they have any in common. To change the
+   * secret, do one rolling restart with `[oldSecret, newSecret]`, and then another with `newSecret`.
    */
   readonly secret?: string | readonly string[] | undefined
   /** The files for mutual TLS, as an alternative to `secret`. They are reloaded when they change. */
   readonly tls?: TlsFiles | undefined
   /**
-   * Allows plaintext on non-loopback addresses. Any host that can reach the port can then read and write the log.
+   * Allows plaintext on non-loopback addresses. Any host that can reach the port can then read and write the
+   * log.
    * @defaultValue false
    */
   readonly insecure?: boolean | undefined
   /**
-   * Whether the `quorate` command may operate the cluster through this member's port, with the same `secret` or a certificate
-   * from the same CA. With `'read-only'`, it can only show the cluster and its data, and take backups.
+   * Whether the `quorate` command may operate the cluster through this member's port, with the same `secret`
+   * or a certificate from the same CA. With `'read-only'`, it can only show the cluster and its data, and
+   * take backups.
    * @defaultValue true
    */
   readonly admin?: boolean | 'read-only' | undefined
@@ -73,12 +78,13 @@ export interface NetworkOptions {
       >
     | undefined
   /**
-   * A transport to use instead of TCP, or a function that wraps the TCP transport, for example to delay messages.
+   * A transport to use instead of TCP, or a function that wraps the TCP transport, for example to delay
+   * messages.
    *
-   * A replacement defines the form of the addresses in
-   * `members` and `join`. It must authenticate peers and reject other clusters itself. Its `stop` may be called before
-   * `start`, and more than once. With a replacement, `advertise` and `tls` must be omitted, and `listen` opens a port only for
-   * the `quorate` command, to which `secret`, `insecure`, `admin` and `tcp` apply.
+   * A replacement defines the form of the addresses in `members` and `join`. It must authenticate peers and
+   * reject other clusters itself. Its `stop` may be called before `start`, and more than once. With a
+   * replacement, `advertise` and `tls` must be omitted, and `listen` opens a port only for the `quorate`
+   * command, to which `secret`, `insecure`, `admin` and `tcp` apply.
    */
   readonly transport?: ClusterTransport | ((tcp: ClusterTransport) => ClusterTransport) | undefined
 }
@@ -128,8 +134,9 @@ export async function resolveAddresses(
   if (advertise === undefined && isWildcard(listen.host) && listen.port !== 0 && peers[0] !== undefined) {
     const known = [...peers, ...(recordedPeers ?? []).map(parseAddress)]
     const resolved = await Promise.all(known.map(({ host }) => lookupAll(host).catch(() => [])))
-    // The names may have no records until the first node is up. The addresses for documentation select the default route,
-    // which is only a guess. It must not replace the address at which the members have reached this one.
+    // The names may have no records until the first node is up. The addresses for documentation select the
+    // default route, which is only a guess. It must not replace the address at which the members have reached
+    // this one.
     const guesses = recordedPeers === null ? ['192.0.2.1', '2001:db8::1'] : []
     const host = await sourceAddress(listen.host, [...resolved.flat(), ...guesses])
     if (host !== null) advertise = { ...listen, host }

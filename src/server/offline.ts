@@ -25,10 +25,10 @@ export interface StorageOptions {
 }
 
 /**
- * Makes an empty directory or storage the only member of a new cluster with the state in a backup from `node.backup()`.
- * Then start this member, and let the others `join` it with empty directories. The cluster has a new identity, so it
- * ignores the old members. Indexes and terms skip ahead, so that fencing tokens keep increasing if this machine's clock is
- * correct.
+ * Makes an empty directory or storage the only member of a new cluster with the state in a backup from
+ * `node.backup()`. Then start this member, and let the others `join` it with empty directories. The cluster
+ * has a new identity, so it ignores the old members. Indexes and terms skip ahead, so that fencing tokens
+ * keep increasing if this machine's clock is correct.
  *
  * @example
  * ```ts
@@ -60,10 +60,11 @@ export async function restoreBackup(
 }
 
 /**
- * Makes a stopped member the only voter of a new cluster that continues its log. Use it only if a quorum cannot be
- * restored, and only on the member with the most up-to-date log (see {@link inspectLog}). Then start this member, and let
- * the others `join` it with empty directories. Entries that are stored only on the other members are lost. Indexes and
- * terms skip ahead, as in {@link restoreBackup}. If the call is interrupted, repeat it.
+ * Makes a stopped member the only voter of a new cluster that continues its log. Use it only if a quorum
+ * cannot be restored, and only on the member with the most up-to-date log (see {@link inspectLog}). Then
+ * start this member, and let the others `join` it with empty directories. Entries that are stored only on the
+ * other members are lost. Indexes and terms skip ahead, as in {@link restoreBackup}. If the call is
+ * interrupted, repeat it.
  *
  * @example
  * ```ts
@@ -99,7 +100,8 @@ export async function recoverCluster(
 }
 
 /**
- * Summarizes the log of a stopped member, so that an operator can choose the member for {@link recoverCluster}.
+ * Summarizes the log of a stopped member, so that an operator can choose the member for
+ * {@link recoverCluster}.
  *
  * @example
  * ```ts

@@ -110,7 +110,8 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
   let opened = null as { readonly storage: AsyncStorage; readonly wasEmpty: boolean } | null
   const start = (storage: AsyncStorage, { rejoin, onStarted }: Embedding) => {
     if (rejoin === null) opened = { storage, wasEmpty: isEmpty(storage) && storage.metadata() === null }
-    // A free port on loopback is the default only for a lone node. Peers expect a member at its recorded address.
+    // A free port on loopback is the default only for a lone node. Peers expect a member at its recorded
+    // address.
     if (network.usesDefaultAddress && memberIds(finalConfState(storage)).length > 1)
       throw new OptionsError(
         'listen',
@@ -136,15 +137,18 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     admin.member = member
     return member
   } catch (error) {
-    // A log records its name and cluster, so keeping an unused one would reject a retry with corrected options. An initial
-    // member keeps its metadata, which its peers may have seen, and which records whether it may still bootstrap.
+    // A log records its name and cluster, so keeping an unused one would reject a retry with corrected
+    // options. An initial member keeps its metadata, which its peers may have seen, and which records whether
+    // it may still bootstrap.
     const isInitialMember = Object.hasOwn(members ?? {}, name)
     const hasNoState =
       opened !== null && isEmpty(opened.storage) && (!isInitialMember || opened.storage.metadata() === null)
-    // A new node bootstraps its log before it listens. If the port is in use, no peer has seen that log. Keeping it would
-    // leave a cluster of one in the directory, which a retry with `members` or `join` could not turn into a member.
+    // A new node bootstraps its log before it listens. If the port is in use, no peer has seen that log.
+    // Keeping it would leave a cluster of one in the directory, which a retry with `members` or `join` could
+    // not turn into a member.
     const hasNeverListened = isRaftError(error) && error.code === 'ERR_TRANSPORT_LISTEN'
-    // The database of an on-disk state machine already refers to that log, however, and would not start with another.
+    // The database of an on-disk state machine already refers to that log, however, and would not start with
+    // another.
     const isDisposable = opened?.wasEmpty === true && !isDurable(options.stateMachine)
     const isUnused = hasNoState || (isDisposable && hasNeverListened)
     try {

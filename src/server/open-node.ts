@@ -17,15 +17,16 @@ export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = ne
     > {}
 
 /**
- * Starts a cluster member that stores its log in `directory` and connects to its peers over TCP, or over the given
- * `transport`. `node.stop()` closes everything, as does a failure of the node.
+ * Starts a cluster member that stores its log in `directory` and connects to its peers over TCP, or over the
+ * given `transport`. `node.stop()` closes everything, as does a failure of the node.
  *
- * With an empty directory, the node bootstraps a cluster with `members`, joins one through `join`, or without either becomes
- * a single-node cluster that others can join. Later starts resume from the directory, so the same options work every time.
- * An initial member resolves without waiting for the others, and a joining node resolves once it is admitted.
+ * With an empty directory, the node bootstraps a cluster with `members`, joins one through `join`, or without
+ * either becomes a single-node cluster that others can join. Later starts resume from the directory, so the
+ * same options work every time. An initial member resolves without waiting for the others, and a joining node
+ * resolves once it is admitted.
  *
- * If the log or the snapshot is corrupt, the node rejoins its cluster under a new id, and renames the old data once the
- * other members have removed the old id.
+ * If the log or the snapshot is corrupt, the node rejoins its cluster under a new id, and renames the old
+ * data once the other members have removed the old id.
  *
  * @example
  * ```ts
@@ -49,10 +50,11 @@ export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = ne
  * ```
  *
  * @throws OptionsError if an option is invalid
- * @throws TransportError if the port is in use (`ERR_TRANSPORT_LISTEN`), or a non-loopback address is used without
- * `secret` or `tls` (`ERR_TRANSPORT_INSECURE`)
+ * @throws TransportError if the port is in use (`ERR_TRANSPORT_LISTEN`), or a non-loopback address is used
+ * without `secret` or `tls` (`ERR_TRANSPORT_INSECURE`)
  * @throws WalError if the directory is in use (`ERR_WAL_LOCKED`), belongs to another member or cluster
- * (`ERR_WAL_ID_MISMATCH`), or is corrupt and the others have no quorum to replace this member (`ERR_WAL_CORRUPT`)
+ * (`ERR_WAL_ID_MISMATCH`), or is corrupt and the others have no quorum to replace this member
+ * (`ERR_WAL_CORRUPT`)
  * @throws JoinError if the node cannot join its cluster
  * @throws VersionError if the cluster's data needs a version or a migration that this release lacks
  * @throws DatabaseMismatchError if the database of an on-disk state machine does not match the log

@@ -17,8 +17,9 @@ export interface PendingJoin {
 }
 
 /**
- * Returns the log of a node that joins a cluster. It stays in memory until the node records its admission, which creates
- * the real one. Before that write a node has stored only its identity, and has promised nothing to anyone.
+ * Returns the log of a node that joins a cluster. It stays in memory until the node records its admission,
+ * which creates the real one. Before that write a node has stored only its identity, and has promised nothing
+ * to anyone.
  */
 export async function pendingLog(join: PendingJoin): Promise<AsyncStorage> {
   const memory = toAsyncStorage(new MemStorage())

@@ -12,14 +12,17 @@ export interface InitialMembership {
 }
 
 /**
- * Returns the first write for the empty storage of an initial cluster member. Every initial member must store the same one.
+ * Returns the first write for the empty storage of an initial cluster member. Every initial member must store
+ * the same one.
  *
- * The batch holds the configuration as a snapshot at index 1. A node that is added later starts with an empty storage, and
- * receives the whole configuration with that snapshot. Its data is empty; you may replace that with an initial state.
+ * The batch holds the configuration as a snapshot at index 1. A node that is added later starts with an empty
+ * storage, and receives the whole configuration with that snapshot. Its data is empty; you may replace that
+ * with an initial state.
  *
  * Do not bootstrap a member again that has lost its storage. It has forgotten its votes, and needs a new ID.
  *
- * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `members` has no voter, an invalid id, or an id that occurs twice
+ * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `members` has no voter, an invalid id, or an id that occurs
+ * twice
  * @example
  * ```ts
  * import { bootstrapBatch, RawNode, type Storage } from 'quorate'

@@ -67,11 +67,12 @@ export function* listSnapshots(directory: string): FileSteps<string[]> {
 }
 
 /**
- * A {@link SnapshotStore} with one file per snapshot. `WalStorage` has its own; open one to give a custom storage a
- * `snapshotStore`. A reference is 40 bytes and holds the file's name, size and CRC-32.
+ * A {@link SnapshotStore} with one file per snapshot. `WalStorage` has its own; open one to give a custom
+ * storage a `snapshotStore`. A reference is 40 bytes and holds the file's name, size and CRC-32.
  *
- * Failures are reported as `WalError`: `ERR_WAL_FULL` if the disk is full, `ERR_WAL_CORRUPT` if the data is unreadable or
- * does not match its reference, and `ERR_WAL_FAILED` for other I/O errors. The store remains usable after any of them.
+ * Failures are reported as `WalError`: `ERR_WAL_FULL` if the disk is full, `ERR_WAL_CORRUPT` if the data is
+ * unreadable or does not match its reference, and `ERR_WAL_FAILED` for other I/O errors. The store remains
+ * usable after any of them.
  *
  * @example
  * ```ts
@@ -138,8 +139,8 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   /**
-   * Closes all files, deletes unfinished ones and releases the directory lock. Call it after the node has stopped.
-   * Unfinished saves and reads, and all later calls, fail with `ERR_WAL_CLOSED`.
+   * Closes all files, deletes unfinished ones and releases the directory lock. Call it after the node has
+   * stopped. Unfinished saves and reads, and all later calls, fail with `ERR_WAL_CLOSED`.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close()
@@ -261,7 +262,10 @@ export class FileSnapshotStore implements SnapshotStore {
     if (errors.length > 0) throw errors[0]
   }
 
-  /** @param reading - the file whose read ends. It counts as read until it is closed, or a concurrent call could delete it first */
+  /**
+   * @param reading - the file whose read ends. It counts as read until it is closed, or a concurrent call
+   * could delete it first
+   */
   *#release(files: readonly (FileHandle | null)[], reading?: string): FileSteps {
     for (const file of files) yield* this.#closeFile(file)
     if (reading !== undefined) {
@@ -277,8 +281,8 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   /**
-   * Ends a read or a failed save. It does nothing after `close`, which has released the lock. Another store may have
-   * opened the directory since, and a late deletion could remove one of its files.
+   * Ends a read or a failed save. It does nothing after `close`, which has released the lock. Another store
+   * may have opened the directory since, and a late deletion could remove one of its files.
    */
   async #cleanUp(file: FileHandle | null, reading?: string): Promise<void> {
     if (this.#closing === null) await this.#run('delete', '', this.#release([file], reading))
@@ -342,7 +346,10 @@ function resolveOptions(value: FileSnapshotStoreOptions): ResolvedOptions {
   return { ...options, directory: resolve(directory) }
 }
 
-/** Appends a chunk and updates `written`. Syncs as it goes, because one large fsync could stall WAL writes for seconds. */
+/**
+ * Appends a chunk and updates `written`. Syncs as it goes, because one large fsync could stall WAL writes for
+ * seconds.
+ */
 function* appendChunk(
   file: FileHandle,
   chunk: Uint8Array,
@@ -364,8 +371,8 @@ function* readChunk(file: FileHandle, position: number, length: number): FileSte
 }
 
 /**
- * A decoded snapshot reference. The encoding is little-endian: the magic `QRTT`, a u32 version, the 16-byte file name,
- * the u64 size, the CRC-32 of the data, and the CRC-32 of the preceding 36 bytes.
+ * A decoded snapshot reference. The encoding is little-endian: the magic `QRTT`, a u32 version, the 16-byte
+ * file name, the u64 size, the CRC-32 of the data, and the CRC-32 of the preceding 36 bytes.
  */
 interface DecodedRef {
   readonly name: string

@@ -47,7 +47,8 @@ class MemLog implements LogBounds {
 }
 
 /**
- * An in-memory {@link Storage} for tests, examples and simulations. Its contents are lost when the process exits.
+ * An in-memory {@link Storage} for tests, examples and simulations. Its contents are lost when the process
+ * exits.
  *
  * @example
  * ```ts
@@ -123,7 +124,8 @@ export class MemStorage implements Storage {
 
   /**
    * Writes a batch, such as a `Ready`. See {@link Storage.append}.
-   * @throws UsageError if the entries leave a gap or their terms decrease, or the snapshot is stale; nothing is written
+   * @throws UsageError if the entries leave a gap or their terms decrease, or the snapshot is stale; nothing
+   * is written
    */
   append(batch: WriteBatch): void {
     checkBatch(this.#log, batch)

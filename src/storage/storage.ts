@@ -22,18 +22,20 @@ export interface WriteBatch {
 /**
  * Synchronous storage for a node's log and state. An implementation must be:
  *
- * - **Atomic.** After a crash, a batch is either complete or absent. In particular, term and vote are written together.
- * - **Durable.** A synced batch survives power loss. This includes the directory entries of new files. Whatever a
- *   storage finds when it opens must be durable too, because the node acknowledges those entries without another sync.
+ * - **Atomic.** After a crash, a batch is either complete or absent. In particular, term and vote are written
+ *   together.
+ * - **Durable.** A synced batch survives power loss. This includes the directory entries of new files.
+ *   Whatever a storage finds when it opens must be durable too, because the node acknowledges those entries
+ *   without another sync.
  * - **Ordered.** When a batch is durable, so are all earlier ones, whatever their `mustSync`.
- * - **Fail-stop.** If a write fails, throw and let the node stop. Do not retry: the data is unknown after a failed fsync.
- *   The error may be of any class.
+ * - **Fail-stop.** If a write fails, throw and let the node stop. Do not retry: the data is unknown after a
+ *   failed fsync. The error may be of any class.
  * - **Validating.** An invalid batch, or an index that `createSnapshot` or `compact` does not allow, changes
  *   nothing. It is not a failed write, so the storage remains usable.
  *
- * The payloads of entries and snapshots are shared with the node in both directions. A storage may keep them, but must never
- * modify, reuse or transfer them. Each may be a view of a larger `ArrayBuffer`, all of which a structured clone would copy, so
- * store them encoded by `quorate/codec`.
+ * The payloads of entries and snapshots are shared with the node in both directions. A storage may keep them,
+ * but must never modify, reuse or transfer them. Each may be a view of a larger `ArrayBuffer`, all of which a
+ * structured clone would copy, so store them encoded by `quorate/codec`.
  *
  * Use `storageSuite` from `quorate/testing` to test an implementation.
  */
@@ -48,27 +50,27 @@ export interface Storage extends LogReader {
   /** Replaces the metadata atomically and durably. `data` is opaque and has at most 32 KiB. */
   saveMetadata(data: Uint8Array): void
   /**
-   * Writes a batch. Throws without writing if the entries leave a gap or their terms decrease, or the snapshot is not
-   * newer than the stored one.
+   * Writes a batch. Throws without writing if the entries leave a gap or their terms decrease, or the
+   * snapshot is not newer than the stored one.
    */
   append(batch: WriteBatch): void
   /**
-   * Stores a snapshot of the local state machine, atomically and durably: `RaftNode` then deletes the data of the previous one.
-   * Does not compact the log.
+   * Stores a snapshot of the local state machine, atomically and durably: `RaftNode` then deletes the data of
+   * the previous one. Does not compact the log.
    * @param index - the applied index; must be after the last snapshot, and may exceed the stored commit index
    * @param confState - the configuration at `index`, as returned by `applyConfChange`
    * @param data - opaque, and may be empty
    */
   createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot
   /**
-   * Stores the configuration at `index`. `confState()` returns it unless there is a snapshot at or after `index`.
-   * Call it after `skipConfChange`, because the log does not record that a change was skipped.
-   * It must be durable once a later batch is.
+   * Stores the configuration at `index`. `confState()` returns it unless there is a snapshot at or after
+   * `index`. Call it after `skipConfChange`, because the log does not record that a change was skipped. It
+   * must be durable once a later batch is.
    */
   saveConfState(confState: ConfState, index: LogIndex): void
   /**
-   * Discards the entries up to and including `index`, which a snapshot must cover. `term(index)` remains available.
-   * Reads reflect it at once. It must be durable once a later batch is.
+   * Discards the entries up to and including `index`, which a snapshot must cover. `term(index)` remains
+   * available. Reads reflect it at once. It must be durable once a later batch is.
    */
   compact(index: LogIndex): void
 }
@@ -76,9 +78,11 @@ export interface Storage extends LogReader {
 /**
  * Storage with asynchronous writes. The guarantees of {@link Storage} apply when a promise resolves.
  *
- * - Writes may overlap. They take effect and resolve in call order, and may share one fsync. That includes a write without
- *   `mustSync`, even an empty one: once it resolves, the node acknowledges the entries of the earlier writes.
- * - That order spans all four methods. A write may depend on a pending one, so do not validate it against the completed ones alone.
+ * - Writes may overlap. They take effect and resolve in call order, and may share one fsync. That includes a
+ *   write without `mustSync`, even an empty one: once it resolves, the node acknowledges the entries of the
+ *   earlier writes.
+ * - That order spans all four methods. A write may depend on a pending one, so do not validate it against the
+ *   completed ones alone.
  * - A write becomes visible to reads as a whole, at the latest when it resolves.
  * - An invalid write is rejected. After a failed write, all later writes are rejected.
  *
@@ -93,13 +97,16 @@ export interface AsyncStorage extends LogReader {
   writeMetadata(data: Uint8Array): Promise<void>
   /** Resolves when the batch is durable. May resolve earlier if `mustSync` is false. */
   write(batch: WriteBatch): Promise<void>
-  /** Stores a snapshot of the local state machine. See {@link Storage.createSnapshot}. Resolves when the snapshot is durable. */
+  /**
+   * Stores a snapshot of the local state machine. See {@link Storage.createSnapshot}. Resolves when the
+   * snapshot is durable.
+   */
   writeSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Promise<Snapshot>
   /** Stores the configuration at `index`. See {@link Storage.saveConfState}. */
   writeConfState(confState: ConfState, index: LogIndex): Promise<void>
   /**
-   * Discards the entries up to and including `index`. See {@link Storage.compact}. Writes may be pending, even one with a
-   * later snapshot. Disk space may be freed later.
+   * Discards the entries up to and including `index`. See {@link Storage.compact}. Writes may be pending,
+   * even one with a later snapshot. Disk space may be freed later.
    */
   compact(index: LogIndex): void
 }

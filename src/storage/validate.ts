@@ -83,7 +83,8 @@ export function checkLocalSnapshot(
 ): Term {
   checkUintIndex(index, 'Pass the applied index')
   checkSnapshotIsNewer(log, index)
-  // The index may exceed the stored commit index, which can lag behind the applied index with asynchronous writes.
+  // The index may exceed the stored commit index, which can lag behind the applied index with asynchronous
+  // writes.
   const term = storedTerm(log, index, 'Pass the applied index')
   const problem =
     validateStoredConfState(confState) ?? (isBytes(data) ? null : 'the data is not a Uint8Array')

@@ -7,7 +7,10 @@ import type { MemNetwork } from '../transport/mem-transport.ts'
 
 export interface Members {
   names(): readonly string[]
-  /** Returns the latest node of that name, which may have stopped. Its `stopListeners` are called when it stops. */
+  /**
+   * Returns the latest node of that name, which may have stopped. Its `stopListeners` are called when it
+   * stops.
+   */
   find(name: string): (ServingMember & { readonly stopListeners: Set<() => void> }) | undefined
 }
 

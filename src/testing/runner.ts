@@ -17,7 +17,10 @@ export interface TestCase<Fixture> {
   readonly run: (fixture: Fixture) => Promise<void>
 }
 
-/** Skips the running test. Tests are registered before an implementation exists, so its optional parts are not known earlier. */
+/**
+ * Skips the running test. Tests are registered before an implementation exists, so its optional parts are not
+ * known earlier.
+ */
 export class AbsentPartError extends Error {}
 
 /** What Vitest and `node:test` pass to a test. */

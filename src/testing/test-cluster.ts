@@ -20,9 +20,9 @@ import { clientTransport, type Members } from './client-transport.ts'
 import { VirtualClock } from './virtual-clock.ts'
 
 /**
- * Options of {@link startTestCluster}. The remaining options of `RaftNode.start` apply to every node. Nothing is logged by default.
- * Without a `seed`, the heartbeat interval defaults to 10 ms and the election timeout to 100 ms. A command of `machines` may still run
- * for 500 ms, as with the default election timeout.
+ * Options of {@link startTestCluster}. The remaining options of `RaftNode.start` apply to every node. Nothing
+ * is logged by default. Without a `seed`, the heartbeat interval defaults to 10 ms and the election timeout
+ * to 100 ms. A command of `machines` may still run for 500 ms, as with the default election timeout.
  */
 export interface TestClusterOptions<Command, Result, Query = void, QueryResult = never> extends Omit<
   RaftNodeOptions<Command, Result, Query, QueryResult>,
@@ -38,9 +38,10 @@ export interface TestClusterOptions<Command, Result, Query = void, QueryResult =
    */
   readonly size?: number | undefined
   /**
-   * Runs the cluster on a virtual clock, with the default timeouts of production. The same integer gives the same run, if the test
-   * awaits only the cluster, and commands do not call `Date.now()`, `Math.random()` or `randomUUID()`. The clock starts on
-   * January 1, 2030, and jumps to the next timer whenever the test waits. It excludes the options `clock` and `random`.
+   * Runs the cluster on a virtual clock, with the default timeouts of production. The same integer gives the
+   * same run, if the test awaits only the cluster, and commands do not call `Date.now()`, `Math.random()` or
+   * `randomUUID()`. The clock starts on January 1, 2030, and jumps to the next timer whenever the test waits.
+   * It excludes the options `clock` and `random`.
    */
   readonly seed?: number | undefined
 }
@@ -69,13 +70,14 @@ export interface TestCluster<
   /** Stops a node if it is running, then starts it on its storage with a new state machine. */
   restartNode(name: string): Promise<Node>
   /**
-   * Starts a node with an empty storage, and waits until it has joined as a learner. Unless `role` is `'learner'`, it
-   * becomes a voter if the cluster needs one. It runs the `machines` that were last passed to `restartNode`, if any.
+   * Starts a node with an empty storage, and waits until it has joined as a learner. Unless `role` is
+   * `'learner'`, it becomes a voter if the cluster needs one. It runs the `machines` that were last passed to
+   * `restartNode`, if any.
    */
   addNode(options?: { readonly role?: 'voter' | 'learner' | undefined }): Promise<Node>
   /**
-   * Stops all clients and nodes. If the state machine has a `checksum`, as `machines` do, it then compares the nodes that were running and
-   * have applied the same commands.
+   * Stops all clients and nodes. If the state machine has a `checksum`, as `machines` do, it then compares
+   * the nodes that were running and have applied the same commands.
    * @throws RaftError (`ERR_CONFORMANCE`) if their states differ
    * @throws the error of `checksum`, such as that for a class instance in the state of a machine
    */
@@ -93,14 +95,17 @@ export interface MachineTestCluster<M extends Machines> extends TestCluster<
   MachineNode<M>
 > {
   /**
-   * Connects a client in memory, by default with the `machines` of {@link startTestCluster}. On the `network`, the clients are named
-   * `client-1`, `client-2` and so on.
+   * Connects a client in memory, by default with the `machines` of {@link startTestCluster}. On the
+   * `network`, the clients are named `client-1`, `client-2` and so on.
    * @throws RefusedError (`timeout`) if no node serves the client within the `timeoutMs` option
    */
   connect<Other extends Machines = M>(options?: {
     readonly machines?: Other | undefined
   }): Promise<Client<Other>>
-  /** Stops a node if it is running, then starts it on its storage. With `machines`, it runs that release from now on. */
+  /**
+   * Stops a node if it is running, then starts it on its storage. With `machines`, it runs that release from
+   * now on.
+   */
   restartNode<Other extends Machines = M>(
     name: string,
     options?: { readonly machines?: Other | undefined },
@@ -231,7 +236,8 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
 
     slot.machine = machine
     const nodeOptions = {
-      // The limit of a node with the default election timeout. A command that works in production would otherwise fail in a test.
+      // The limit of a node with the default election timeout. A command that works in production would
+      // otherwise fail in a test.
       ...withInternals({ limits: { minCommandTimeoutMs: 500 } }),
       ...rest,
       ...slot.seeds,
@@ -326,7 +332,8 @@ export async function startTestCluster<Command, Result, Query, QueryResult>(
     },
     async leader() {
       const deadline = clock.now() + timeoutMs
-      // An isolated leader must not be waited for long, but on a busy machine a confirmation can take several election timeouts.
+      // An isolated leader must not be waited for long, but on a busy machine a confirmation can take several
+      // election timeouts.
       let confirmMs = electionTimeoutMs
       do {
         for (const node of cluster.nodes) {

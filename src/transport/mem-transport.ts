@@ -42,7 +42,10 @@ export interface MemTransportOptions {
  * ```
  */
 export class MemNetwork {
-  /** The running transports of each node. The last one receives, unless the sender knows the address of another. */
+  /**
+   * The running transports of each node. The last one receives, unless the sender knows the address of
+   * another.
+   */
   readonly #running = new Map<NodeId, readonly MemTransport[]>()
   readonly #addresses = new Map<string, MemTransport>()
   readonly #cuts: (readonly [from: NodeId | string, to: NodeId | string])[] = []
@@ -145,8 +148,9 @@ export class MemNetwork {
 }
 
 /**
- * The {@link Transport} of one node on a {@link MemNetwork}. It is also a `ClusterTransport`, so a `RaftNode` can use it.
- * It never duplicates a message. An error that the handler's `receive` throws is an uncaught exception.
+ * The {@link Transport} of one node on a {@link MemNetwork}. It is also a `ClusterTransport`, so a `RaftNode`
+ * can use it. It never duplicates a message. An error that the handler's `receive` throws is an uncaught
+ * exception.
  *
  * @example
  * ```ts
@@ -181,8 +185,8 @@ export class MemTransport implements Transport, ClusterTransport {
   }
 
   /**
-   * Joins the network. Until it stops, it takes the place of any earlier transport of node `self`, except for the peers that
-   * know that one under another address.
+   * Joins the network. Until it stops, it takes the place of any earlier transport of node `self`, except for
+   * the peers that know that one under another address.
    * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `self` is not a node id or the transport is already
    * running with it
    */
@@ -210,7 +214,8 @@ export class MemTransport implements Transport, ClusterTransport {
 
   /**
    * Sends a request. Rejects if the peer is not running, stops before it responds, or its handler fails. If a
-   * cut link drops the request or its response, it stays pending until `signal` aborts or the transport stops.
+   * cut link drops the request or its response, it stays pending until `signal` aborts or the transport
+   * stops.
    */
   request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
     if (this.#handler === null) return Promise.reject(requestError('The transport is not running', false))
@@ -257,7 +262,9 @@ export class MemTransport implements Transport, ClusterTransport {
     return Promise.resolve(this.#network.resolve(address))
   }
 
-  /** Sets the address of node `id`. The network uses it only if several transports are running with that id. */
+  /**
+   * Sets the address of node `id`. The network uses it only if several transports are running with that id.
+   */
   setPeer(id: NodeId, address: string): void {
     this.#peers.set(id, address)
   }

@@ -13,9 +13,10 @@ export interface TransportHandler {
    */
   unreachable(peer: NodeId): void
   /**
-   * Hints that the process of `peer` has ended. If that is the leader, a `RaftNode` starts an election at once. The hint may be
-   * false, late or repeated, and a transport need not give it. Give it on evidence such as a refused connection, and not after
-   * a timeout. Without it, a failover takes one to two election timeouts.
+   * Hints that the process of `peer` has ended. If that is the leader, a `RaftNode` starts an election at
+   * once. The hint may be false, late or repeated, and a transport need not give it. Give it on evidence such
+   * as a refused connection, and not after a timeout. Without it, a failover takes one to two election
+   * timeouts.
    */
   exited?(peer: NodeId): void
   /**
@@ -29,13 +30,14 @@ export interface TransportHandler {
  * Delivers messages between nodes on a best-effort basis. Raft tolerates lost, duplicated, delayed and
  * reordered messages (§5: "servers retry RPCs"), but not corrupted or misrouted ones.
  *
- * - A MsgProp must be delivered at most once, because the leader appends every copy. If the transport can repeat
- *   one, as a broker or a client that retries does, set `disableProposalForwarding` on every `RawNode`, or
- *   deduplicate commands in the application. A `RaftNode` sends no MsgProp.
+ * - A MsgProp must be delivered at most once, because the leader appends every copy. If the transport can
+ *   repeat one, as a broker or a client that retries does, set `disableProposalForwarding` on every
+ *   `RawNode`, or deduplicate commands in the application. A `RaftNode` sends no MsgProp.
  * - `send` never blocks, and does not throw when a peer is down. It queues up to a limit and drops the rest.
- * - Messages share their payloads with the log, both when sent and when received. Never modify or transfer them, and do not reuse
- *   a buffer that a received message refers to. A payload may be a view of a larger `ArrayBuffer`, all of which a structured clone
- *   would copy, so post `encodeMessage(message).slice()` instead of the message.
+ * - Messages share their payloads with the log, both when sent and when received. Never modify or transfer
+ *   them, and do not reuse a buffer that a received message refers to. A payload may be a view of a larger
+ *   `ArrayBuffer`, all of which a structured clone would copy, so post `encodeMessage(message).slice()`
+ *   instead of the message.
  * - `send` never calls the handler synchronously.
  *
  * This is all that a `RawNode` needs. A `RaftNode` needs a `ClusterTransport`, from `quorate/cluster`.

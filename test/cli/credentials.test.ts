@@ -29,7 +29,9 @@ async function operator(name: string) {
 }
 
 describe('a revoked operator', () => {
-  /** Starts the voter `a`, and prepares a learner `b` that loses the messages which `network.drops` selects. */
+  /**
+   * Starts the voter `a`, and prepares a learner `b` that loses the messages which `network.drops` selects.
+   */
   async function setUp() {
     const a = await Member.create('a', { tls: await issue('quorate://quorate/a') })
     const network: { drops: (message: TransportMessage) => boolean } = { drops: () => false }

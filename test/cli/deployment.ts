@@ -75,7 +75,10 @@ class Machine {
     return this.instance.stop({ transfer: false, timeoutMs: 0 })
   }
 
-  /** Stops a member whose disk or state machine hangs. Those operations end only after it has stopped, as with its process. */
+  /**
+   * Stops a member whose disk or state machine hangs. Those operations end only after it has stopped, as with
+   * its process.
+   */
   async kill(): Promise<void> {
     const stopped = this.stop()
     await vi.waitFor(() => expect(this.instance.status().state).toBe('stopped'), 30_000)
@@ -158,7 +161,10 @@ export class Deployment {
     }, waitMs)
   }
 
-  /** Like `untilAdvice`, for a problem that lasts only briefly after `cause`. A busy machine may miss it, and need another try. */
+  /**
+   * Like `untilAdvice`, for a problem that lasts only briefly after `cause`. A busy machine may miss it, and
+   * need another try.
+   */
   async untilBriefAdvice(problem: string, advice: string, cause: (isOn: boolean) => void): Promise<void> {
     await vi.waitFor(async () => {
       cause(false)
@@ -168,7 +174,10 @@ export class Deployment {
     }, 60_000)
   }
 
-  /** Runs the command in the latest advice that starts with `name`, with values for its uppercase placeholders. */
+  /**
+   * Runs the command in the latest advice that starts with `name`, with values for its uppercase
+   * placeholders.
+   */
   follow(name: string, values: Readonly<Record<string, string | string[]>> = {}): Promise<string> {
     const line = new RegExp(`\`quorate (${name}[^\`]*)\``).exec(this.#advice)?.[1] ?? expect.unreachable(name)
     return this.run(

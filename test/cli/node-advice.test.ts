@@ -193,8 +193,9 @@ test('a voter that has lost its disk is replaced under its name', async () => {
 })
 
 /**
- * A member stores what it has seen of its peers in the background, and only then recognizes their older copies after a
- * restart. Returns a function that waits until a member has stored the current processes of these peers.
+ * A member stores what it has seen of its peers in the background, and only then recognizes their older
+ * copies after a restart. Returns a function that waits until a member has stored the current processes of
+ * these peers.
  */
 function watchIncarnations(): (name: string, peers: string[]) => Promise<void> {
   const write = vi.spyOn(WalStorage.prototype, 'writeMetadata')

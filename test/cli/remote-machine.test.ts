@@ -46,7 +46,8 @@ test('runs commands and queries with any value of the default codec, and logs th
 
 test('refuses bad input before anything is proposed', async () => {
   const { member, instance, invoke } = await open({ machines: { flags: machines.flags } })
-  // The leader's first command stores the initial values. An early query would propose a second one, at any later time.
+  // The leader's first command stores the initial values. An early query would propose a second one, at any
+  // later time.
   await instance.waitForApplied(1)
   const flags = await findMachine(invoke({ machine: 'flags' }), 'map')
   const { client } = await connect(invoke())

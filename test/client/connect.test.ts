@@ -215,7 +215,10 @@ describe('a member', () => {
   const request = (id: number, type: string, value = '', rest = {}): Buffer =>
     frame(encodeMessage({ id, type, ...rest }, value))
 
-  /** Returns an open connection, and the responses that it reads. It sends pings, so that the member cannot time it out. */
+  /**
+   * Returns an open connection, and the responses that it reads. It sends pings, so that the member cannot
+   * time it out.
+   */
   async function rawClient(
     { address }: Member,
     sendsOpen = true,
@@ -370,7 +373,8 @@ describe('a member', () => {
     await vi.waitFor(async () => expect(await node.machines.values.get('urgent')).toBe('1'), 30_000)
     socket.resume()
     await until(() => responses.length === 201, 'all responses')
-    // 1 MiB was in flight, whatever the buffers of the operating system would take. The urgent response overtook another 1 MiB.
+    // 1 MiB was in flight, whatever the buffers of the operating system would take. The urgent response
+    // overtook another 1 MiB.
     const results = responses.filter((response) => response.includes('"result"'))
     expect([results.findIndex((result) => result.startsWith('{"id":200,')), results.length]).toEqual([3, 7])
     expect(node.health()).toBe('ready')

@@ -10,7 +10,10 @@ const rounds = 20
 /** Allows for the requests in flight, and for up to 256 tasks of the virtual clock. */
 const tolerance = 400
 
-/** Starts three members and a client. Each has watchers, followers, a held lock, an awaited lock and jobs, and a signal that is never aborted. */
+/**
+ * Starts three members and a client. Each has watchers, followers, a held lock, an awaited lock and jobs, and
+ * a signal that is never aborted.
+ */
 async function startWaiting() {
   const machines = { flags: map(), locks: locks(), jobs: scheduler() }
   const cluster = await startTestCluster({ seed: 1, machines, snapshots: { trailingEntries: 0 } })
@@ -32,7 +35,10 @@ async function startWaiting() {
   }
   void Promise.allSettled(waits)
 
-  /** Returns the number of objects that a series of rounds leaves behind, once the first few have filled the caches. */
+  /**
+   * Returns the number of objects that a series of rounds leaves behind, once the first few have filled the
+   * caches.
+   */
   async function growthOf(round: () => Promise<void>): Promise<number> {
     const countAfter = async (count: number): Promise<number> => {
       for (let i = 0; i < count; i++) await round()

@@ -13,7 +13,10 @@ const machines = {
   }),
 }
 
-/** With a round trip of a second, the client completes about 256 calls per second, and the members are almost idle. */
+/**
+ * With a round trip of a second, the client completes about 256 calls per second, and the members are almost
+ * idle.
+ */
 async function distantClient(cluster: NodeCluster) {
   await start(cluster, machines)
   const { client, network } = await connectTo(cluster, machines)

@@ -33,7 +33,8 @@ function createRecorder() {
 
 const withoutContext = (...kinds: string[]) => Object.fromEntries(kinds.map((kind) => [kind, [undefined]]))
 
-// The virtual clock runs all events in the context of the test, as a transport may in that of an HTTP request.
+// The virtual clock runs all events in the context of the test, as a transport may in that of an HTTP
+// request.
 clusterTest('no callback of a node runs in the context of a caller or of the transport', async (cluster) => {
   const { seen, record, Machine, logger } = createRecorder()
   const { scheduler } = cluster.time

@@ -46,7 +46,9 @@ export const migratedMachines = {
 
 export const commonOptions = { logger: false, timeoutMs: 30_000, wal: { segmentSize: 16_384 } } as const
 
-/** The bytes that each side of a TCP connection sent, in base64. `connections.json.gz` has an array of them. */
+/**
+ * The bytes that each side of a TCP connection sent, in base64. `connections.json.gz` has an array of them.
+ */
 export interface Connection {
   dialer: string
   listener: string

@@ -1,6 +1,7 @@
 /**
- * During a rolling upgrade, members with different releases compare the checksums of their machines. If a release computed
- * another checksum for the same state, they would report healthy members as diverged. Do not update these values.
+ * During a rolling upgrade, members with different releases compare the checksums of their machines. If a
+ * release computed another checksum for the same state, they would report healthy members as diverged. Do not
+ * update these values.
  */
 
 import { defineMachine, table } from 'quorate/machines'

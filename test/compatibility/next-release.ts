@@ -22,8 +22,9 @@ export const nextLevel = supportedFormatLevel + 1
 const source = fileURLToPath(new URL('../../src', import.meta.url))
 
 /**
- * Returns a release with the next format level. From the level `usedFrom` on, it writes commands with a new entry kind,
- * and adds a new record to snapshots. A lower value than the default models a release that fails to wait for its level.
+ * Returns a release with the next format level. From the level `usedFrom` on, it writes commands with a new
+ * entry kind, and adds a new record to snapshots. A lower value than the default models a release that fails
+ * to wait for its level.
  */
 export async function buildNextRelease(usedFrom = nextLevel): Promise<Release> {
   const edits = new Set<readonly [file: string, find: string, replace: string]>([

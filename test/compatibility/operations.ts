@@ -1,4 +1,7 @@
-/** A sample of every kind of operation in a log entry. Some occur only after a failure, so no recorded cluster has them all. */
+/**
+ * A sample of every kind of operation in a log entry. Some occur only after a failure, so no recorded cluster
+ * has them all.
+ */
 
 import type { CommandOperation, Operation } from '../../src/node/state/envelope.ts'
 

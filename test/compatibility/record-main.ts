@@ -1,6 +1,6 @@
 /**
- * Records the fixtures of the current version. Run it once for each release that changes a format, and never modify the
- * fixtures of an earlier release:
+ * Records the fixtures of the current version. Run it once for each release that changes a format, and never
+ * modify the fixtures of an earlier release:
  *
  *   npx tsx test/compatibility/record-main.ts [FOLDER]
  *
@@ -134,7 +134,8 @@ if (backup.code !== 0) throw new Error(backup.error)
 await migrated.stop()
 await client.close({ timeoutMs: 0 })
 
-// A listener reports the source address of a peer only if the peer has a host name, and the source is not on loopback.
+// A listener reports the source address of a peer only if the peer has a host name, and the source is not on
+// loopback.
 const { _getpeername: peerName } = Socket.prototype as unknown as { _getpeername: () => object }
 Object.assign(Socket.prototype, {
   _getpeername(this: Socket) {

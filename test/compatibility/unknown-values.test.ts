@@ -33,7 +33,10 @@ const machines = {
 
 afterEach(() => void vi.restoreAllMocks())
 
-/** Adds the fields that `fieldsFor` returns to each object in the members' requests, responses and descriptions. */
+/**
+ * Adds the fields that `fieldsFor` returns to each object in the members' requests, responses and
+ * descriptions.
+ */
 function rewrite(
   cluster: NodeCluster,
   fieldsFor: (object: Record<string, unknown>, key: string) => object,

@@ -1,4 +1,7 @@
-/** If storage throws or returns invalid data, the node stops with a StorageError that every later call rethrows. */
+/**
+ * If storage throws or returns invalid data, the node stops with a StorageError that every later call
+ * rethrows.
+ */
 
 import { type LogReader, MemStorage, RawNode, StorageError } from 'quorate'
 import { describe, expect, test } from 'vitest'
@@ -90,7 +93,10 @@ const methodCalls: readonly ((testNode: TestNode) => unknown)[] = [
   ({ node }) => node.status(),
 ]
 
-/** Reruns the scenario with a fault at each call number that `nextCall` selects. Returns the number of faults injected. */
+/**
+ * Reruns the scenario with a fault at each call number that `nextCall` selects. Returns the number of faults
+ * injected.
+ */
 function injectFaults(
   scenario: (typeof scenarios)[number],
   method: Method,

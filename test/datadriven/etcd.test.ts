@@ -1,6 +1,7 @@
 /**
- * Replays the scripts in etcd/, whose expected output was recorded from etcd/raft. Replaying needs neither Go nor etcd's
- * own scripts. After adding or editing a script, run `npm run differential -- --record test/datadriven/etcd`, which needs Go.
+ * Replays the scripts in etcd/, whose expected output was recorded from etcd/raft. Replaying needs neither Go
+ * nor etcd's own scripts. After adding or editing a script, run
+ * `npm run differential -- --record test/datadriven/etcd`, which needs Go.
  */
 
 import { readFileSync } from 'node:fs'

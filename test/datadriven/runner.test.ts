@@ -1,4 +1,7 @@
-/** Replays the handwritten scripts in this folder, with all deviations from etcd/raft enabled as in production. */
+/**
+ * Replays the handwritten scripts in this folder, with all deviations from etcd/raft enabled as in
+ * production.
+ */
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

@@ -44,8 +44,8 @@ export function useProject(edit: (code: string) => string = (code) => code): str
 const compiled = new Set<string>()
 
 /**
- * Returns the absolute path of a snippet that Node.js can run. The docs run TypeScript with tsx, which takes longer to start
- * than most snippets take to run, so this compiles it once, with the same compiler.
+ * Returns the absolute path of a snippet that Node.js can run. The docs run TypeScript with tsx, which takes
+ * longer to start than most snippets take to run, so this compiles it once, with the same compiler.
  */
 export function runnable(directory: string, file: string): string {
   const source = join(directory, file)
@@ -56,7 +56,10 @@ export function runnable(directory: string, file: string): string {
   return outfile
 }
 
-/** Returns the nodes of a program, whose argument is the number of the node, or its entry in `names`. They end with the test. */
+/**
+ * Returns the nodes of a program, whose argument is the number of the node, or its entry in `names`. They end
+ * with the test.
+ */
 export function cluster(
   file: string,
   cwd: string,

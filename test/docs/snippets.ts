@@ -1,4 +1,7 @@
-/** Extracts the code blocks of the Markdown files and of the doc comments in src. docs/internals/testing.md has the rules. */
+/**
+ * Extracts the code blocks of the Markdown files and of the doc comments in src. docs/internals/testing.md
+ * has the rules.
+ */
 
 import { posix } from 'node:path'
 import { readSource, repositoryFiles } from './repository.ts'
@@ -6,7 +9,10 @@ import { readSource, repositoryFiles } from './repository.ts'
 export interface Snippet {
   /** The file and line of the block. */
   readonly location: string
-  /** The file to write it to: beside its page, and with the name in its first line if it has one, as in `// server.ts`. */
+  /**
+   * The file to write it to: beside its page, and with the name in its first line if it has one, as in
+   * `// server.ts`.
+   */
   readonly file: string
   readonly code: string
   /** The `text` block that directly follows it, if there is one. */

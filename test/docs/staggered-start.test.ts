@@ -9,8 +9,8 @@ import { snippets } from './snippets.ts'
 
 const ports = await guidePorts()
 
-// A lone member first logs that it is waiting after four election timeouts. These timeouts expire before that, so the test
-// need not wait for the defaults.
+// A lone member first logs that it is waiting after four election timeouts. These timeouts expire before
+// that, so the test need not wait for the defaults.
 const shortTimeouts = 'timeoutMs: 3000, joinTimeoutMs: 3000,'
 
 const project = useProject((code) =>

@@ -12,7 +12,10 @@ async function startLocks(cluster: NodeCluster): Promise<(id: number) => LocksCl
   return (id) => on(id).locks
 }
 
-/** Queues a request for each word, such as `2s` for a shared one of node 2. Its place in the result is filled when it is granted. */
+/**
+ * Queues a request for each word, such as `2s` for a shared one of node 2. Its place in the result is filled
+ * when it is granted.
+ */
 async function queue(cluster: NodeCluster, on: (id: number) => LocksClient, requests: string) {
   const held: (HeldLock | undefined)[] = []
   const controllers = requests.split(' ').map(() => new AbortController())

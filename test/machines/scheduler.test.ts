@@ -18,7 +18,9 @@ const calendar = (...slots: number[]) => ({
   nextRun: (after: Date) => slots.map((slot) => new Date(at(slot))).find((slot) => slot > after) ?? null,
 })
 
-/** Starts three nodes, and returns helpers for the job `a`. Times are in seconds since the start of the test. */
+/**
+ * Starts three nodes, and returns helpers for the job `a`. Times are in seconds since the start of the test.
+ */
 async function setUp(cluster: NodeCluster, nodeOptions?: NodeOptions) {
   const on = await start(cluster, machines, nodeOptions)
   const runs: { id: number; slot: number; attempt: number; at: number }[] = []
@@ -489,7 +491,8 @@ describe('wrong clocks', () => {
     ['far ahead and then behind do not stop the job', [3600, -3600], [3630, 30, 40, 50, 60, 70, 80], true],
   ] as const)
     clusterTest(`that are ${title}`, async (cluster) => {
-      // The members compare their clocks once per election timeout, and must notice each of these brief steps.
+      // The members compare their clocks once per election timeout, and must notice each of these brief
+      // steps.
       const { schedule, slots, runs, until, warnings } = await setUp(cluster, { electionTimeoutMs: 500 })
       schedule(all, { everyMs })
       await until(30.2)

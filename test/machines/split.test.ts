@@ -1,4 +1,7 @@
-/** Node 1 is restored or recovered, and node 4 joins it. The old members 2 and 3 then start with their old data. */
+/**
+ * Node 1 is restored or recovered, and node 4 joins it. The old members 2 and 3 then start with their old
+ * data.
+ */
 
 import { locks, map, scheduler } from 'quorate/machines'
 import { describe, expect, vi } from 'vitest'

@@ -285,7 +285,8 @@ const bank = defineMachine({
 
 clusterTest('a command or a timer handler that throws changes no row, timer or event', async (cluster) => {
   const on = await start(cluster, { bank })
-  // Queries see only applied effects. Only a handler that follows in the same batch would see a change in the leader's draft.
+  // Queries see only applied effects. Only a handler that follows in the same batch would see a change in the
+  // leader's draft.
   await Promise.all(['fail', 'last'].map((key) => on(1).bank.remind(key, 500)))
   const calls = [
     on(2).bank.transfer('ann', 'nobody', 30),

@@ -52,7 +52,10 @@ export async function leaveBehind(cluster: NodeCluster, id: NodeId, count = 20, 
   await cluster.node(1).snapshot()
 }
 
-/** Restarts a follower behind the leader's log, and resolves while it is restoring. Returns a function that ends the restore. */
+/**
+ * Restarts a follower behind the leader's log, and resolves while it is restoring. Returns a function that
+ * ends the restore.
+ */
 export async function holdInRestore(cluster: NodeCluster, id: NodeId): Promise<() => void> {
   await leaveBehind(cluster, id)
   await cluster.start(id)
@@ -138,7 +141,9 @@ export function commandEntry(text: string): Uint8Array {
   return encodeEnvelope({ incarnation: 1, proposal: 1, operation })
 }
 
-/** Passes a request from `from` to a host, with the host's own fingerprint, and returns the parsed response. */
+/**
+ * Passes a request from `from` to a host, with the host's own fingerprint, and returns the parsed response.
+ */
 export async function forgeRequest(
   { handler, fingerprint }: Host,
   from: NodeId,

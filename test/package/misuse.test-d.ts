@@ -1,6 +1,6 @@
 /**
- * Type tests, checked by the compiler and never run. Each misuse is paired with valid code, to show that only the
- * misuse is rejected.
+ * Type tests, checked by the compiler and never run. Each misuse is paired with valid code, to show that only
+ * the misuse is rejected.
  */
 
 import type {

@@ -1,6 +1,6 @@
 /**
- * Starts a member in each of three `node:cluster` workers, all with the same port, and prints their outcomes as JSON.
- * Usage: `cluster-process openNode|TcpTransport DIRECTORY PORT`
+ * Starts a member in each of three `node:cluster` workers, all with the same port, and prints their outcomes
+ * as JSON. Usage: `cluster-process openNode|TcpTransport DIRECTORY PORT`
  */
 
 import cluster from 'node:cluster'

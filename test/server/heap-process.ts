@@ -1,6 +1,6 @@
 /**
- * Fills a map with the default options until a write fails, makes room, writes again, and prints the outcome as JSON.
- * Usage: `heap-process DIRECTORY`
+ * Fills a map with the default options until a write fails, makes room, writes again, and prints the outcome
+ * as JSON. Usage: `heap-process DIRECTORY`
  */
 
 import type { RefusedError } from 'quorate/cluster'

@@ -1,4 +1,7 @@
-/** Members with host names that move, or run behind proxies. The sockets are real, and their addresses are translated. */
+/**
+ * Members with host names that move, or run behind proxies. The sockets are real, and their addresses are
+ * translated.
+ */
 
 import { syncBuiltinESMExports } from 'node:module'
 import { Socket } from 'node:net'

@@ -1,4 +1,6 @@
-/** What is specific to `MemStorage`. The storage suite checks the contract, in test/testing/suites.test.ts. */
+/**
+ * What is specific to `MemStorage`. The storage suite checks the contract, in test/testing/suites.test.ts.
+ */
 
 import { MemStorage, type Snapshot, UsageError } from 'quorate'
 import { describe, expect, test } from 'vitest'

@@ -5,7 +5,10 @@ import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
 import { afterAll, beforeAll } from 'vitest'
 
-/** Bundles a program before the tests of the calling file, and returns the path at which plain Node.js can run it. */
+/**
+ * Bundles a program before the tests of the calling file, and returns the path at which plain Node.js can run
+ * it.
+ */
 export function bundleProgram(source: URL): string {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-program-'))
   const outfile = join(directory, 'main.mjs')

@@ -27,8 +27,8 @@ export class TestCa {
   }
 
   /**
-   * Issues credentials for comma-separated subject alternative names, such as `URI:quorate://orders/1, DNS:localhost`.
-   * Pass -1 days for an expired certificate.
+   * Issues credentials for comma-separated subject alternative names, such as
+   * `URI:quorate://orders/1, DNS:localhost`. Pass -1 days for an expired certificate.
    */
   async issue(
     names: string,

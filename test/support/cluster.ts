@@ -1,8 +1,9 @@
 /**
  * A deterministic in-memory cluster of RawNodes. The test drives every tick, Ready and message delivery.
  *
- * By default there are three voters without pre-vote or checkQuorum, and every election timeout is the maximum (19 ticks).
- * Each log starts with a bootstrap snapshot at index 1, so the first leader's no-op has index 2 and its first proposal index 3.
+ * By default there are three voters without pre-vote or checkQuorum, and every election timeout is the
+ * maximum (19 ticks). Each log starts with a bootstrap snapshot at index 1, so the first leader's no-op has
+ * index 2 and its first proposal index 3.
  */
 
 import {
@@ -165,7 +166,10 @@ export class Cluster {
     for (let i = 0; i < times; i++) this.server(id).call((node) => node.tick())
   }
 
-  /** Elects `id` or throws. With checkQuorum, first ticks the reachable followers until their leader lease expires. */
+  /**
+   * Elects `id` or throws. With checkQuorum, first ticks the reachable followers until their leader lease
+   * expires.
+   */
   elect(id: NodeId): void {
     if (this.#options.checkQuorum === true)
       for (const peer of this.#runningIds())
@@ -203,7 +207,9 @@ export class Cluster {
     throw new Error('the cluster did not stabilize in 1000 rounds')
   }
 
-  /** Ticks `ids` (default: all running servers) `ticks` times, stabilizing the whole cluster after each tick. */
+  /**
+   * Ticks `ids` (default: all running servers) `ticks` times, stabilizing the whole cluster after each tick.
+   */
   run(ticks: number, ids: readonly NodeId[] = this.#runningIds()): void {
     for (let i = 0; i < ticks; i++) {
       for (const id of ids) this.tick(id)
@@ -228,7 +234,10 @@ export class Cluster {
     return () => void this.#drops.delete(filter)
   }
 
-  /** Holds matching messages sent from now on. `release` ends the hold and puts the selected messages in flight. */
+  /**
+   * Holds matching messages sent from now on. `release` ends the hold and puts the selected messages in
+   * flight.
+   */
   hold(filter: Filter) {
     const messages: PeerMessage[] = []
     this.#holds.set(filter, messages)

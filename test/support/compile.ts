@@ -25,7 +25,10 @@ export interface BuildSpec {
   readonly probe: Command
   /** Describes the required toolchain in error messages. */
   readonly needs: string
-  /** Downloads dependencies. Separate from `command` so that a network failure is not reported as a build failure. */
+  /**
+   * Downloads dependencies. Separate from `command` so that a network failure is not reported as a build
+   * failure.
+   */
   readonly fetch: Command
   /** Compiles the program into `folder`. `null` to install the dependencies only. */
   readonly command: Command | null

@@ -24,7 +24,9 @@ export interface Fault {
   readonly instead: () => unknown
 }
 
-/** Returns a reader with the fault injected, and a state object that records whether the fault was triggered. */
+/**
+ * Returns a reader with the fault injected, and a state object that records whether the fault was triggered.
+ */
 export function faultyReader(storage: LogReader, { method, call, instead }: Fault) {
   const state = { triggered: false }
   const original = storage[method].bind(storage) as (...args: unknown[]) => unknown

@@ -16,7 +16,10 @@ export async function countRetained(refs: readonly WeakRef<object>[]): Promise<n
   return refs.filter((ref) => ref.deref() !== undefined).length
 }
 
-/** Returns the number of reachable objects, including promises and functions. Unlike bytes, it does not vary with compiled code. */
+/**
+ * Returns the number of reachable objects, including promises and functions. Unlike bytes, it does not vary
+ * with compiled code.
+ */
 export function countObjects(): number {
   return queryObjects(Object, { format: 'count' })
 }

@@ -1,4 +1,7 @@
-/** Checks that invalid input throws and has no side effects, by comparing the node with an identical control node. */
+/**
+ * Checks that invalid input throws and has no side effects, by comparing the node with an identical control
+ * node.
+ */
 
 import { deepStrictEqual } from 'node:assert/strict'
 import type { RaftError } from 'quorate'

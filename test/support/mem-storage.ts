@@ -11,7 +11,9 @@ export function write(storage: MemStorage, batch: Partial<WriteBatch>): void {
   storage.append({ hardState: null, entries: [], snapshot: null, mustSync: true, ...batch })
 }
 
-/** Returns a storage with a snapshot at index 3 (term 1), entries 4 to 7 (terms 1, 1, 2, 2) and commit index 6. */
+/**
+ * Returns a storage with a snapshot at index 3 (term 1), entries 4 to 7 (terms 1, 1, 2, 2) and commit index 6.
+ */
 export function filled(): MemStorage {
   const storage = new MemStorage()
   write(storage, { snapshot: snapshotAt(3, 1) })

@@ -1,9 +1,10 @@
 /**
  * Runs RaftNodes on virtual time, each with a WAL on a simulated disk, connected by a MemNetwork.
  *
- * The nodes are named members, as with `openNode`. The node on host 1 has the name `n1` and the address `host-1`. The
- * methods of {@link NodeCluster} take the numbers of hosts. Only an initial member has that number as its id, so use
- * `cluster.node(host).id` for any other in messages, calls of `network` and membership changes.
+ * The nodes are named members, as with `openNode`. The node on host 1 has the name `n1` and the address
+ * `host-1`. The methods of {@link NodeCluster} take the numbers of hosts. Only an initial member has that
+ * number as its id, so use `cluster.node(host).id` for any other in messages, calls of `network` and
+ * membership changes.
  */
 
 import { MemNetwork, MemTransport, type NodeId, seededRandom, type TransportMessage } from 'quorate'
@@ -39,7 +40,9 @@ export interface NodeOptions extends Partial<RaftNodeOptions<unknown, unknown, u
   readonly machine?: (host: Host) => ListMachine
 }
 
-/** Appends each command to a list and returns the new length, so that lost and repeated commands are visible. */
+/**
+ * Appends each command to a list and returns the new length, so that lost and repeated commands are visible.
+ */
 export class ListMachine implements Machine {
   items: unknown[] = []
 
@@ -60,7 +63,9 @@ export class ListMachine implements Machine {
   }
 }
 
-/** The machine of one node. The disk, logs and events outlive a process; each start replaces the other fields. */
+/**
+ * The machine of one node. The disk, logs and events outlive a process; each start replaces the other fields.
+ */
 export class Host {
   readonly id: NodeId
   disk: SimulatedFileSystem
@@ -120,7 +125,8 @@ export class Host {
 }
 
 /**
- * Defines a test that runs on virtual time. Time advances whenever `body` waits, so it must not wait for real timers or I/O.
+ * Defines a test that runs on virtual time. Time advances whenever `body` waits, so it must not wait for real
+ * timers or I/O.
  *
  * @example
  * ```ts
@@ -135,7 +141,10 @@ export function clusterTest(title: string, body: (cluster: NodeCluster) => Promi
   test(title, () => new NodeCluster().run(body))
 }
 
-/** Like {@link clusterTest}, but the nodes are started with `id` and `bootstrap`. Use it only for behavior of that mode. */
+/**
+ * Like {@link clusterTest}, but the nodes are started with `id` and `bootstrap`. Use it only for behavior of
+ * that mode.
+ */
 export function numericIdTest(title: string, body: (cluster: NodeCluster) => Promise<void>): void {
   test(`with numeric ids, ${title}`, () => new NodeCluster(1, 'numeric').run(body))
 }
@@ -148,8 +157,8 @@ export class NodeCluster {
   /** The one-way delay of the network. */
   latencyMs = 1
   /**
-   * The hosts that `members` lists, from 1 upward. Other nodes join through them. With numeric ids, `bootstrap` lists them,
-   * and other nodes wait to be added.
+   * The hosts that `members` lists, from 1 upward. Other nodes join through them. With numeric ids,
+   * `bootstrap` lists them, and other nodes wait to be added.
    */
   initialMembers: readonly NodeId[] = []
   /** The options of every later start. */
@@ -199,7 +208,10 @@ export class NodeCluster {
     await done
   }
 
-  /** Bootstraps a cluster of the nodes 1 to `size`, and returns node 1 once it is the leader and all nodes are current. */
+  /**
+   * Bootstraps a cluster of the nodes 1 to `size`, and returns node 1 once it is the leader and all nodes are
+   * current.
+   */
   async bootstrap(size: number, options: NodeOptions = {}): Promise<TestNode> {
     this.initialMembers = Array.from({ length: size }, (_, i) => i + 1)
     this.options = options
@@ -246,7 +258,10 @@ export class NodeCluster {
     return host.node
   }
 
-  /** Starts a new node, and waits until it is current and has the role. For a voter, `voterCount` is raised by one. */
+  /**
+   * Starts a new node, and waits until it is current and has the role. For a voter, `voterCount` is raised by
+   * one.
+   */
   async join(id: NodeId, role: 'voter' | 'learner' = 'voter'): Promise<TestNode> {
     const leader = await this.leader()
     if (this.#mode === 'numeric') {

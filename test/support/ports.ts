@@ -9,8 +9,8 @@ export function freePorts(count: number): Promise<number[]> {
 }
 
 /**
- * Reserves `count` consecutive ports, and those that are 1,000 higher. Returns the lowest. The guides and the KV example
- * derive their Raft and HTTP ports in this way.
+ * Reserves `count` consecutive ports, and those that are 1,000 higher. Returns the lowest. The guides and the
+ * KV example derive their Raft and HTTP ports in this way.
  */
 export function freeBasePort(count: number): Promise<number> {
   return reserveOffsets(Array.from({ length: count }, (_, i) => [i, 1000 + i]).flat())
@@ -24,7 +24,9 @@ export interface GuidePorts {
   readonly substitute: (code: string) => string
 }
 
-/** Reserves substitutes for the ports of the guides, from 7100 and 8100, on which an example may be running. */
+/**
+ * Reserves substitutes for the ports of the guides, from 7100 and 8100, on which an example may be running.
+ */
 export async function guidePorts(): Promise<GuidePorts> {
   const base = await freeBasePort(10)
   return {
@@ -54,8 +56,8 @@ function reserve(port: number): Promise<boolean> {
 }
 
 /**
- * Probes by connecting. A child process that another thread is forking would inherit a listener, and hold the port until
- * its `exec`.
+ * Probes by connecting. A child process that another thread is forking would inherit a listener, and hold the
+ * port until its `exec`.
  */
 function isFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {

@@ -52,7 +52,10 @@ export class TestProcess {
     return { code: await this.exited, out: this.stdout, error: this.stderr }
   }
 
-  /** Sends a signal and waits for the exit code. Sends `SIGKILL` if the process is still running after a minute. */
+  /**
+   * Sends a signal and waits for the exit code. Sends `SIGKILL` if the process is still running after a
+   * minute.
+   */
   kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<number | null> {
     this.#wasKilled = true
     this.child.kill(signal)

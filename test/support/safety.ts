@@ -1,6 +1,7 @@
 /**
- * Checks the five properties of figure 3 after every call to a node. Also checks that reads are linearizable, that a server
- * persists before it responds, and that it votes once per term. Uses only traces, status, storage and messages.
+ * Checks the five properties of figure 3 after every call to a node. Also checks that reads are linearizable,
+ * that a server persists before it responds, and that it votes once per term. Uses only traces, status,
+ * storage and messages.
  */
 
 import type { Entry, LogIndex, NodeId, PeerMessage, RoleName, Snapshot, Term, TraceEvent } from 'quorate'
@@ -13,7 +14,10 @@ interface EntrySummary {
   readonly content: string
 }
 
-/** A copy of a server's state, rebuilt from its trace. Includes unpersisted entries. `base` is the snapshot index. */
+/**
+ * A copy of a server's state, rebuilt from its trace. Includes unpersisted entries. `base` is the snapshot
+ * index.
+ */
 interface TracedState {
   base: LogIndex
   baseTerm: Term
@@ -23,12 +27,17 @@ interface TracedState {
 }
 
 export class SafetyChecker implements Observer {
-  /** The highest commit index on any server so far. The bootstrap snapshot at index 1 starts out committed. */
+  /**
+   * The highest commit index on any server so far. The bootstrap snapshot at index 1 starts out committed.
+   */
   #highestCommit: LogIndex = 1
   readonly #states = new Map<NodeId, TracedState>()
   readonly #leaders = new Map<Term, NodeId>()
   readonly #votes = new Map<string, NodeId>()
-  /** Maps each `index@term` to the previous entry's term and its own content. Log Matching follows by induction. */
+  /**
+   * Maps each `index@term` to the previous entry's term and its own content. Log Matching follows by
+   * induction.
+   */
   readonly #fingerprints = new Map<string, string>()
   readonly #committed = new Map<LogIndex, EntrySummary & { readonly commitTerm: Term }>([
     [1, { term: 1, content: '-', commitTerm: 0 }],

@@ -1,4 +1,7 @@
-/** One server of a test cluster: a RawNode, storage that survives crashes, and a state machine that records commands. */
+/**
+ * One server of a test cluster: a RawNode, storage that survives crashes, and a state machine that records
+ * commands.
+ */
 
 import {
   type ConfChangeEntry,
@@ -48,10 +51,16 @@ interface Environment {
 const queueNames = ['ready', 'appends', 'applies'] as const
 type QueueName = (typeof queueNames)[number]
 
-/** The remaining steps of a Ready or storage request. A crash, tick or message can occur between any two steps. */
+/**
+ * The remaining steps of a Ready or storage request. A crash, tick or message can occur between any two
+ * steps.
+ */
 type Job = (() => void)[]
 
-/** When to crash: before the next Ready (`idle`), after sending its `messages` (`before-write`), or after persisting it. */
+/**
+ * When to crash: before the next Ready (`idle`), after sending its `messages` (`before-write`), or after
+ * persisting it.
+ */
 export type CrashPoint = 'idle' | 'before-write' | 'after-write'
 
 /** Returns the commands in a snapshot. The bootstrap snapshot has no data. */
@@ -99,7 +108,10 @@ export class Server {
     this.#raft!.randomizedElectionTimeout = ticks
   }
 
-  /** Starts a node from storage. Keeps the state machine if `options.applied` is set, and otherwise restores the snapshot. */
+  /**
+   * Starts a node from storage. Keeps the state machine if `options.applied` is set, and otherwise restores
+   * the snapshot.
+   */
   start(options: NodeOptions): void {
     const { id, storage } = this
     const trace = (event: TraceEvent) => {
@@ -139,7 +151,9 @@ export class Server {
     for (const name of queueNames) this.#queues[name] = []
   }
 
-  /** Simulates power loss after a crash by reverting to the last synced hard state. Entries are always synced. */
+  /**
+   * Simulates power loss after a crash by reverting to the last synced hard state. Entries are always synced.
+   */
   discardUnsynced(): void {
     this.storage.append({ hardState: this.#syncedHardState, entries: [], snapshot: null, mustSync: true })
   }

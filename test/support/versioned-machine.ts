@@ -1,7 +1,10 @@
 import type { ApplyContext, VersionContext } from 'quorate/cluster'
 import { ListMachine } from './node-cluster.ts'
 
-/** A list whose snapshot format changes with each version. The command `vN` needs version N, and stops earlier code. */
+/**
+ * A list whose snapshot format changes with each version. The command `vN` needs version N, and stops earlier
+ * code.
+ */
 export class VersionedMachine extends ListMachine {
   readonly version: number
 

@@ -36,7 +36,9 @@ export function afterKill(disk: SimulatedFileSystem): SimulatedFileSystem {
   return disk.durableCopy(() => true)
 }
 
-/** Returns copies of the files, keyed by name in the log's directory. Does not invoke the disk's `fault` hook. */
+/**
+ * Returns copies of the files, keyed by name in the log's directory. Does not invoke the disk's `fault` hook.
+ */
 export function filesOf(disk: SimulatedFileSystem): Map<string, Uint8Array> {
   const { fault } = disk
   disk.fault = null

@@ -13,7 +13,10 @@ const wipeProbability = 0.08
 /** A wipe excludes other faults until the node has recovered, so wipes get a limited share of the run. */
 const maxWipeTimeRatio = 0.2
 
-/** Injects a random fault about once per second, and heals each one after 0.3 to 3 seconds. Occasionally wipes a node. */
+/**
+ * Injects a random fault about once per second, and heals each one after 0.3 to 3 seconds. Occasionally wipes
+ * a node.
+ */
 export class Nemesis {
   /** Number of injected faults by name. */
   readonly counts: Record<string, number> = {}
@@ -52,8 +55,8 @@ export class Nemesis {
   }
 
   /**
-   * Deletes a node's data and waits until it has recovered. No other fault is active meanwhile, because a node that
-   * cannot reach its cluster exits.
+   * Deletes a node's data and waits until it has recovered. No other fault is active meanwhile, because a
+   * node that cannot reach its cluster exits.
    */
   async #wipe(): Promise<void> {
     const cluster = this.#cluster

@@ -26,7 +26,10 @@ const banner = `const require = (await import('node:module')).createRequire(impo
 
 export abstract class ProcessCluster {
   readonly options: LocalClusterOptions
-  /** Numbers and HTTP addresses of the initial members. A node keeps its number when it rejoins under a new Raft ID. */
+  /**
+   * Numbers and HTTP addresses of the initial members. A node keeps its number when it rejoins under a new
+   * Raft ID.
+   */
   readonly ids: readonly number[]
   readonly addresses: readonly Address[]
   readonly nodes = new NodeProcesses((id) => this.#launch(id))
@@ -41,7 +44,8 @@ export abstract class ProcessCluster {
   readonly #external: string[]
 
   /**
-   * @param entryPoint - the program of a node, relative to the repository root, which must be the working directory
+   * @param entryPoint - the program of a node, relative to the repository root, which must be the working
+   * directory
    * @param external - packages that are installed in the cluster's directory instead of being bundled
    */
   protected constructor(options: ClusterOptions, entryPoint: string, external: string[] = []) {
@@ -64,8 +68,8 @@ export abstract class ProcessCluster {
   }
 
   /**
-   * Starts the nodes, calls `test`, kills the nodes and deletes the directory. Unless `test` returns true, keeps the
-   * directory for inspection and sets the exit code to 1.
+   * Starts the nodes, calls `test`, kills the nodes and deletes the directory. Unless `test` returns true,
+   * keeps the directory for inspection and sets the exit code to 1.
    */
   async run(test: () => Promise<boolean>): Promise<void> {
     const { directory } = this.options
@@ -110,7 +114,10 @@ export abstract class ProcessCluster {
     return node
   }
 
-  /** Sends a signal to a node and waits for its exit. Unless the signal is `SIGKILL`, throws if it does not exit with 0. */
+  /**
+   * Sends a signal to a node and waits for its exit. Unless the signal is `SIGKILL`, throws if it does not
+   * exit with 0.
+   */
   async stop(id: number, signal: NodeJS.Signals): Promise<void> {
     const node = this.nodes.get(id)
     if (node === undefined) return

@@ -1,6 +1,6 @@
 /**
- * Runs the proxy in a child process, so that a busy workload generator does not delay Raft traffic.
- * Takes the node count and base port as arguments, sends the proxy's addresses over IPC, then applies link updates.
+ * Runs the proxy in a child process, so that a busy workload generator does not delay Raft traffic. Takes the
+ * node count and base port as arguments, sends the proxy's addresses over IPC, then applies link updates.
  */
 
 import { nodeIds, raftAddress } from '../../examples/apps/kv/cli/local-node.ts'

@@ -1,6 +1,6 @@
 /**
- * Routes each link through its own `TcpProxy`, with one port in front of each node. By default it reads the dialer's name
- * from the handshake, so the nodes must use neither a secret nor TLS.
+ * Routes each link through its own `TcpProxy`, with one port in front of each node. By default it reads the
+ * dialer's name from the handshake, so the nodes must use neither a secret nor TLS.
  */
 
 import { once } from 'node:events'

@@ -40,7 +40,10 @@ interface ChaosReport {
   readonly unexpectedExits: readonly string[]
 }
 
-/** Runs the workload under faults and checks the result. Without `history`, a failed run saves `history.ndjson` next to the logs. */
+/**
+ * Runs the workload under faults and checks the result. Without `history`, a failed run saves
+ * `history.ndjson` next to the logs.
+ */
 export async function runChaos(
   cluster: Kv,
   setLinks: SetLinks,

@@ -74,7 +74,10 @@ export class Workload {
     await Promise.all(Array.from({ length: clients }, () => this.#runClient(isDone)))
   }
 
-  /** Reads every key through every node, which adds any lost write to the history. Returns whether all reads succeeded. */
+  /**
+   * Reads every key through every node, which adds any lost write to the history. Returns whether all reads
+   * succeeded.
+   */
   async readAll(signal: AbortSignal): Promise<boolean> {
     const pending = [...this.#retiredKeys, ...this.#keys].flatMap((key) =>
       this.#targets.map((target) => ({ key, target })),

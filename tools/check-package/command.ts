@@ -1,4 +1,7 @@
-/** Follows the operations guide with the packed `quorate` executable, against processes of the counter in the guide to machines. */
+/**
+ * Follows the operations guide with the packed `quorate` executable, against processes of the counter in the
+ * guide to machines.
+ */
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

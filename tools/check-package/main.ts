@@ -1,8 +1,8 @@
 /**
  * Checks the tarball as users receive it, and prints one line per step:
  *
- *   npm run check:package                  the steps that need no other runtime than this Node.js and Chromium
- *   npm run check:package -- --all         also the other versions of Node.js, Bun, Deno, pm2, Next.js and NestJS
+ *   npm run check:package                  the steps that need only this Node.js and Chromium
+ *   npm run check:package -- --all         also other versions of Node.js, Bun, Deno, pm2, Next.js and NestJS
  *   npm run check:package -- jest bun      these steps
  *   npm run check:package -- api --update  rewrites the API reports
  *
@@ -48,7 +48,9 @@ function bundleForBrowser(contents: string): string {
   return outputFiles[0]?.text ?? ''
 }
 
-/** Returns the text of all files that Node.js loads for a file of `dist`, whether or not a program uses them. */
+/**
+ * Returns the text of all files that Node.js loads for a file of `dist`, whether or not a program uses them.
+ */
 function loadedCode(file: string): string {
   const { metafile } = buildSync({
     absWorkingDir: project.folder,

@@ -71,8 +71,8 @@ export async function install(root: string): Promise<Project> {
 }
 
 /**
- * Installs a runtime, once per clone, and returns the path of its executable. Bun and Deno publish themselves on npm.
- * Node.js does not, so it comes from conda-forge.
+ * Installs a runtime, once per clone, and returns the path of its executable. Bun and Deno publish themselves
+ * on npm. Node.js does not, so it comes from conda-forge.
  */
 export async function installRuntime(name: 'node' | 'bun' | 'deno', version: string): Promise<string> {
   const prefix = join(repository, 'node_modules/.cache/runtimes', `${name}-${version}`)

@@ -44,7 +44,8 @@ class Recipe {
 
 function responds(n: number, expected: string, method = 'GET'): Promise<void> {
   return until(expected, async () => {
-    // The primary of node:cluster may pass a connection to a worker that has just been killed, and then leaves it open.
+    // The primary of node:cluster may pass a connection to a worker that has just been killed, and then
+    // leaves it open.
     const signal = AbortSignal.timeout(15_000)
     return (await fetch(`http://127.0.0.1:${ports.http(n)}/flags`, { method, signal })).text()
   })

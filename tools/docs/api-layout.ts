@@ -14,7 +14,10 @@ export function withExampleFirst(page: string): string {
     .replace(/^(?=##)/m, () => `## Example\n\n${example}\n\n## Signature\n\n${signature}`)
 }
 
-/** Lists the methods of a class or an interface after its purpose, each with the first sentence of its comment. */
+/**
+ * Lists the methods of a class or an interface after its purpose, each with the first sentence of its
+ * comment.
+ */
 export function withMethodList(page: string): string {
   const methods = page.split(/^(?=##? |### )/m).flatMap((section) => {
     const name = /^### (\w+)\(\)/.exec(section)?.[1]

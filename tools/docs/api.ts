@@ -8,7 +8,10 @@ import { withExampleFirst, withMethodList } from './api-layout.ts'
 import { firstMethods, mainTypes, optionGroups } from './contents.ts'
 import { type Pages, pathOf } from './pages.ts'
 
-/** Adds the reference to `pages`, and returns its sidebar. Throws after a warning, such as a missing doc comment. */
+/**
+ * Adds the reference to `pages`, and returns its sidebar. Throws after a warning, such as a missing doc
+ * comment.
+ */
 export async function addApi(pages: Pages): Promise<DefaultTheme.SidebarItem[]> {
   const app = await Application.bootstrapWithPlugins({ options: join(import.meta.dirname, 'typedoc.json') })
   const project = await app.convert()
@@ -56,7 +59,8 @@ function arrange(module: DeclarationReflection): void {
   for (const member of module.children ?? []) {
     // Each error has a static `name`, which only protects its name from minifiers.
     removeChildren(member, ({ name, flags }) => name === 'name' && flags.isStatic)
-    // Its other members are on the page of RaftNode. Through `Omit`, they lose their links and their `@internal` tags.
+    // Its other members are on the page of RaftNode. Through `Omit`, they lose their links and their
+    // `@internal` tags.
     if (member.name === 'MachineNode') removeChildren(member, ({ name }) => name !== 'machines')
     // An inherited member is documented in full, and its origin is often just `Omit`.
     for (const child of member.children ?? []) delete child.inheritedFrom
@@ -106,7 +110,10 @@ function groupOptions(options: DeclarationReflection): void {
   ].filter(({ children }) => children.length > 0)
 }
 
-/** The compiler expands `Extract<NodeEvent, …>` in the type of a listener to one identical alternative for each event. */
+/**
+ * The compiler expands `Extract<NodeEvent, …>` in the type of a listener to one identical alternative for
+ * each event.
+ */
 const expandedEvent = /(?:`Extract`\\<`object` & `object`, ([^>]+>)(?: \\\| )?)+/g
 
 /** Removes what only repeats a signature, and links what doc comments mention as plain text. */
@@ -143,7 +150,10 @@ Instead of \`stateMachine\`: built-in machines or [your own](/guide/machines.md)
   return `${page}${groups.replaceAll(/^## .*/gm, '$& options')}`
 }
 
-/** Links the first mention of each export on a page. A plain name, such as `Entry` or `map`, may mean something else. */
+/**
+ * Links the first mention of each export on a page. A plain name, such as `Entry` or `map`, may mean
+ * something else.
+ */
 function linkExports(page: string, paths: ReadonlyMap<string, string>): string {
   const linked = new Set<string>()
   const skippedOrName = /^ *(`{3,})[^]*?^ *\1$|^[#<].*|\[[^\]]*\]|`([^`\n]*)`/gm

@@ -1,11 +1,17 @@
-/** The sidebars of the site. The order of the pages is also that of the links to the previous and the next one. */
+/**
+ * The sidebars of the site. The order of the pages is also that of the links to the previous and the next
+ * one.
+ */
 
 type Sidebar = Readonly<Record<string, readonly string[]>>
 
 const under = (folder: string, names: string): string[] =>
   names.split(' ').map((name) => `${folder}/${name}.md`)
 
-/** Each of these has a link in the header. A file that a page links to becomes a page too, without an entry here. */
+/**
+ * Each of these has a link in the header. A file that a page links to becomes a page too, without an entry
+ * here.
+ */
 export const sidebars: Readonly<Record<string, Sidebar>> = {
   Guide: {
     Introduction: ['README.md', ...under('docs/guide', 'getting-started local-development concepts')],
@@ -42,7 +48,10 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
   },
 }
 
-/** The sidebar of the API has the functions, the classes other than errors, and these types. A module's page lists all. */
+/**
+ * The sidebar of the API has the functions, the classes other than errors, and these types. A module's page
+ * lists all.
+ */
 export const mainTypes: readonly string[] =
   'StateMachine DurableStateMachine Storage AsyncStorage Transport ClusterTransport Client Ready'.split(' ')
 
@@ -52,7 +61,9 @@ export const firstMethods: Readonly<Record<string, string>> = {
   RaftNode: 'start propose read stop',
 }
 
-/** The groups of the options of nodes. The required ones precede them, and all others follow as "Advanced". */
+/**
+ * The groups of the options of nodes. The required ones precede them, and all others follow as "Advanced".
+ */
 export const optionGroups: Readonly<Record<string, string>> = {
   Cluster: 'listen members join advertise cluster role zone voterCount autopilot joinTimeoutMs',
   Security: 'secret tls insecure admin',

@@ -1,4 +1,7 @@
-/** The cluster on the landing page: the stage of the visualizer, with a client that keeps writing and one button. */
+/**
+ * The cluster on the landing page: the stage of the visualizer, with a client that keeps writing and one
+ * button.
+ */
 
 import { App } from '../../examples/apps/visualizer/app.ts'
 import { byId, h } from '../../examples/apps/visualizer/panels/dom.ts'

@@ -1,6 +1,7 @@
 /**
- * Finds broken relative links and anchors, in HTML and in Markdown as GitHub renders it. A link to the reader's own machine
- * counts as broken, because it works only while some program is running there. Other external links are not checked.
+ * Finds broken relative links and anchors, in HTML and in Markdown as GitHub renders it. A link to the
+ * reader's own machine counts as broken, because it works only while some program is running there. Other
+ * external links are not checked.
  */
 
 import { existsSync, readFileSync } from 'node:fs'
@@ -13,7 +14,10 @@ interface Parsed {
 
 const localAddress = /^https?:\/\/(localhost|127(\.\d+){3}|0\.0\.0\.0|\[::1\])([:/#?]|$)/
 
-/** Returns a line for each broken link in `files`, which are relative to `root`. A site serves `root` at the path `base`. */
+/**
+ * Returns a line for each broken link in `files`, which are relative to `root`. A site serves `root` at the
+ * path `base`.
+ */
 export function findBrokenLinks(root: string, files: readonly string[], base?: string): string[] {
   const parsed = new Map(
     files.map((file) => {

@@ -5,7 +5,8 @@
  *   npm run docs -- --serve           also serves it
  *   npm run docs -- --base /quorate/  builds it for that path of a web server
  *
- * Exits with 1 after a warning or a broken link, and with 2 for an unknown option or if its dependencies cannot be installed.
+ * Exits with 1 after a warning or a broken link, and with 2 for an unknown option or if its dependencies
+ * cannot be installed.
  */
 
 import { spawnSync } from 'node:child_process'

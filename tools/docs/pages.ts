@@ -68,7 +68,10 @@ function convert(file: string, linked: Set<string>): string {
   return file === lessonsPage ? addLessonLinks(converted) : converted
 }
 
-/** Turns the row of each error code into a section, because a search result or a link can point only to a heading. */
+/**
+ * Turns the row of each error code into a section, because a search result or a link can point only to a
+ * heading.
+ */
 function withErrorSections(text: string): string {
   return text.replaceAll(
     /^\| Code.* \| (.+) \|\n\|-.*\n((?:\|.*\n)+)/gm,
@@ -81,11 +84,15 @@ function withErrorSections(text: string): string {
   )
 }
 
-/** Returns the destination of a link from `file` to the lesson whose section has this anchor, or null if there is none. */
+/**
+ * Returns the destination of a link from `file` to the lesson whose section has this anchor, or null if there
+ * is none.
+ */
 function lessonLink(file: string, anchor: string): string | null {
   const lesson = lessons.find(({ title }) => slugify(title) === anchor)
   if (lesson === undefined) return null
-  // The target attribute bypasses the router of the site. The router then does not add the base path, so the path is relative.
+  // The target attribute bypasses the router of the site. The router then does not add the base path, so the
+  // path is relative.
   const visualizer = posix.relative(posix.dirname(pathOf(file)), '/visualizer/index.html')
   return `(${visualizer}#lesson=${lesson.name}){target=_self}`
 }
@@ -98,7 +105,10 @@ function addLessonLinks(text: string): string {
   })
 }
 
-/** An inline diagram has the font and the colors of the site. Vue would reject its style element in a template. */
+/**
+ * An inline diagram has the font and the colors of the site. Vue would reject its style element in a
+ * template.
+ */
 function inlineDiagram(file: string): string {
   return `<figure v-html="decodeURI(\`${encodeURI(readFileSync(file, 'utf8'))}\`)"></figure>`
 }

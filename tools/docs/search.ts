@@ -1,4 +1,7 @@
-/** The options of the search, and a check of its results. VitePress sends the functions to the browser as source text. */
+/**
+ * The options of the search, and a check of its results. VitePress sends the functions to the browser as
+ * source text.
+ */
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,7 @@
-/** Writes the pages to the folder `pages`, builds them with VitePress, adds the visualizer and checks the result. */
+/**
+ * Writes the pages to the folder `pages`, builds them with VitePress, adds the visualizer and checks the
+ * result.
+ */
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -44,7 +47,10 @@ export async function serveSite(base: string): Promise<void> {
   await serve({ root, base })
 }
 
-/** The version and the install command come from the package and its README, so that a release need not edit this page. */
+/**
+ * The version and the install command come from the package and its README, so that a release need not edit
+ * this page.
+ */
 function homePage(): string {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
   const install = /^```sh\n[^`]*npm install [^`]*```$/m.exec(readFileSync('README.md', 'utf8'))?.[0]
@@ -54,7 +60,10 @@ function homePage(): string {
     .replace('%INSTALL%', install)
 }
 
-/** Returns the warnings and errors. The process is separate because tsx would slow down the import of each page. */
+/**
+ * Returns the warnings and errors. The process is separate because tsx would slow down the import of each
+ * page.
+ */
 function runVitePress(base: string): string[] {
   const program = join(root, 'node_modules/vitepress/bin/vitepress.js')
   // A larger young generation saves much of the time spent in garbage collection.

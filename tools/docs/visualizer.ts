@@ -4,7 +4,10 @@ import { join } from 'node:path'
 // Not the older Vite that VitePress has installed in this folder.
 import { build, createLogger } from '../../node_modules/vite/dist/node/index.js'
 
-/** Builds the visualizer, with a link to the site in its header, and the cluster of the landing page. Returns any problem. */
+/**
+ * Builds the visualizer, with a link to the site in its header, and the cluster of the landing page. Returns
+ * any problem.
+ */
 export async function buildVisualizer(outDir: string): Promise<string[]> {
   const customLogger = createLogger('warn')
   const variants: Record<string, (html: string) => string> = {

@@ -1,4 +1,6 @@
-/** The Go module in differential/reference, which pins the version of etcd/raft that quorate is compared with. */
+/**
+ * The Go module in differential/reference, which pins the version of etcd/raft that quorate is compared with.
+ */
 
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
@@ -8,7 +10,9 @@ import { compile, exe, goToolchain } from '../../test/support/compile.ts'
 const source = fileURLToPath(new URL('differential/reference', import.meta.url))
 const folder = fileURLToPath(new URL('../../.differential', import.meta.url))
 
-/** Downloads etcd/raft and returns its directory in Go's module cache. Throws the errors of {@link compile}. */
+/**
+ * Downloads etcd/raft and returns its directory in Go's module cache. Throws the errors of {@link compile}.
+ */
 export async function downloadEtcdRaft(): Promise<string> {
   await compile({ ...goToolchain, source, folder, command: null }, () => {})
   const args = ['list', '-m', '-f', '{{.Dir}}', 'go.etcd.io/raft/v3']

@@ -3,7 +3,8 @@
  *
  *   npm run prepare-release -- OWNER/REPOSITORY
  *
- * Exits with 1 if a file lacks the text to replace, and with 2 for invalid arguments. In both cases, it changes no file.
+ * Exits with 1 if a file lacks the text to replace, and with 2 for invalid arguments. In both cases, it
+ * changes no file.
  */
 
 import { readFileSync, writeFileSync } from 'node:fs'

@@ -6,7 +6,9 @@ const candidate: Release = { owner: 'Owner', repository: 'Raft', version: '9.0.0
 const unreleased = { 'CHANGELOG.md': '## [Unreleased]\n' }
 const pages = ['README.md', 'docs/guide/getting-started.md']
 
-/** Prepares the real files apart from `files`, so that a reworded page fails here instead of during a release. */
+/**
+ * Prepares the real files apart from `files`, so that a reworded page fails here instead of during a release.
+ */
 function prepare(changes: Partial<Release> = {}, files: Record<string, string> = unreleased) {
   return prepareFiles({ ...candidate, ...changes }, (file) => files[file] ?? readSource(file))
 }

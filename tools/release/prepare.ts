@@ -1,4 +1,7 @@
-/** The edits for a release. Repeating them changes nothing, which is how the release workflow checks that they were made. */
+/**
+ * The edits for a release. Repeating them changes nothing, which is how the release workflow checks that they
+ * were made.
+ */
 
 export interface Release {
   readonly owner: string

@@ -12,7 +12,9 @@ import { reportLines } from './report.ts'
 const run = async (...args: string[]): Promise<string> =>
   (await promisify(execFile)(process.execPath, ['--import', 'tsx', 'tools/sim/main.ts', ...args])).stdout
 
-/** Bundles `failing-seed.ts` with a replacement in one of the simulators' own files, which makes runs fail. */
+/**
+ * Bundles `failing-seed.ts` with a replacement in one of the simulators' own files, which makes runs fail.
+ */
 async function bundleFailing(outfile: string, file: string, find: string, replace: string): Promise<void> {
   const path = join(root, 'tools/sim', file)
   const source = readFileSync(path, 'utf8')

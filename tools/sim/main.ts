@@ -1,6 +1,6 @@
 /**
- * Entry point of `npm run sim`. Bundles `cli.ts` and its worker, and runs that. A bundle loads and runs faster than the output
- * of tsx, and does not change if the sources are edited during a long batch.
+ * Entry point of `npm run sim`. Bundles `cli.ts` and its worker, and runs that. A bundle loads and runs
+ * faster than the output of tsx, and does not change if the sources are edited during a long batch.
  */
 
 import { spawnSync } from 'node:child_process'

@@ -64,7 +64,8 @@ func (n hashicorpNode) propose(command []byte) error {
 	return n.raft.Apply(command, requestTimeout).Error()
 }
 
-// read is not measured. VerifyLeader counts responses to earlier heartbeats, so it is not comparable with ReadIndex.
+// read is not measured. VerifyLeader counts responses to earlier heartbeats, so it is not comparable with
+// ReadIndex.
 func (hashicorpNode) read() error {
 	return errors.ErrUnsupported
 }

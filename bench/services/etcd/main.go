@@ -1,4 +1,5 @@
-// The unmodified etcd server. `go install` refuses its module, which has replace directives, so this one imports it.
+// The unmodified etcd server. `go install` refuses its module, which has replace directives, so this one
+// imports it.
 package main
 
 import (

@@ -70,7 +70,9 @@ export class Session {
     }
   }
 
-  /** A summary for detecting an idle cluster. It ignores pre-votes, which an isolated node repeats forever. */
+  /**
+   * A summary for detecting an idle cluster. It ignores pre-votes, which an isolated node repeats forever.
+   */
   get digest(): string {
     return JSON.stringify(
       this.cluster.nodes.map((node) => {

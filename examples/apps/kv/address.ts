@@ -15,7 +15,10 @@ export function isLoopback(host: string): boolean {
   return /^(localhost|127(\.\d+){3}|::1)$/i.test(host)
 }
 
-/** Returns whether `host` stands for all interfaces, so that a server can bind it but a client cannot connect to it. */
+/**
+ * Returns whether `host` stands for all interfaces, so that a server can bind it but a client cannot connect
+ * to it.
+ */
 export function isWildcard(host: string): boolean {
   return host === '0.0.0.0' || host === '::'
 }

@@ -34,7 +34,10 @@ export class NoResponseError extends Error {
 /** None of the known nodes responded. */
 export class UnreachableError extends Error {}
 
-/** Sends requests to one node. Uses `node:http` because `fetch` does not report whether a failed request was sent. */
+/**
+ * Sends requests to one node. Uses `node:http` because `fetch` does not report whether a failed request was
+ * sent.
+ */
 export class NodeClient {
   readonly address: Address
   readonly #agent = new Agent({ keepAlive: true })
@@ -106,8 +109,8 @@ export class ClusterClient {
   }
 
   /**
-   * Sends a request, retrying on 503 until the timeout, or until every node has reported that it has no quorum.
-   * Never retries a write that may have been applied.
+   * Sends a request, retrying on 503 until the timeout, or until every node has reported that it has no
+   * quorum. Never retries a write that may have been applied.
    * @throws UnreachableError if no node responds
    * @throws NoResponseError if a write gets no response
    */
@@ -182,7 +185,10 @@ export function keyPath(key: string): string {
   return `/kv/${encodeURIComponent(key)}`
 }
 
-/** Returns the JSON body of a successful response. Throws on an error status, or if `requiredField` is missing. */
+/**
+ * Returns the JSON body of a successful response. Throws on an error status, or if `requiredField` is
+ * missing.
+ */
 export function parseResponse<T>(response: KvResponse, requiredField: keyof T & string): T {
   const body = parseObject(response.body)
   if (response.status < 300 && requiredField in body) return body as T

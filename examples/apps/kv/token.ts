@@ -2,7 +2,10 @@
 
 export const tokenVariable = 'QUORATE_KV_TOKEN'
 
-/** Returns the token, or `undefined` if none is set. Throws if it is short or not a valid bearer token (RFC 6750 §2.1). */
+/**
+ * Returns the token, or `undefined` if none is set. Throws if it is short or not a valid bearer token (RFC
+ * 6750 §2.1).
+ */
 export function readToken(): string | undefined {
   const token = process.env[tokenVariable]?.trim() ?? ''
   if (token === '') return undefined

@@ -46,7 +46,9 @@ export class App {
     return this.source.trace.view(this.player.t)
   }
 
-  /** Opens a recording, paused at `at` if given. If its config is invalid, throws and keeps the current run. */
+  /**
+   * Opens a recording, paused at `at` if given. If its config is invalid, throws and keeps the current run.
+   */
   open(recording: Recording, at: number | null): void {
     const source = new SimSource(recording)
     this.#switchTo(source)
@@ -62,7 +64,10 @@ export class App {
     this.player.t = live.endTime
   }
 
-  /** Performs an action at the displayed time, and returns whether it was accepted. Acting in the past discards the future. */
+  /**
+   * Performs an action at the displayed time, and returns whether it was accepted. Acting in the past
+   * discards the future.
+   */
   act(action: Action): boolean {
     const { t } = this.player
     if (this.source.kind === 'simulated' && !this.source.isAtEnd(t)) this.source = this.source.rewind(t)

@@ -2,7 +2,10 @@ import type { Logger } from 'quorate/cluster'
 import { startTestCluster } from 'quorate/testing'
 import { onTestFinished } from 'vitest'
 
-/** Starts a sole voter, which stays the leader on any machine, and a learner named `node-2`. Returns the leader. */
+/**
+ * Starts a sole voter, which stays the leader on any machine, and a learner named `node-2`. Returns the
+ * leader.
+ */
 export async function startCluster(logger: Logger | false = false) {
   const cluster = await startTestCluster<null, null>({
     size: 1,

@@ -52,7 +52,8 @@ export const dropLeader: Scenario = {
 
     demo.network.isolate(node.id)
     demo.narrate(`node ${node.id} is disconnected, and a client sends it "put lost=yes"`)
-    // The client gives up before the node reconnects. The node would otherwise pass the command on to the new leader.
+    // The client gives up before the node reconnects. The node would otherwise pass the command on to the new
+    // leader.
     const lost = node.propose(encodeCommand({ op: 'put', key: 'lost', value: 'yes' }), { timeoutMs: 300 })
     const error: unknown = await lost.catch((thrown: unknown) => thrown)
     demo.check('the write to the old leader is not acknowledged', error instanceof RaftError)

@@ -7,7 +7,8 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { temporaryDirectory } from '../../../test/support/temporary.ts'
 import { type Application, type Call, SqliteStateMachine } from '../sqlite-state-machine.ts'
 
-// `spy: true` would also wrap the methods of `ReadStream`, and streams would never open in the other files of this worker.
+// `spy: true` would also wrap the methods of `ReadStream`, and streams would never open in the other files of
+// this worker.
 vi.mock(import('node:fs'), async (importOriginal) => {
   const fs = await importOriginal()
   return { ...fs, fsync: vi.fn(fs.fsync) as unknown as typeof fs.fsync }

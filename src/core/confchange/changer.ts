@@ -1,6 +1,6 @@
 /**
- * Pure functions that compute the next configuration, either one voter at a time (thesis §4.1) or through joint
- * consensus (thesis §4.3).
+ * Pure functions that compute the next configuration, either one voter at a time (thesis §4.1) or through
+ * joint consensus (thesis §4.3).
  */
 
 import { canonicalConfState, emptyConfState, isJoint, isMember } from '../conf-state.ts'
@@ -27,7 +27,9 @@ export function changesOf(change: ConfChange | null): readonly ConfChangeSingle[
   return change.version === 1 ? [{ type: change.type, nodeId: change.nodeId }] : change.changes
 }
 
-/** Applies changes that add or remove one voter at most, so that old and new majorities overlap (thesis §4.1). */
+/**
+ * Applies changes that add or remove one voter at most, so that old and new majorities overlap (thesis §4.1).
+ */
 export function simple(config: ConfState, changes: readonly ConfChangeSingle[]): ConfigStep {
   if (isJoint(config)) throw new ConfChangeError('already-joint', changes)
   const step = applyChanges(config, changes, config.autoLeave)
@@ -38,7 +40,9 @@ export function simple(config: ConfState, changes: readonly ConfChangeSingle[]):
   return step
 }
 
-/** Enters C(old,new). The current voters become the outgoing set, and the changes apply to the incoming set. */
+/**
+ * Enters C(old,new). The current voters become the outgoing set, and the changes apply to the incoming set.
+ */
 export function enterJoint(
   config: ConfState,
   changes: readonly ConfChangeSingle[],
@@ -85,7 +89,8 @@ function applyChanges(
     if (type !== 'RemoveNode' && !isLearner && !voters.has(id) && !votersOutgoing.includes(id)) fresh.add(id)
     for (const list of [voters, learners, learnersNext]) list.delete(id)
     if (type === 'AddNode') voters.add(id)
-    // A node cannot be both voter and learner, so an outgoing voter is demoted when the joint configuration ends.
+    // A node cannot be both voter and learner, so an outgoing voter is demoted when the joint configuration
+    // ends.
     else if (type === 'AddLearnerNode') (votersOutgoing.includes(id) ? learnersNext : learners).add(id)
   }
   if (voters.size === 0) throw new ConfChangeError('no-voters-left', changes)

@@ -9,8 +9,8 @@ export interface StoredConfState {
 
 /**
  * The synchronous, read-only view of storage that the core uses. The log is the contiguous range
- * `[firstIndex, lastIndex]`, plus the term of the entry before it. Missing entries are reported through return values;
- * any exception stops the node.
+ * `[firstIndex, lastIndex]`, plus the term of the entry before it. Missing entries are reported through
+ * return values; any exception stops the node.
  */
 export interface LogReader {
   /** Returns the last hard state written, or `null` if there is none. */
@@ -27,14 +27,15 @@ export interface LogReader {
    */
   term(index: LogIndex): Term | 'compacted' | 'unavailable'
   /**
-   * Returns the leading entries of `[lo, hi)` that fit in `maxSize` bytes (see `entrySize`), but at least one.
-   * The caller owns the array; the entries are shared.
-   * Returns `'compacted'` if `lo < firstIndex()` and `'unavailable'` if `hi > lastIndex() + 1`.
+   * Returns the leading entries of `[lo, hi)` that fit in `maxSize` bytes (see `entrySize`), but at least
+   * one. The caller owns the array; the entries are shared. Returns `'compacted'` if `lo < firstIndex()` and
+   * `'unavailable'` if `hi > lastIndex() + 1`.
    */
   entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' | 'unavailable'
   /**
-   * Returns the latest snapshot, whose index must be at least `firstIndex() - 1`. Return `'temporarily-unavailable'`
-   * while one is being prepared; the leader will retry. A `Storage` or an `AsyncStorage` returns that only if it has no snapshot.
+   * Returns the latest snapshot, whose index must be at least `firstIndex() - 1`. Return
+   * `'temporarily-unavailable'` while one is being prepared; the leader will retry. A `Storage` or an
+   * `AsyncStorage` returns that only if it has no snapshot.
    */
   snapshot(): Snapshot | 'temporarily-unavailable'
 }

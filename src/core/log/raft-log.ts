@@ -1,9 +1,11 @@
 /**
- * A node's log: the entries in storage, the unstable tail, and the commit and apply positions (§5.3, figure 2).
+ * A node's log: the entries in storage, the unstable tail, and the commit and apply positions (§5.3, figure
+ * 2).
  *
  *     applied <= applying <= committed <= lastIndex
  *
- * `applying` is the last index returned in `Ready.committedEntries`; `applied` is the last one reported as applied.
+ * `applying` is the last index returned in `Ready.committedEntries`; `applied` is the last one reported as
+ * applied.
  */
 
 import { countWithin } from '../entry-size.ts'
@@ -69,7 +71,9 @@ export class RaftLog {
     return this.#applied
   }
 
-  /** The index of a configuration change that is withheld until the persisted commit index covers it, if any. */
+  /**
+   * The index of a configuration change that is withheld until the persisted commit index covers it, if any.
+   */
   get barrier(): LogIndex | null {
     return this.#barrier === Infinity ? null : this.#barrier
   }
@@ -185,8 +189,8 @@ export class RaftLog {
   }
 
   /**
-   * Returns the index of the first entry that is missing from this log or has a different term, or `null` if all
-   * match. The entry preceding `entries` must match.
+   * Returns the index of the first entry that is missing from this log or has a different term, or `null` if
+   * all match. The entry preceding `entries` must match.
    */
   findConflict(entries: readonly Entry[]): LogIndex | null {
     for (let i = 0; i < entries.length; i++) {
@@ -197,8 +201,8 @@ export class RaftLog {
   }
 
   /**
-   * Returns the last entry at or before `index` whose term is at most `term`. This skips a whole conflicting term per
-   * round trip (§5.3, thesis §3.5). The returned term is 0 if the entry has been compacted.
+   * Returns the last entry at or before `index` whose term is at most `term`. This skips a whole conflicting
+   * term per round trip (§5.3, thesis §3.5). The returned term is 0 if the entry has been compacted.
    */
   findConflictByTerm(index: LogIndex, term: Term): EntryId {
     for (let i = index; i > 0; i--) {
@@ -241,8 +245,8 @@ export class RaftLog {
   }
 
   /**
-   * Returns the next committed entries to apply, within `maxApplyingSize`. Returns none while a snapshot is pending,
-   * because the snapshot must be applied first.
+   * Returns the next committed entries to apply, within `maxApplyingSize`. Returns none while a snapshot is
+   * pending, because the snapshot must be applied first.
    * @param allowUnstable - include committed entries that this node has not yet persisted
    */
   nextCommitted(allowUnstable: boolean): readonly Entry[] {
@@ -259,11 +263,12 @@ export class RaftLog {
   }
 
   /**
-   * Cuts `entries` before the first configuration change that the persisted commit index does not cover (ADR 0004).
+   * Cuts `entries` before the first configuration change that the persisted commit index does not cover (ADR
+   * 0004).
    *
-   * Suppose that this node applies a removal, an operator shuts the removed node down, and a power loss discards the
-   * unsynced commit index. This node would restart in the old configuration, and could wait forever for the vote of the
-   * removed node.
+   * Suppose that this node applies a removal, an operator shuts the removed node down, and a power loss
+   * discards the unsynced commit index. This node would restart in the old configuration, and could wait
+   * forever for the vote of the removed node.
    */
   #upToBarrier(entries: readonly Entry[]): readonly Entry[] {
     const position = entries.findIndex(
@@ -280,7 +285,8 @@ export class RaftLog {
     this.#applying = index
     this.unstable.acceptApplying(index)
     this.#applyingSize += size
-    // Also pause if the batch was cut short. Otherwise the next Ready would return the entry that did not fit.
+    // Also pause if the batch was cut short. Otherwise the next Ready would return the entry that did not
+    // fit.
     this.#applyingPaused =
       this.#applyingSize >= this.#maxApplyingSize || index < this.#maxAppliable(allowUnstable)
   }

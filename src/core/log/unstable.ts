@@ -1,6 +1,6 @@
 /**
- * The entries and snapshot that are not yet known to be durable. Where they overlap storage they take precedence,
- * because they are about to overwrite it.
+ * The entries and snapshot that are not yet known to be durable. Where they overlap storage they take
+ * precedence, because they are about to overwrite it.
  *
  *     storage  1 2 3 4 5
  *     entries        4 5 6 7      offset = 4, offsetInProgress = 6: the writes of 4 and 5 are in flight
@@ -82,7 +82,10 @@ export class Unstable {
     return (this.#cachedBatch = this.#entries.slice(this.#offsetInProgress, this.#entries.next, Infinity))
   }
 
-  /** Returns the last written batch if it is exactly `[lo, hi)`. It usually commits next, so this saves a storage read. */
+  /**
+   * Returns the last written batch if it is exactly `[lo, hi)`. It usually commits next, so this saves a
+   * storage read.
+   */
   cachedBatch(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | null {
     const cachedBatch = this.#cachedBatch
     // The length check also covers a caller that drained `Ready.entries`.
@@ -129,8 +132,9 @@ export class Unstable {
   }
 
   /**
-   * Marks the entries up to `id` as stable. Ignores the call if that entry was replaced while its write was in flight,
-   * because the replacement is not durable yet. `storageAppended` handles an entry that was replaced and then restored.
+   * Marks the entries up to `id` as stable. Ignores the call if that entry was replaced while its write was
+   * in flight, because the replacement is not durable yet. `storageAppended` handles an entry that was
+   * replaced and then restored.
    */
   stableTo(id: EntryId): void {
     if (this.#entries.at(id.index)?.term !== id.term) return

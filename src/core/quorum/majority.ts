@@ -11,8 +11,8 @@ export function majoritySize(voters: number): number {
 }
 
 /**
- * Returns the highest index that a majority has reached, given each voter's index. Returns Infinity for no voters, so
- * that an empty set never constrains a joint configuration.
+ * Returns the highest index that a majority has reached, given each voter's index. Returns Infinity for no
+ * voters, so that an empty set never constrains a joint configuration.
  *
  * Sorts the first `count` elements of `indexes` in place.
  */

@@ -18,9 +18,10 @@ export function handleAppend(raft: Raft, m: MsgApp): void {
   if (!log.matches(m.prevLogIndex, m.prevLogTerm)) return reject(raft, m)
   appendMissing(raft, m.entries)
   const lastNew = m.prevLogIndex + m.entries.length
-  // The consistency check covers the log only up to `lastNew`. Suppose that this node has entry 5 from a deposed
-  // leader, and the current leader has committed a different entry 5 but sends only entry 4 in this message. Adopting
-  // its commit index would apply the wrong entry 5, so the commit index stops at `lastNew` (figure 2).
+  // The consistency check covers the log only up to `lastNew`. Suppose that this node has entry 5 from a
+  // deposed leader, and the current leader has committed a different entry 5 but sends only entry 4 in this
+  // message. Adopting its commit index would apply the wrong entry 5, so the commit index stops at `lastNew`
+  // (figure 2).
   commitTo(raft, Math.min(m.commit, lastNew))
   acknowledge(raft, m, lastNew)
 }
@@ -28,9 +29,9 @@ export function handleAppend(raft: Raft, m: MsgApp): void {
 /**
  * Appends the entries that the log lacks, and truncates only on a conflict (§5.3).
  *
- * Suppose that this node acknowledges entries 4 and 5, the leader commits them, and then a delayed MsgApp with only
- * entry 4 arrives. Cutting the log at the end of that message would remove entry 5, which could leave a committed entry
- * on a minority.
+ * Suppose that this node acknowledges entries 4 and 5, the leader commits them, and then a delayed MsgApp
+ * with only entry 4 arrives. Cutting the log at the end of that message would remove entry 5, which could
+ * leave a committed entry on a minority.
  */
 function appendMissing(raft: Raft, entries: readonly Entry[]): void {
   const { log } = raft
@@ -47,8 +48,9 @@ function appendMissing(raft: Raft, entries: readonly Entry[]): void {
 /**
  * Acknowledges the entries up to `match` once they are durable.
  *
- * The leader commits an entry as soon as a quorum has acknowledged it. If this node acknowledged first and then crashed
- * before the write, it would restart without the entry, and could help to elect a leader that lacks it too.
+ * The leader commits an entry as soon as a quorum has acknowledged it. If this node acknowledged first and
+ * then crashed before the write, it would restart without the entry, and could help to elect a leader that
+ * lacks it too.
  */
 export function acknowledge(raft: Raft, { from: to, session }: Request, match: LogIndex): void {
   raft.outbox.sendAfterPersist({
@@ -81,7 +83,7 @@ function reject(raft: Raft, m: MsgApp): void {
 
 /** Sends the current term to a leader of an earlier term, which makes it step down. */
 export function respondToStaleLeader(raft: Raft, leader: NodeId): void {
-  // The recipient may have won the current term by now. Session 0 matches no Progress, so it cannot mistake this
-  // response for the acknowledgment of an empty log.
+  // The recipient may have won the current term by now. Session 0 matches no Progress, so it cannot mistake
+  // this response for the acknowledgment of an empty log.
   acknowledge(raft, { from: leader, session: raft.options.deviations.replicationSessions ? 0 : null }, 0)
 }

@@ -15,8 +15,8 @@ export interface BootstrapPeer {
 }
 
 /**
- * Appends one configuration change per peer to the empty log and commits them in term 1. Every initial member must
- * receive the same peers in the same order, or their logs diverge.
+ * Appends one configuration change per peer to the empty log and commits them in term 1. Every initial member
+ * must receive the same peers in the same order, or their logs diverge.
  */
 export function bootstrap(raft: Raft, peers: readonly BootstrapPeer[]): void {
   if (raft.log.lastIndex > 0 || raft.term > 0)

@@ -37,10 +37,10 @@ export function stepCandidate(raft: Raft, self: Candidate | PreCandidate, m: Rol
 
 function handleVoteResponse(raft: Raft, self: Candidate, m: MsgVoteResp): void {
   const result = countVote(raft, self, m)
-  // The candidate's own vote arrives only once its term is durable, and the peers' votes can form a quorum before then.
-  // Suppose that it became leader now, replicated an entry and crashed. It would restart in the previous term, could
-  // win the same term again, and would create a different entry with the same index and term, which breaks Log
-  // Matching.
+  // The candidate's own vote arrives only once its term is durable, and the peers' votes can form a quorum
+  // before then. Suppose that it became leader now, replicated an entry and crashed. It would restart in the
+  // previous term, could win the same term again, and would create a different entry with the same index and
+  // term, which breaks Log Matching.
   if (result === 'won' && self.votes.has(raft.id)) {
     const leader = becomeLeader(raft)
     trace(raft, { type: 'leaderElected' })

@@ -1,9 +1,9 @@
 /**
  * Propagates the commit index through vote requests and responses, as raft-rs does (ADR 0004).
  *
- * A configuration change takes effect only on nodes that know it is committed. Without this exchange, elections can
- * deadlock: one voter has the new configuration but the shorter log, while the voter with the longer log has the old
- * configuration and waits for the vote of a removed node.
+ * A configuration change takes effect only on nodes that know it is committed. Without this exchange,
+ * elections can deadlock: one voter has the new configuration but the shorter log, while the voter with the
+ * longer log has the old configuration and waits for the vote of a removed node.
  */
 
 import type { EntryId } from '../types.ts'

@@ -15,10 +15,10 @@ export function commitTo(raft: Raft, index: LogIndex): boolean {
 /**
  * Commits the entries that a quorum has persisted. Returns whether the commit index changed.
  *
- * Only entries of the current term are committed by counting replicas (§5.4.2, figure 8). Suppose that the leader of
- * term 4 copies an entry of term 2 to a quorum and crashes. A node that has an entry of term 3 at that index can still
- * be elected, because its last term is higher, and it overwrites the entry. Once the quorum also has an entry of term
- * 4, that node cannot win, and both entries are committed together.
+ * Only entries of the current term are committed by counting replicas (§5.4.2, figure 8). Suppose that the
+ * leader of term 4 copies an entry of term 2 to a quorum and crashes. A node that has an entry of term 3 at
+ * that index can still be elected, because its last term is higher, and it overwrites the entry. Once the
+ * quorum also has an entry of term 4, that node cannot win, and both entries are committed together.
  */
 export function maybeCommit(raft: Raft, leader: Leader): boolean {
   const quorumIndex = leader.progress.majorityMatch()
@@ -28,7 +28,10 @@ export function maybeCommit(raft: Raft, leader: Leader): boolean {
   return commitTo(raft, quorumIndex)
 }
 
-/** Returns whether an entry of the current term is committed. Until then a leader's commit index may be stale (§8). */
+/**
+ * Returns whether an entry of the current term is committed. Until then a leader's commit index may be stale
+ * (§8).
+ */
 export function hasCommittedInTerm(raft: Raft): boolean {
   return raft.log.term(raft.log.committed) === raft.term
 }

@@ -13,8 +13,8 @@ import { leaderOf, type Raft, trace } from './state.ts'
 import { becomeCandidate, becomePreCandidate } from './transitions.ts'
 
 /**
- * Starts an election and returns null, or returns the reason why this node cannot. The target of a leadership transfer
- * skips the pre-vote (thesis §3.10).
+ * Starts an election and returns null, or returns the reason why this node cannot. The target of a leadership
+ * transfer skips the pre-vote (thesis §3.10).
  */
 export function hup(raft: Raft, reason: ElectionReason): ElectionRefusal | 'already-leader' | null {
   if (raft.role.name === 'leader') return 'already-leader'
@@ -27,9 +27,9 @@ export function hup(raft: Raft, reason: ElectionReason): ElectionRefusal | 'alre
 function campaignRefusal(raft: Raft, reason: ElectionReason): ElectionRefusal | null {
   if (raft.ticks < raft.leaseExpiresAt && reason !== 'transfer') return 'in-lease'
   if (!isPromotable(raft)) return 'not-promotable'
-  // A configuration change takes effect when it is applied, so this node's configuration is out of date. Suppose that
-  // it still uses {1,2,3} while the others have added 4 and then 5. It could win with the votes of {1,2} while {3,4,5}
-  // elect another leader in the same term (etcd#11284, etcd-io/raft#456).
+  // A configuration change takes effect when it is applied, so this node's configuration is out of date.
+  // Suppose that it still uses {1,2,3} while the others have added 4 and then 5. It could win with the votes
+  // of {1,2} while {3,4,5} elect another leader in the same term (etcd#11284, etcd-io/raft#456).
   if (raft.log.hasUnappliedConfChange()) return 'unapplied-conf-change'
   if (raft.term >= Number.MAX_SAFE_INTEGER - 1) return 'term-overflow'
   return hasIndexesFor(raft.log, 1) ? null : 'index-overflow'
@@ -42,7 +42,8 @@ export function isPromotable(raft: Raft): boolean {
 
 /**
  * Increments the term and requests votes from all voters (§5.2).
- * @param preVote - request non-binding votes for the next term instead, and keep the current term (thesis §9.6)
+ * @param preVote - request non-binding votes for the next term instead, and keep the current term (thesis
+ * §9.6)
  */
 export function campaign(raft: Raft, reason: ElectionReason, preVote: boolean): void {
   if (preVote) becomePreCandidate(raft, reason)
@@ -63,10 +64,10 @@ export function requestVotes(raft: Raft, self: Candidate | PreCandidate): void {
   const committed = committedEntry(raft)
   const preVote = self.name === 'pre-candidate'
 
-  // Suppose that a request advertises entries that are not durable yet, and this node crashes and loses them along with
-  // the new term. It restarts with a shorter log and campaigns in the same term again. The delayed grants for the first
-  // request then elect a node that may lack committed entries (ADR 0008). With synchronous writes, the Ready already
-  // holds the requests back until the write is durable.
+  // Suppose that a request advertises entries that are not durable yet, and this node crashes and loses them
+  // along with the new term. It restarts with a shorter log and campaigns in the same term again. The delayed
+  // grants for the first request then elect a node that may lack committed entries (ADR 0008). With
+  // synchronous writes, the Ready already holds the requests back until the write is durable.
   const sendBeforePersist = preVote || !options.deviations.durableVoteRequests || !options.asyncStorageWrites
   for (const to of voterIds(raft.config)) {
     if (to === id || self.votes.has(to)) continue
@@ -86,7 +87,10 @@ export function requestVotes(raft: Raft, self: Candidate | PreCandidate): void {
   }
 }
 
-/** Responds to a vote or pre-vote request. Neither node has to be in the other's configuration (thesis §4.2.2). */
+/**
+ * Responds to a vote or pre-vote request. Neither node has to be in the other's configuration (thesis
+ * §4.2.2).
+ */
 export function handleVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): void {
   const preVote = m.type === 'MsgPreVote'
   const { priority } = raft.options
@@ -112,9 +116,9 @@ export function handleVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): void {
 /**
  * Rejects a request with the current term, so that a stale candidate catches up (figure 2).
  *
- * A stale pre-vote needs this response too. Suppose that one node has the longer log and another has the higher term.
- * The second cannot win, and the first never raises its term by pre-voting, so ignoring its requests would leave the
- * cluster without a leader (etcd#8501).
+ * A stale pre-vote needs this response too. Suppose that one node has the longer log and another has the
+ * higher term. The second cannot win, and the first never raises its term by pre-voting, so ignoring its
+ * requests would leave the cluster without a leader (etcd#8501).
  */
 export function rejectVote(raft: Raft, m: MsgVote | MsgPreVote, reason: VoteRejectReason): void {
   respond(raft, m, raft.term, true)
@@ -135,26 +139,29 @@ export interface VoterState {
 
 /** Returns the reason to reject the request, or null to grant it. */
 export function decideVote(m: MsgVote | MsgPreVote, voter: VoterState): VoteRejectReason | null {
-  // One vote per term (§5.2). The same vote may be repeated in case the response was lost, and a pre-vote for a later
-  // term does not conflict with it.
+  // One vote per term (§5.2). The same vote may be repeated in case the response was lost, and a pre-vote for
+  // a later term does not conflict with it.
   if (voter.vote !== m.from && !(m.type === 'MsgPreVote' && m.term > voter.ownTerm)) {
     if (voter.vote !== null) return 'already-voted'
     if (voter.leader !== null) return 'leader-known'
   }
   const last = { term: m.lastLogTerm, index: m.lastLogIndex }
-  // Election restriction (§5.4.1). A leader overwrites whatever conflicts with its log, so electing a candidate that
-  // lacks a committed entry would lose that entry. Every quorum includes a node that has the entry, and that node
-  // rejects the candidate here.
+  // Election restriction (§5.4.1). A leader overwrites whatever conflicts with its log, so electing a
+  // candidate that lacks a committed entry would lose that entry. Every quorum includes a node that has the
+  // entry, and that node rejects the candidate here.
   if (!isUpToDate(last, voter.ownLast)) return 'stale-log'
   // Unlike in raft-rs, a leadership transfer overrides priorities (thesis §3.10).
   if (m.transfer) return null
-  // Priority only breaks ties between equal logs. raft-rs applies it unless the candidate's log is longer. There, a
-  // node with a longer log and a higher priority rejects a candidate with a higher last term, which in turn rejects
-  // that node for its stale log. If each needs the other's vote, neither is ever elected.
+  // Priority only breaks ties between equal logs. raft-rs applies it unless the candidate's log is longer.
+  // There, a node with a longer log and a higher priority rejects a candidate with a higher last term, which
+  // in turn rejects that node for its stale log. If each needs the other's vote, neither is ever elected.
   return isUpToDate(voter.ownLast, last) && voter.ownPriority > m.priority ? 'lower-priority' : null
 }
 
-/** Returns whether the candidate's log is at least as up-to-date, comparing last terms and then lengths (§5.4.1). */
+/**
+ * Returns whether the candidate's log is at least as up-to-date, comparing last terms and then lengths
+ * (§5.4.1).
+ */
 export function isUpToDate(candidate: EntryId, own: EntryId): boolean {
   return candidate.term > own.term || (candidate.term === own.term && candidate.index >= own.index)
 }

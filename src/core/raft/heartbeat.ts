@@ -38,22 +38,23 @@ export function handleHeartbeat(raft: Raft, m: MsgHeartbeat): void {
   }
   if (context === null || raft.options.readOnly === 'safe' || !raft.options.deviations.followerLease)
     return raft.outbox.send(response)
-  // The response extends the leader's lease, so this node must not vote for an election timeout (thesis §6.4.1).
-  // Otherwise a new leader could commit writes while the old one still serves reads from its lease. The deadline cannot
-  // depend on the known leader: any message with a higher term, such as a delayed pre-vote rejection, clears that.
+  // The response extends the leader's lease, so this node must not vote for an election timeout (thesis
+  // §6.4.1). Otherwise a new leader could commit writes while the old one still serves reads from its lease.
+  // The deadline cannot depend on the known leader: any message with a higher term, such as a delayed
+  // pre-vote rejection, clears that.
   raft.leaseExpiresAt = raft.ticks + raft.options.electionTick
-  // A restarted node honors a lease only if it finds a HardState. If this node responded and then crashed before its
-  // first write, it would restart without one and vote during the lease. The response therefore waits for pending
-  // writes, unless a durable entry of this term proves that the term is durable. Term 1 is excluded because a bootstrap
-  // snapshot has that term without a HardState.
+  // A restarted node honors a lease only if it finds a HardState. If this node responded and then crashed
+  // before its first write, it would restart without one and vote during the lease. The response therefore
+  // waits for pending writes, unless a durable entry of this term proves that the term is durable. Term 1 is
+  // excluded because a bootstrap snapshot has that term without a HardState.
   const { snapshot, stableTerm } = raft.log.unstable
   if (raft.term > 1 && snapshot === null && stableTerm === raft.term) raft.outbox.send(response)
   else raft.outbox.sendAfterPersist(response)
 }
 
 /**
- * Returns the sender if the message proves that it is the leader of that term (§5.2), otherwise null. A snapshot without
- * a replication session proves nothing, because an application can send one from any node.
+ * Returns the sender if the message proves that it is the leader of that term (§5.2), otherwise null. A
+ * snapshot without a replication session proves nothing, because an application can send one from any node.
  */
 export function leaderImpliedBy(raft: Raft, m: PeerMessage): NodeId | null {
   if (m.type === 'MsgApp' || m.type === 'MsgHeartbeat') return m.from
@@ -72,9 +73,9 @@ export function recordLeaderContact(raft: Raft, self: Follower, m: PeerMessage):
 }
 
 function sendHeartbeat(raft: Raft, progress: Progress, context: number | null): void {
-  // A heartbeat has no consistency check. Past its match index, the follower may have entries from a deposed leader, or
-  // none at all. With the leader's full commit index it would apply those entries, or conclude that it has lost its log
-  // (etcd#10166).
+  // A heartbeat has no consistency check. Past its match index, the follower may have entries from a deposed
+  // leader, or none at all. With the leader's full commit index it would apply those entries, or conclude
+  // that it has lost its log (etcd#10166).
   const commit = Math.min(progress.match, raft.log.committed)
   raft.outbox.send({ type: 'MsgHeartbeat', from: raft.id, to: progress.id, term: raft.term, commit, context })
   progress.sentCommit(commit)

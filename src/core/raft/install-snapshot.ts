@@ -19,18 +19,18 @@ export function handleSnapshot(raft: Raft, m: MsgSnap): void {
 function restore(raft: Raft, { snapshot, session }: MsgSnap): boolean {
   const { index, term, confState } = snapshot
   if (index <= raft.log.committed) return ignoreSnapshot(raft, snapshot, 'stale')
-  // A session means that the leader tracks this node, so it was added after the snapshot and the change follows in the
-  // log. Without a session, nothing shows that this node belongs to the sender's cluster.
+  // A session means that the leader tracks this node, so it was added after the snapshot and the change
+  // follows in the log. Without a session, nothing shows that this node belongs to the sender's cluster.
   if (session === null && !isMember(confState, raft.id)) return ignoreSnapshot(raft, snapshot, 'not-a-member')
   if (raft.log.matches(index, term)) {
-    // The log already contains the snapshot's last entry, so keep it (§7). This node may have acknowledged later
-    // entries while the snapshot was in transit, and the leader may have committed them. Replacing the log would
-    // discard them.
+    // The log already contains the snapshot's last entry, so keep it (§7). This node may have acknowledged
+    // later entries while the snapshot was in transit, and the leader may have committed them. Replacing the
+    // log would discard them.
     commitTo(raft, index)
     return ignoreSnapshot(raft, snapshot, 'matches')
   }
-  // A snapshot sent by the application can be ahead of this node's term. Peers would reject appends from a leader whose
-  // log has a higher term than the leader itself.
+  // A snapshot sent by the application can be ahead of this node's term. Peers would reject appends from a
+  // leader whose log has a higher term than the leader itself.
   if (term > raft.term) becomeFollower(raft, term, null)
   raft.log.restore(snapshot)
   restoreConfig(raft, confState, index)

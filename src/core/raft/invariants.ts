@@ -1,6 +1,6 @@
 /**
- * Invariants of a single node, checked after every call when the `invariants` option is set. The simulator checks the
- * invariants that span several nodes.
+ * Invariants of a single node, checked after every call when the `invariants` option is set. The simulator
+ * checks the invariants that span several nodes.
  */
 
 import { invariant, InvariantError } from '../errors.ts'

@@ -1,6 +1,6 @@
 /**
- * Configuration changes (thesis §4.1). As in etcd/raft, a change takes effect when it is applied. In the paper it takes
- * effect when it is appended (ADR 0004).
+ * Configuration changes (thesis §4.1). As in etcd/raft, a change takes effect when it is applied. In the
+ * paper it takes effect when it is appended (ADR 0004).
  */
 
 import { canonicalConfState, isVoter } from '../conf-state.ts'
@@ -15,17 +15,19 @@ import { type Raft, trace } from './state.ts'
 import { abortTransfer } from './transfer.ts'
 import { becomeFollower } from './transitions.ts'
 
-/** Applies a committed configuration change. Throws ConfChangeError, with no effect, if the change is invalid. */
+/**
+ * Applies a committed configuration change. Throws ConfChangeError, with no effect, if the change is invalid.
+ */
 export function applyConfChange(raft: Raft, entry: ConfChangeEntry): ConfState {
-  // Suppose that a Ready commits this change, and a newer snapshot is installed before the application applies it. The
-  // snapshot includes this change and later ones. Applying the change now could, for example, add back a node that a
-  // later change removed (etcd#11510).
+  // Suppose that a Ready commits this change, and a newer snapshot is installed before the application
+  // applies it. The snapshot includes this change and later ones. Applying the change now could, for example,
+  // add back a node that a later change removed (etcd#11510).
   if (entry.index <= raft.appliedConfigIndex) return raft.appliedConfig
   const { config, fresh } = changeConfig(raft.appliedConfig, entry.change)
   raft.appliedConfig = config
   raft.appliedConfigIndex = entry.index
-  // A pending snapshot has already activated a newer configuration. Still return the configuration as of this entry,
-  // because the application may store it in a snapshot.
+  // A pending snapshot has already activated a newer configuration. Still return the configuration as of this
+  // entry, because the application may store it in a snapshot.
   if (entry.index <= raft.configIndex) return config
   raft.configIndex = entry.index
   switchConfig(raft, config, fresh)
@@ -69,8 +71,9 @@ export function appliedTo(raft: Raft, index: LogIndex, size: ByteCount, payload:
 /**
  * Proposes to leave an applied joint configuration that has `autoLeave` set (thesis §4.3).
  *
- * The proposal can be dropped, for example during a leadership transfer. Every later apply retries it (etcd#12136). An
- * idle cluster applies nothing more and would stay joint, so the leader also retries once per election timeout.
+ * The proposal can be dropped, for example during a leadership transfer. Every later apply retries it
+ * (etcd#12136). An idle cluster applies nothing more and would stay joint, so the leader also retries once
+ * per election timeout.
  */
 export function maybeLeaveJoint(raft: Raft, leader: Leader): void {
   if (raft.config.autoLeave && raft.log.applied >= leader.pendingConfIndex)
@@ -86,7 +89,8 @@ function switchConfig(raft: Raft, config: ConfState, fresh: ReadonlySet<number>)
 /** Updates the leader's state for a new configuration. */
 function reconfigureLeader(raft: Raft, leader: Leader, fresh: ReadonlySet<number>): void {
   const { config } = raft
-  // New members are probed from the end of the log. They start as active, so that they cannot fail the next quorum check.
+  // New members are probed from the end of the log. They start as active, so that they cannot fail the next
+  // quorum check.
   leader.progress.reconfigure(config, fresh, Math.max(raft.log.lastIndex, 1), true)
   if (leader.transferee !== null && !isVoter(config, leader.transferee))
     abortTransfer(raft, leader, 'removed')
@@ -109,10 +113,10 @@ function reconfigureLeader(raft: Raft, leader: Leader, fresh: ReadonlySet<number
 /**
  * Starts stepping down after the leader has applied its own removal or demotion (thesis §4.2.2).
  *
- * Suppose that the leader of {1,2} removes itself, steps down at once and is shut down. Node 2 may not know that the
- * change is committed, so it still needs the vote of node 1 and can never be elected. The leader therefore commits one
- * more entry first. Followers persist that entry atomically with the commit index, so once it commits, a quorum of the
- * new configuration durably knows of the change.
+ * Suppose that the leader of {1,2} removes itself, steps down at once and is shut down. Node 2 may not know
+ * that the change is committed, so it still needs the vote of node 1 and can never be elected. The leader
+ * therefore commits one more entry first. Followers persist that entry atomically with the commit index, so
+ * once it commits, a quorum of the new configuration durably knows of the change.
  */
 export function startStepDownOnRemoval(raft: Raft, leader: Leader): void {
   if (!raft.options.deviations.deferredStepDown) return stepDownOnRemoval(raft)

@@ -1,10 +1,10 @@
 /**
- * Outgoing messages. Acknowledgments and votes, including a node's own, wait until the state they report is durable.
- * Other messages may be sent in parallel with the write (thesis §10.2.1). With synchronous writes, the Ready allows
- * that only on a leader.
+ * Outgoing messages. Acknowledgments and votes, including a node's own, wait until the state they report is
+ * durable. Other messages may be sent in parallel with the write (thesis §10.2.1). With synchronous writes,
+ * the Ready allows that only on a leader.
  *
- * Suppose that a node sent its vote and crashed before the write. It would restart without the vote and could grant
- * another one in the same term, so two candidates could both win.
+ * Suppose that a node sent its vote and crashed before the write. It would restart without the vote and could
+ * grant another one in the same term, so two candidates could both win.
  */
 
 import type { PeerMessage } from '../messages.ts'

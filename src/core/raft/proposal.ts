@@ -14,8 +14,8 @@ import type { Leader } from './role.ts'
 import { type Raft, trace } from './state.ts'
 
 /**
- * Appends and replicates a batch of proposals atomically. Returns the configuration changes that were replaced by
- * empty entries, or the reason why the whole batch was dropped.
+ * Appends and replicates a batch of proposals atomically. Returns the configuration changes that were
+ * replaced by empty entries, or the reason why the whole batch was dropped.
  */
 export function proposeOnLeader(
   raft: Raft,
@@ -52,7 +52,9 @@ export function proposeOnLeader(
   return refused
 }
 
-/** Appends a single command; the fast path of {@link proposeOnLeader}. Returns the reason if it was dropped. */
+/**
+ * Appends a single command; the fast path of {@link proposeOnLeader}. Returns the reason if it was dropped.
+ */
 export function proposeCommand(raft: Raft, leader: Leader, data: Uint8Array): DropReason | null {
   const { term, log } = raft
   const dropped = dropReason(raft, leader, 1, data.length)
@@ -64,13 +66,18 @@ export function proposeCommand(raft: Raft, leader: Leader, data: Uint8Array): Dr
   return null
 }
 
-/** Appends an empty entry of the current term. Committing it also commits all earlier entries (§5.4.2, §8). */
+/**
+ * Appends an empty entry of the current term. Committing it also commits all earlier entries (§5.4.2, §8).
+ */
 export function appendNoOp(raft: Raft, leader: Leader): void {
   const { term, log } = raft
   append(raft, leader, [{ type: 'EntryNormal', term, index: log.lastIndex + 1, data: null }], 0)
 }
 
-/** Returns whether `count` more entries fit the index range. One index is reserved for a removed leader's final entry. */
+/**
+ * Returns whether `count` more entries fit the index range. One index is reserved for a removed leader's
+ * final entry.
+ */
 export function hasIndexesFor(log: RaftLog, count: number): boolean {
   return isIndex(log.lastIndex + count + 1)
 }
@@ -100,7 +107,10 @@ function traceAppended(raft: Raft, entries: readonly Entry[]): void {
   trace(raft, { type: 'entriesAppended', entries, truncatedFrom: null })
 }
 
-/** Starts replicating newly appended entries with `size` payload bytes, including the leader's own acknowledgment. */
+/**
+ * Starts replicating newly appended entries with `size` payload bytes, including the leader's own
+ * acknowledgment.
+ */
 function replicate(raft: Raft, leader: Leader, size: ByteCount): void {
   leader.uncommittedSize += size
   if (raft.options.deviations.coalesceAppends) leader.selfAckDue = true
@@ -120,14 +130,16 @@ function confChangeRefusal(
   pendingConfIndex: LogIndex,
   change: ConfChange | null,
 ): ConfChangeRefusal | null {
-  // One change at a time (thesis §4.1). Quorums are guaranteed to overlap only between consecutive configurations. With
-  // additions of 4 and 5 to {1,2,3} both pending, nodes that have applied neither could form the quorum {1,2}, while
-  // nodes that have applied both form {3,4,5}. `pendingConfIndex` also covers changes from a previous leader.
+  // One change at a time (thesis §4.1). Quorums are guaranteed to overlap only between consecutive
+  // configurations. With additions of 4 and 5 to {1,2,3} both pending, nodes that have applied neither could
+  // form the quorum {1,2}, while nodes that have applied both form {3,4,5}. `pendingConfIndex` also covers
+  // changes from a previous leader.
   if (pendingConfIndex > raft.log.applied) return 'conf-change-in-progress'
   const leavesJoint = change === null || (change.version === 2 && change.changes.length === 0)
   if (isJoint(raft.config) && !leavesJoint) return 'already-joint'
   if (!isJoint(raft.config) && leavesJoint) return 'not-joint'
-  // No other change is pending, so this one will apply to the current configuration. Validate it with a dry run.
+  // No other change is pending, so this one will apply to the current configuration. Validate it with a dry
+  // run.
   try {
     changeConfig(raft.config, change)
     return null

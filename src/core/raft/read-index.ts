@@ -1,9 +1,10 @@
 /**
- * ReadIndex: the leader confirms its leadership, then returns the index that a read must wait for (thesis §6.4).
+ * ReadIndex: the leader confirms its leadership, then returns the index that a read must wait for (thesis
+ * §6.4).
  *
- * A partitioned leader may not know that it has been replaced, and its state lacks the new leader's writes. It
- * therefore waits until a quorum answers a heartbeat that was sent after the read arrived. That proves that no later
- * leader had been elected when the read began.
+ * A partitioned leader may not know that it has been replaced, and its state lacks the new leader's writes.
+ * It therefore waits until a quorum answers a heartbeat that was sent after the read arrived. That proves
+ * that no later leader had been elected when the read began.
  */
 
 import type { MsgHeartbeatResp, MsgReadIndexResp } from '../messages.ts'
@@ -16,9 +17,10 @@ import type { Raft } from './state.ts'
 
 /** Handles a local or forwarded read request on the leader. */
 export function handleReadIndex(raft: Raft, leader: Leader, request: ReadRequest): void {
-  // Suppose that the previous leader committed a write, answered the client, and crashed before it sent the commit
-  // index. This leader has the entry but does not know that it is committed, so a read at its commit index would miss
-  // the write. Once an entry of its own term commits, the commit index covers all earlier entries (§8).
+  // Suppose that the previous leader committed a write, answered the client, and crashed before it sent the
+  // commit index. This leader has the entry but does not know that it is committed, so a read at its commit
+  // index would miss the write. Once an entry of its own term commits, the commit index covers all earlier
+  // entries (§8).
   if (!hasCommittedInTerm(raft)) leader.reads.awaitingCommit.push(request)
   else confirmLeadership(raft, leader, request)
 }
@@ -46,9 +48,9 @@ export function confirmReads(raft: Raft, leader: Leader): void {
 /**
  * Sends one heartbeat round for all reads received since the previous round.
  *
- * It goes only to the peers that have acknowledged the last confirmed round. They form a quorum, and under load they are
- * the fastest one. Thousands of rounds per second would otherwise fill a slow link. If one of those peers fails, the next
- * periodic heartbeat repeats the round to all.
+ * It goes only to the peers that have acknowledged the last confirmed round. They form a quorum, and under
+ * load they are the fastest one. Thousands of rounds per second would otherwise fill a slow link. If one of
+ * those peers fails, the next periodic heartbeat repeats the round to all.
  */
 export function flushReadRound(raft: Raft, leader: Leader): void {
   if (!leader.reads.roundDue) return
@@ -77,8 +79,8 @@ function confirmLeadership(raft: Raft, leader: Leader, request: ReadRequest): vo
  * Returns whether this node and the follower that reads are a quorum, as with three voters.
  *
  * The response then proves what a heartbeat would, without a clock. This node sends it in its term, and the
- * follower ignores it if its own term is later (§5.1). If the follower accepts it, neither node had voted in a
- * later term when the read began. Any later leader needs one of those two votes, so none had been elected.
+ * follower ignores it if its own term is later (§5.1). If the follower accepts it, neither node had voted in
+ * a later term when the read began. Any later leader needs one of those two votes, so none had been elected.
  *
  * That does not hold for a learner, or for two of five voters. The others could have elected a leader and
  * committed a write, which the read would miss.
@@ -98,14 +100,14 @@ function isSoleVoter(raft: Raft): boolean {
  * Returns whether a quorum acknowledged a heartbeat so recently that it cannot have elected another leader
  * (thesis §6.4.1).
  *
- * The lease starts when the heartbeat was sent. If it started when the responses arrived, a delayed response would
- * extend it past the time at which the followers vote again. Followers wait `electionTick` ticks, but their first tick
- * may fire immediately, so the lease is one tick shorter.
+ * The lease starts when the heartbeat was sent. If it started when the responses arrived, a delayed response
+ * would extend it past the time at which the followers vote again. Followers wait `electionTick` ticks, but
+ * their first tick may fire immediately, so the lease is one tick shorter.
  */
 function hasLease(raft: Raft, leader: Leader): boolean {
-  // The target of a transfer is elected without waiting for the lease to expire (thesis §3.10), and can commit writes
-  // before this node hears of it. Aborting the transfer does not restore the lease, because MsgTimeoutNow may still be
-  // in transit.
+  // The target of a transfer is elected without waiting for the lease to expire (thesis §3.10), and can
+  // commit writes before this node hears of it. Aborting the transfer does not restore the lease, because
+  // MsgTimeoutNow may still be in transit.
   if (raft.options.readOnly !== 'lease-based' || leader.timeoutNowSent) return false
   const start = leader.reads.leaseStart(confirmedRound(raft, leader))
   return start !== null && raft.ticks - start < raft.options.electionTick - 1

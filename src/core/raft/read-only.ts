@@ -1,10 +1,10 @@
 /**
- * The queue of reads that wait for a heartbeat round to confirm leadership (thesis §6.4), and the send times of the
- * rounds, from which a lease is derived.
+ * The queue of reads that wait for a heartbeat round to confirm leadership (thesis §6.4), and the send times
+ * of the rounds, from which a lease is derived.
  *
- * The leader numbers the rounds itself. Suppose that they were identified by the read's context, and a client retried a
- * read with the same context after another leader had taken over. Delayed responses to the first attempt would confirm
- * the retry, which would return stale data (ADR 0006).
+ * The leader numbers the rounds itself. Suppose that they were identified by the read's context, and a client
+ * retried a read with the same context after another leader had taken over. Delayed responses to the first
+ * attempt would confirm the retry, which would return stale data (ADR 0006).
  */
 
 import type { LogIndex, NodeId } from '../types.ts'
@@ -110,7 +110,9 @@ export class ReadOnly {
     return confirmed
   }
 
-  /** Returns the tick at which `round` was sent, or null if it is no longer recorded. Discards earlier rounds. */
+  /**
+   * Returns the tick at which `round` was sent, or null if it is no longer recorded. Discards earlier rounds.
+   */
   leaseStart(round: number): number | null {
     while (this.#roundSentAt.length > 1 && (this.#roundSentAt[1]?.round ?? Infinity) <= round)
       this.#roundSentAt.shift()

@@ -11,7 +11,10 @@ import type { Leader } from './role.ts'
 import { maybeSendSnapshot } from './snapshot.ts'
 import type { Raft } from './state.ts'
 
-/** Sends new entries and the commit index to every peer. With `coalesceAppends`, defers this to the next Ready. */
+/**
+ * Sends new entries and the commit index to every peer. With `coalesceAppends`, defers this to the next
+ * Ready.
+ */
 export function broadcastAppend(raft: Raft, leader: Leader): void {
   if (raft.options.deviations.coalesceAppends) {
     leader.appendsDue = true
@@ -22,15 +25,17 @@ export function broadcastAppend(raft: Raft, leader: Leader): void {
 
 /**
  * Sends the appends deferred by `coalesceAppends`, up to each follower's flow control limit.
- * @param announceUpTo - the commit index that followers must learn now, even by an empty MsgApp. It lags one Ready behind,
- * because applying an entry often triggers a new proposal, whose MsgApp carries the newer commit index for free.
+ * @param announceUpTo - the commit index that followers must learn now, even by an empty MsgApp. It lags one
+ * Ready behind, because applying an entry often triggers a new proposal, whose MsgApp carries the newer
+ * commit index for free.
  */
 export function flushAppends(raft: Raft, leader: Leader, announceUpTo: LogIndex): void {
   // With synchronous writes, `advance` performs the leader's own acknowledgment.
   if (leader.selfAckDue && raft.options.asyncStorageWrites) acknowledgeSelf(raft, leader)
   if (!leader.appendsDue) return
   const { committed } = raft.log
-  // Announce a committed configuration change immediately: once it is applied, a removed node receives nothing more.
+  // Announce a committed configuration change immediately: once it is applied, a removed node receives
+  // nothing more.
   const commitToSend = announceUpTo < leader.pendingConfIndex ? committed : announceUpTo
   leader.appendsDue = commitToSend < committed
   for (const progress of leader.progress.all) {
@@ -53,12 +58,13 @@ export function maybeSendAppend(raft: Raft, progress: Progress, sendIfEmpty = tr
   const prevLogTerm = log.term(prevLogIndex)
   if (typeof prevLogTerm === 'string') return maybeSendSnapshot(raft, progress)
 
-  // A probe with 1 MiB of entries takes eight seconds at 1 Mbit/s, and heartbeat responses arrive meanwhile. If each of
-  // them repeated the entries, the link would carry little but copies. An empty MsgApp probes just as well: if the
-  // entries were lost, the follower accepts it, and the leader resends them in StateReplicate.
+  // A probe with 1 MiB of entries takes eight seconds at 1 Mbit/s, and heartbeat responses arrive meanwhile.
+  // If each of them repeated the entries, the link would carry little but copies. An empty MsgApp probes just
+  // as well: if the entries were lost, the follower accepts it, and the leader resends them in
+  // StateReplicate.
   const isRepeatedProbe = progress.hasSentProbe && raft.options.deviations.emptyRepeatedProbe
-  // If every message of a full in-flight window is lost, no acknowledgment arrives to free it. An empty MsgApp is still
-  // allowed: the follower rejects it, and the leader probes and resends the entries.
+  // If every message of a full in-flight window is lost, no acknowledgment arrives to free it. An empty
+  // MsgApp is still allowed: the follower rejects it, and the leader probes and resends the entries.
   const entries =
     progress.full || isRepeatedProbe ? emptyArray : log.entriesFrom(progress.next, raft.options.maxSizePerMsg)
   if (entries.length === 0 && !sendIfEmpty) return false
@@ -83,11 +89,12 @@ export function maybeSendAppend(raft: Raft, progress: Progress, sendIfEmpty = tr
 }
 
 /**
- * Queues the leader's acknowledgment of its own entries, which counts only after they are durable (thesis §10.2.1).
+ * Queues the leader's acknowledgment of its own entries, which counts only after they are durable (thesis
+ * §10.2.1).
  *
- * The leader writes in parallel with its followers. If it counted itself at once, a single follower of three voters
- * would complete the quorum. A crash before the leader's write would leave the committed entry on that follower alone,
- * and the other two could elect a leader without it (etcd#14370).
+ * The leader writes in parallel with its followers. If it counted itself at once, a single follower of three
+ * voters would complete the quorum. A crash before the leader's write would leave the committed entry on that
+ * follower alone, and the other two could elect a leader without it (etcd#14370).
  */
 export function acknowledgeSelf(raft: Raft, leader: Leader): void {
   leader.selfAckDue = false
@@ -96,13 +103,13 @@ export function acknowledgeSelf(raft: Raft, leader: Leader): void {
 
 /** Handles a MsgAppResp from a follower or the leader itself. Returns whether replication made progress. */
 export function handleAppendResponse(raft: Raft, leader: Leader, progress: Progress, m: MsgAppResp): boolean {
-  // Suppose that a follower is removed and added again with an empty log, all in one term. A delayed acknowledgment
-  // from before the removal passes the term check, and counting it could commit an entry that no quorum has. Each
-  // Progress has its own session, which exposes such a response (ADR 0005).
+  // Suppose that a follower is removed and added again with an empty log, all in one term. A delayed
+  // acknowledgment from before the removal passes the term check, and counting it could commit an entry that
+  // no quorum has. Each Progress has its own session, which exposes such a response (ADR 0005).
   if (m.session !== null && m.session !== progress.session) return false
   progress.recentActive = true
-  // Detect peers without session support. An acceptance without a session is inconclusive, because it may be the
-  // response to a snapshot that the application sent.
+  // Detect peers without session support. An acceptance without a session is inconclusive, because it may be
+  // the response to a snapshot that the application sent.
   if (m.session !== null || m.reject) progress.echoesSession = m.session !== null
   if (!m.reject) return handleAccept(raft, leader, progress, m)
   handleReject(raft, progress, m)
@@ -120,7 +127,8 @@ export function handleHeartbeatResponse(raft: Raft, progress: Progress): void {
 
 /** Moves `next` back, skipping whole terms, and probes again (§5.3). */
 function handleReject(raft: Raft, progress: Progress, m: MsgAppRespReject): void {
-  // The follower's entries up to the hint have at most the hint's term, so local entries of later terms cannot match.
+  // The follower's entries up to the hint have at most the hint's term, so local entries of later terms
+  // cannot match.
   const hint = m.hint.term > 0 ? raft.log.findConflictByTerm(m.hint.index, m.hint.term).index : m.hint.index
   const hasMovedBack = progress.maybeDecrement(m.rejected, hint)
   if (!hasMovedBack) return
@@ -129,8 +137,9 @@ function handleReject(raft: Raft, progress: Progress, m: MsgAppRespReject): void
 }
 
 function handleAccept(raft: Raft, leader: Leader, progress: Progress, m: MsgAppRespAccept): boolean {
-  // A follower that is up to date can be in StateProbe, for example after `reportUnreachable`. Its response does not
-  // raise the match index, but must still end the probe, or it stays there until the next proposal (etcd-io/raft#52).
+  // A follower that is up to date can be in StateProbe, for example after `reportUnreachable`. Its response
+  // does not raise the match index, but must still end the probe, or it stays there until the next proposal
+  // (etcd-io/raft#52).
   const confirmsMatch = progress.match === m.match && progress.state.name === 'StateProbe'
   const hasAdvanced = progress.maybeUpdate(m.match)
   if (!hasAdvanced && !confirmsMatch) return false

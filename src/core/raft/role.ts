@@ -1,6 +1,6 @@
 /**
- * The roles and their volatile state (§5.1, figure 2). Every transition creates a new object, so no state leaks from
- * one role into the next.
+ * The roles and their volatile state (§5.1, figure 2). Every transition creates a new object, so no state
+ * leaks from one role into the next.
  */
 
 import type { MsgPreVote, MsgVote, PeerMessage } from '../messages.ts'
@@ -42,7 +42,10 @@ export interface Leader {
   transferElapsed: number
   /** Whether MsgTimeoutNow was sent. That invalidates the lease for the rest of the term. */
   timeoutNowSent: boolean
-  /** The highest index that may hold a configuration change. The next change waits until it is applied (thesis §4.1). */
+  /**
+   * The highest index that may hold a configuration change. The next change waits until it is applied (thesis
+   * §4.1).
+   */
   pendingConfIndex: LogIndex
   /** Payload bytes appended by this leader and not yet applied. */
   uncommittedSize: ByteCount

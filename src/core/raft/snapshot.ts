@@ -30,8 +30,8 @@ export function maybeSendSnapshot(raft: Raft, progress: Progress): boolean {
     )
 
   const { id: to, session } = progress
-  // A peer that does not echo its session runs etcd/raft or raft-rs. Those reject a snapshot that does not list them as
-  // a member, so it would be resent forever (ADR 0005).
+  // A peer that does not echo its session runs etcd/raft or raft-rs. Those reject a snapshot that does not
+  // list them as a member, so it would be resent forever (ADR 0005).
   if (session !== null && !progress.echoesSession && !isMember(snapshot.confState, to)) {
     trace(raft, { type: 'snapshotWithheld', to, index: snapshot.index })
     return false

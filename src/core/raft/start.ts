@@ -45,8 +45,9 @@ export function startRaft(options: ResolvedRaftOptions): Raft {
     readStates: [],
     droppedReads: [],
     ticks: 0,
-    // The node may have extended a leader's lease just before it crashed, and that is not stored. If it voted right
-    // after the restart, a new leader could commit writes while the old one still serves lease reads (thesis §6.4.1).
+    // The node may have extended a leader's lease just before it crashed, and that is not stored. If it voted
+    // right after the restart, a new leader could commit writes while the old one still serves lease reads
+    // (thesis §6.4.1).
     leaseExpiresAt: options.readOnly === 'lease-based' && hardState !== null ? options.electionTick : 0,
     electionElapsed: 0,
     heartbeatElapsed: 0,
@@ -75,9 +76,9 @@ function checkHardState(log: RaftLog, hardState: HardState | null): void {
 }
 
 /**
- * Requires voters if and only if the configuration's index is above 0. A node without voters would apply the next
- * change to an empty configuration and could elect itself. Voters at index 0 are in no entry or snapshot, so a node
- * that joins later would never learn of them.
+ * Requires voters if and only if the configuration's index is above 0. A node without voters would apply the
+ * next change to an empty configuration and could elect itself. Voters at index 0 are in no entry or
+ * snapshot, so a node that joins later would never learn of them.
  */
 function checkConfState(stored: StoredConfState): void {
   const { index, confState } = stored
@@ -87,7 +88,10 @@ function checkConfState(stored: StoredConfState): void {
   throw invalidStorageResult('confState()', `the configuration at index ${index} ${problem}`, stored)
 }
 
-/** Returns the stored term, raised to the term of the log. Term 1 is exempt, because bootstrap snapshots use it. */
+/**
+ * Returns the stored term, raised to the term of the log. Term 1 is exempt, because bootstrap snapshots use
+ * it.
+ */
 function termAtStart(log: RaftLog, hardState: HardState | null): Term {
   const term = hardState?.term ?? 0
   return log.lastTerm > 1 ? Math.max(term, log.lastTerm) : term

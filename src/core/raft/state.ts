@@ -31,7 +31,10 @@ export interface Raft {
   droppedReads: Uint8Array[]
   /** Ticks since the start. */
   ticks: number
-  /** With lease-based reads: until this tick, the node neither votes nor campaigns, except for a leadership transfer. */
+  /**
+   * With lease-based reads: until this tick, the node neither votes nor campaigns, except for a leadership
+   * transfer.
+   */
   leaseExpiresAt: number
   /** Ticks since the election timer was reset. On a leader, ticks since the last quorum check. */
   electionElapsed: number
@@ -54,7 +57,9 @@ export function leaderOf(raft: Raft): NodeId | null {
   return raft.role.name === 'leader' ? raft.id : null
 }
 
-/** Clears a follower's known leader. Does nothing with lease-based reads, which rely on followers keeping it. */
+/**
+ * Clears a follower's known leader. Does nothing with lease-based reads, which rely on followers keeping it.
+ */
 export function forgetLeader(raft: Raft): void {
   if (raft.role.name !== 'follower' || raft.role.leader === null || raft.options.readOnly === 'lease-based')
     return

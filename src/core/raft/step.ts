@@ -1,6 +1,6 @@
 /**
- * The entry point for messages: compares terms (§5.1), handles vote requests, and dispatches the rest by role. Also
- * records completed writes and applied entries.
+ * The entry point for messages: compares terms (§5.1), handles vote requests, and dispatches the rest by
+ * role. Also records completed writes and applied entries.
  */
 
 import { payloadsSize, entriesSize } from '../entry-size.ts'
@@ -34,8 +34,8 @@ export function step(raft: Raft, m: PeerMessage): DropReason | null {
   if (m.type !== 'MsgProp' && m.type !== 'MsgReadIndex') {
     assertLogNotLost(raft, m)
 
-    // This precedes the term check: a committed entry is committed in every term, and a stale message may be the only
-    // way for this node to learn of it.
+    // This precedes the term check: a committed entry is committed in every term, and a stale message may be
+    // the only way for this node to learn of it.
     const isVote = isVoteMessage(m)
     if (isVote) learnCommitted(raft, m.committed)
     const isVoteRequest = isVote && (m.type === 'MsgVote' || m.type === 'MsgPreVote')
@@ -85,10 +85,10 @@ export function storageAppended(
   lastEntry: EntryId | null,
   snapshot: Snapshot | null,
 ): void {
-  // The append ABA problem. Suppose that this node starts to write entry A, a new leader replaces it with B, and a
-  // third leader restores A. The first write then completes, and its index and term match the log again. But the write
-  // of B is still in flight and will overwrite A in storage, so A is not stable. Each replacement involves a new term,
-  // so only a write that was issued in the current term counts.
+  // The append ABA problem. Suppose that this node starts to write entry A, a new leader replaces it with B,
+  // and a third leader restores A. The first write then completes, and its index and term match the log
+  // again. But the write of B is still in flight and will overwrite A in storage, so A is not stable. Each
+  // replacement involves a new term, so only a write that was issued in the current term counts.
   if (lastEntry !== null && term === raft.term) raft.log.unstable.stableTo(lastEntry)
   // A snapshot contains only committed state, so it is valid in every term.
   if (snapshot === null) return
@@ -104,8 +104,8 @@ export function storageApplied(raft: Raft, { entries }: Pick<MsgStorageApplyResp
 }
 
 /**
- * Throws LogLostError if this node has lost entries that it acknowledged. A heartbeat's commit index never exceeds the
- * follower's match index, so it must lie within the log. Runs before any state changes.
+ * Throws LogLostError if this node has lost entries that it acknowledged. A heartbeat's commit index never
+ * exceeds the follower's match index, so it must lie within the log. Runs before any state changes.
  */
 function assertLogNotLost(raft: Raft, m: PeerMessage): void {
   if (m.type !== 'MsgHeartbeat' || m.term < raft.term) return
@@ -120,7 +120,8 @@ function assertLogNotLost(raft: Raft, m: PeerMessage): void {
 
 /** Converts to follower in the message's term (§5.1). */
 function handleHigherTerm(raft: Raft, m: TermMessage): void {
-  // Pre-vote requests and grants carry a future term (thesis §9.6). A rejection carries the voter's actual term.
+  // Pre-vote requests and grants carry a future term (thesis §9.6). A rejection carries the voter's actual
+  // term.
   if (m.type === 'MsgPreVote') return
   if (m.type === 'MsgPreVoteResp' && !m.reject) return
   becomeFollower(raft, m.term, leaderImpliedBy(raft, m))
@@ -137,15 +138,16 @@ function yieldToLeader(raft: Raft, m: TermMessage): void {
 /**
  * Returns whether to ignore a vote request because a leader was recently active (thesis §4.2.3).
  *
- * A removed node receives no heartbeats, so it campaigns with ever higher terms. If its peers adopted those terms, each
- * campaign would depose a working leader. A leadership transfer is exempt, because the leader has asked for that
- * election (thesis §3.10).
+ * A removed node receives no heartbeats, so it campaigns with ever higher terms. If its peers adopted those
+ * terms, each campaign would depose a working leader. A leadership transfer is exempt, because the leader has
+ * asked for that election (thesis §3.10).
  */
 function shouldIgnoreVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): boolean {
   if (m.transfer) return false
   // A read lease holds regardless of term changes.
   if (raft.ticks < raft.leaseExpiresAt) return true
-  // Without checkQuorum, a leader that has lost its quorum would never step down and could block elections forever.
+  // Without checkQuorum, a leader that has lost its quorum would never step down and could block elections
+  // forever.
   if (!raft.options.checkQuorum || m.term <= raft.term) return false
   return leaderOf(raft) !== null && raft.electionElapsed < raft.options.electionTick
 }
@@ -155,8 +157,8 @@ function handleStaleTerm(raft: Raft, m: TermMessage): void {
   const { respondToStaleTerm } = raft.options.deviations
   const respondToLeader = respondToStaleTerm || raft.options.checkQuorum || raft.options.preVote
   if (respondToLeader && (m.type === 'MsgHeartbeat' || m.type === 'MsgApp')) {
-    // This node may have raised its term during a partition. If its vote requests are ignored, or it is no longer a
-    // voter, only this response moves the cluster to a term in which it can rejoin.
+    // This node may have raised its term during a partition. If its vote requests are ignored, or it is no
+    // longer a voter, only this response moves the cluster to a term in which it can rejoin.
     respondToStaleLeader(raft, m.from)
   } else if (m.type === 'MsgPreVote' || (m.type === 'MsgVote' && respondToStaleTerm)) {
     rejectVote(raft, m, 'stale-term')

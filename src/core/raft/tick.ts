@@ -18,8 +18,8 @@ export function tick(raft: Raft): void {
 }
 
 /**
- * Repeats the vote requests of a leadership transfer. The cluster had a working leader until the transfer began, and one
- * lost message would otherwise leave it without any until the election times out.
+ * Repeats the vote requests of a leadership transfer. The cluster had a working leader until the transfer
+ * began, and one lost message would otherwise leave it without any until the election times out.
  */
 function tickCandidate(raft: Raft, candidate: Candidate): void {
   const { heartbeatTick, deviations } = raft.options
@@ -60,7 +60,10 @@ function tickLeader(raft: Raft, leader: Leader): void {
   }
 }
 
-/** Steps down unless a quorum was active since the last check (thesis §6.2). Returns whether the node still leads. */
+/**
+ * Steps down unless a quorum was active since the last check (thesis §6.2). Returns whether the node still
+ * leads.
+ */
 function checkQuorum(raft: Raft, leader: Leader): boolean {
   const own = leader.progress.get(raft.id)
   if (own !== undefined) own.recentActive = true

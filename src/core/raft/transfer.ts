@@ -1,9 +1,9 @@
 /**
  * Leadership transfer: the leader brings the target up to date, then sends it MsgTimeoutNow (thesis §3.10).
  *
- * The leader drops proposals in the meantime. Otherwise the other voters could receive an entry that the target lacks
- * and reject it, after its higher term has already deposed the leader. A transfer is aborted after an election timeout,
- * so that a failed target cannot block proposals forever.
+ * The leader drops proposals in the meantime. Otherwise the other voters could receive an entry that the
+ * target lacks and reject it, after its higher term has already deposed the leader. A transfer is aborted
+ * after an election timeout, so that a failed target cannot block proposals forever.
  */
 
 import type { Progress } from '../tracker/progress.ts'
@@ -40,10 +40,11 @@ export function continueTransfer(raft: Raft, leader: Leader, progress: Progress)
 /**
  * Repeats MsgTimeoutNow after a heartbeat response from the transfer target.
  *
- * A response in this term shows that the target has not campaigned. The first message may be lost, or the target may
- * have ignored it because it had yet to apply a configuration change, such as its own promotion, or to install a
- * snapshot. Without a repetition, the leader would drop proposals until the transfer times out, although the target is
- * ready a moment later. A duplicate is harmless: once the target has campaigned, the message has a stale term.
+ * A response in this term shows that the target has not campaigned. The first message may be lost, or the
+ * target may have ignored it because it had yet to apply a configuration change, such as its own promotion,
+ * or to install a snapshot. Without a repetition, the leader would drop proposals until the transfer times
+ * out, although the target is ready a moment later. A duplicate is harmless: once the target has campaigned,
+ * the message has a stale term.
  */
 export function repeatTimeoutNow(raft: Raft, leader: Leader, progress: Progress): void {
   if (raft.options.deviations.repeatTransferMessages) continueTransfer(raft, leader, progress)

@@ -11,21 +11,23 @@ import { leaderOf, type Raft, trace } from './state.ts'
 /** Converts to follower in `term`. `leader` is null if the leader is unknown. */
 export function becomeFollower(raft: Raft, term: Term, leader: NodeId | null): void {
   if (term < raft.term) throw new InvariantError(`the term went from ${raft.term} to ${term} (§5.1)`)
-  // A higher term alone does not reset the election timer (figure 2). Suppose that a node with a stale log times out
-  // first, again and again. It cannot win, but if each of its requests reset the timers of the others, a node that can
-  // win would never campaign.
+  // A higher term alone does not reset the election timer (figure 2). Suppose that a node with a stale log
+  // times out first, again and again. It cannot win, but if each of its requests reset the timers of the
+  // others, a node that can win would never campaign.
   const keepTimer = leader === null && term > raft.term && raft.role.name !== 'leader'
   setTerm(raft, term)
   if (!keepTimer || !raft.options.deviations.keepElectionTimer) resetTimers(raft)
   setRole(raft, { name: 'follower', leader })
 }
 
-/** Converts to pre-candidate. The term and vote stay the same, so there is nothing to persist (thesis §9.6). */
+/**
+ * Converts to pre-candidate. The term and vote stay the same, so there is nothing to persist (thesis §9.6).
+ */
 export function becomePreCandidate(raft: Raft, reason: ElectionReason): void {
   invariant(raft.role.name !== 'leader', 'a leader does not campaign')
-  // The new role has no known leader, on purpose. A node ignores vote requests while it knows of a recent leader, and
-  // its election timer has just restarted. If pre-candidates remembered a crashed leader, they would keep ignoring each
-  // other's requests (etcd#8334).
+  // The new role has no known leader, on purpose. A node ignores vote requests while it knows of a recent
+  // leader, and its election timer has just restarted. If pre-candidates remembered a crashed leader, they
+  // would keep ignoring each other's requests (etcd#8334).
   setRole(raft, { name: 'pre-candidate', votes: new Map(), reason })
 }
 
@@ -56,8 +58,8 @@ export function becomeLeader(raft: Raft): Leader {
     transferee: null,
     transferElapsed: 0,
     timeoutNowSent: false,
-    // The log may contain an unapplied configuration change. Waiting for the whole log to be applied is cheap and
-    // simpler than scanning for one (thesis §4.1).
+    // The log may contain an unapplied configuration change. Waiting for the whole log to be applied is cheap
+    // and simpler than scanning for one (thesis §4.1).
     pendingConfIndex: last,
     uncommittedSize: 0,
     stepDownIndex: null,
@@ -86,8 +88,8 @@ export function randomizeElectionTimeout(raft: Raft): void {
 }
 
 function setTerm(raft: Raft, term: Term): void {
-  // A node can change roles within a term, as when a candidate loses. If that cleared its vote, it could vote for a
-  // second candidate, and both could reach a quorum in the same term (etcd#2461).
+  // A node can change roles within a term, as when a candidate loses. If that cleared its vote, it could vote
+  // for a second candidate, and both could reach a quorum in the same term (etcd#2461).
   if (term === raft.term) return
   const from = raft.term
   raft.term = term

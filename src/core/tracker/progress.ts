@@ -164,8 +164,8 @@ export class Progress {
   }
 
   /**
-   * Lowers `next` after the follower rejected the MsgApp whose `prevLogIndex` was `rejected`. The logs may match at
-   * `hint`. Returns false and changes nothing if the rejection is stale.
+   * Lowers `next` after the follower rejected the MsgApp whose `prevLogIndex` was `rejected`. The logs may
+   * match at `hint`. Returns false and changes nothing if the rejection is stale.
    */
   maybeDecrement(rejected: LogIndex, hint: LogIndex): boolean {
     if (this.#state.name === 'StateReplicate') {
@@ -173,8 +173,9 @@ export class Progress {
       this.#next = this.#match + 1
     } else {
       if (this.#next - 1 !== rejected) return false
-      // Rejections can be delayed, so the hint may predate entries that the follower has since acknowledged. Probing
-      // below `match` would resend those entries, or send a snapshot if they are compacted (etcd-io/raft#149).
+      // Rejections can be delayed, so the hint may predate entries that the follower has since acknowledged.
+      // Probing below `match` would resend those entries, or send a snapshot if they are compacted
+      // (etcd-io/raft#149).
       this.#next = Math.max(Math.min(rejected, hint + 1), this.#match + 1)
       this.#flowPaused = false
       this.#hasSentProbe = false

@@ -1,7 +1,7 @@
 /**
- * Finds the async functions of a schema without running it, because its result does not always reveal them. ArkType and Valibot
- * take the promise of a predicate for `true`, and Zod discards that of a second refinement. An invalid value would pass, or an
- * unhandled rejection would end the leader's process.
+ * Finds the async functions of a schema without running it, because its result does not always reveal them.
+ * ArkType and Valibot take the promise of a predicate for `true`, and Zod discards that of a second
+ * refinement. An invalid value would pass, or an unhandled rejection would end the leader's process.
  */
 
 interface SchemaPart {

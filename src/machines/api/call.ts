@@ -4,8 +4,9 @@ import type { NodeCalls } from '../../node/operations/node-calls.ts'
 import type { AttachedNode } from '../../node/raft-node.ts'
 
 /**
- * A command or a query as the node sees it: the name of the machine, the name of the method, and the arguments. The leader
- * proposes the two shorter forms itself, to store the initial values of a machine or continue its migration, and to fire timers.
+ * A command or a query as the node sees it: the name of the machine, the name of the method, and the
+ * arguments. The leader proposes the two shorter forms itself, to store the initial values of a machine or
+ * continue its migration, and to fire timers.
  */
 export type MachineCall =
   | readonly [machine: string, method: string, ...args: unknown[]]

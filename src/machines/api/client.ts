@@ -23,13 +23,18 @@ export interface MachineCallOptions extends CallOptions {
    * @defaultValue 'linearizable'
    */
   readonly consistency?: Consistency | undefined
-  /** Applies to commands: a repeated command returns the first result. See `ProposeOptions.idempotencyKey`. */
+  /**
+   * Applies to commands: a repeated command returns the first result. See `ProposeOptions.idempotencyKey`.
+   */
   readonly idempotencyKey?: string | undefined
   /** Applies to commands. See `ProposeOptions.priority`. */
   readonly priority?: 'normal' | 'high' | undefined
 }
 
-/** An asynchronous method for each command and query. They fail like {@link RaftNode.propose} and {@link RaftNode.read}. */
+/**
+ * An asynchronous method for each command and query. They fail like {@link RaftNode.propose} and
+ * {@link RaftNode.read}.
+ */
 type MachineMethods<Handlers> = {
   readonly [Name in keyof Handlers]: Handlers[Name] extends (
     context: never,
@@ -41,13 +46,17 @@ type MachineMethods<Handlers> = {
 
 /** The methods that every machine has besides its commands and queries. */
 export interface CommonMethods<Methods, Event> {
-  /** Returns the commands and queries with these options, as in `bank.with({ signal }).deposit('savings', 5)`. */
+  /**
+   * Returns the commands and queries with these options, as in `bank.with({ signal }).deposit('savings', 5)`.
+   */
   with(options: MachineCallOptions): Methods
   /**
-   * Streams committed events in order, once each. The stream ends when the signal is aborted or the node is stopped.
-   * @throws PositionError, from the stream, if `after` is unknown or the watcher is behind the retained history
-   * @throws RefusedError, from the stream, if the node fails, is removed or cannot catch up with `after`. With
-   * `failIfStale`, also if the member is cut off
+   * Streams committed events in order, once each. The stream ends when the signal is aborted or the node is
+   * stopped.
+   * @throws PositionError, from the stream, if `after` is unknown or the watcher is behind the retained
+   * history
+   * @throws RefusedError, from the stream, if the node fails, is removed or cannot catch up with `after`.
+   * With `failIfStale`, also if the member is cut off
    */
   watch(options?: WatchOptions): AsyncIterableIterator<Watched<Event>>
 }
@@ -56,7 +65,10 @@ export interface CommonMethods<Methods, Event> {
 export type MachineClient<Handlers, Event = unknown> = MachineMethods<Handlers> &
   CommonMethods<MachineMethods<Handlers>, Event>
 
-/** The member, or the client from `connect`, on which the `client` function of a machine runs. Use its clock and randomness, so that a test can control them. */
+/**
+ * The member, or the client from `connect`, on which the `client` function of a machine runs. Use its clock
+ * and randomness, so that a test can control them.
+ */
 export interface ClientContext {
   /** The `name` of the node or the client, or else the id of the node. */
   readonly name: string
@@ -75,19 +87,21 @@ export interface ClientContext {
   readonly onStop: (listener: (error: Error) => void) => () => void
   /**
    * Calls `listener` when the node is about to stop or leave, or at once if that is already so. The node
-   * still serves requests, and waits a limited time for a returned promise. Returns a function that removes the listener.
+   * still serves requests, and waits a limited time for a returned promise. Returns a function that removes
+   * the listener.
    */
   readonly beforeStop: (listener: () => unknown) => () => void
   /**
-   * Calls `listener` when the health becomes `split`, after which another cluster may grant what this one has granted.
-   * Returns a function that removes the listener.
+   * Calls `listener` when the health becomes `split`, after which another cluster may grant what this one has
+   * granted. Returns a function that removes the listener.
    */
   readonly onSplit: (listener: () => void) => () => void
   /** Returns whether the node is about to stop or leave. Start no new task while it is. */
   readonly isStopping: () => boolean
   /**
-   * Calls `task` and returns its result. A graceful stop waits for it before it calls the listeners of `beforeStop`. When
-   * the stop's time for jobs has passed, `signal` is aborted, and the node waits for the task as long as for those listeners.
+   * Calls `task` and returns its result. A graceful stop waits for it before it calls the listeners of
+   * `beforeStop`. When the stop's time for jobs has passed, `signal` is aborted, and the node waits for the
+   * task as long as for those listeners.
    */
   readonly runTask: <T>(task: (signal: AbortSignal) => Promise<T>) => Promise<T>
 }
@@ -139,7 +153,8 @@ export async function callMethod(
     // A query may wait for the leader, and the caller may change an argument meanwhile.
     if (!signatures.commands.has(method))
       return await node.read([name, method, ...copyArguments(`${name}.${method}`, args)], options, details)
-    // The output of a map's schema may differ in a retry, because of a default such as the time, or in another release.
+    // The output of a map's schema may differ in a retry, because of a default such as the time, or in
+    // another release.
     const comparesInput = options.idempotencyKey !== undefined && args.some((arg, i) => arg !== input[i])
     const ownDetails = comparesInput
       ? { ...details, inputChecksum: checksumOfInput([name, method, ...input]) }
@@ -161,7 +176,10 @@ function dropOmitted(args: unknown[]): void {
   while (args.length > 0 && args.at(-1) === undefined) args.pop()
 }
 
-/** Returns the checksum that the command would have without a schema, or `undefined` if the input is not plain data. */
+/**
+ * Returns the checksum that the command would have without a schema, or `undefined` if the input is not plain
+ * data.
+ */
 function checksumOfInput(call: unknown[]): number | undefined {
   dropOmitted(call)
   try {

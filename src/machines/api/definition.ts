@@ -14,13 +14,20 @@ import type { HistoryOptions } from './watch.ts'
 
 /** The first argument of a command and of a timer handler. */
 export interface CommandContext<State, Event = unknown> extends ApplyContext {
-  /** Change it in place. The changes take effect when the function returns, and are discarded if it throws. */
+  /**
+   * Change it in place. The changes take effect when the function returns, and are discarded if it throws.
+   */
   readonly state: State
-  /** The version that the machine's data has reached. It rises once a migration of any machine has completed, and never decreases. */
+  /**
+   * The version that the machine's data has reached. It rises once a migration of any machine has completed,
+   * and never decreases.
+   */
   readonly version: number
   /** Appends a copy of `event` to the history that watchers read, unless the function throws. */
   readonly emit: (event: Event) => void
-  /** Has `onTimer` called with `key` once the time has come. It replaces a pending timer with the same key. */
+  /**
+   * Has `onTimer` called with `key` once the time has come. It replaces a pending timer with the same key.
+   */
   readonly setTimer: (key: string, when: TimerOptions) => void
   /** Cancels a timer, if it is pending. */
   readonly clearTimer: (key: string) => void
@@ -30,7 +37,9 @@ export interface CommandContext<State, Event = unknown> extends ApplyContext {
 export interface QueryContext<State> {
   /** Changes to it do not compile, and are discarded. */
   readonly state: DeepReadonly<State>
-  /** The position of the last event that the state reflects. A watcher that starts after it misses nothing. */
+  /**
+   * The position of the last event that the state reflects. A watcher that starts after it misses nothing.
+   */
   readonly position: string
   /** See {@link CommandContext.version}. */
   readonly version: number
@@ -45,7 +54,10 @@ export type Handlers<Context> = Record<string, (this: void, context: Context, ..
 /** A return type of `void` alone would accept an asynchronous function. */
 type NotPromise = void | null | boolean | number | string | (object & { readonly then?: never })
 
-/** Makes the compiler infer each list as a tuple. In TypeScript 5.2, a `const` type parameter does not suffice. */
+/**
+ * Makes the compiler infer each list as a tuple. In TypeScript 5.2, a `const` type parameter does not
+ * suffice.
+ */
 type Tuples = Readonly<Record<string, readonly [] | readonly unknown[] | undefined>>
 
 /** The commands or the queries of a definition. */
@@ -54,17 +66,21 @@ type Checked<Own, Context, Schemas> = Own & Handlers<Context> & Uninferred<Handl
 /** The argument of {@link defineMachine}. */
 export interface MachineDefinition<State, Event, Commands, Queries, Client, Schemas = unknown> {
   /**
-   * Returns a new initial state: a plain object, each of whose fields is a {@link table} or a value that the default codec
-   * supports. A release may add fields. A field that is stored already keeps its value, and only a migration changes its shape.
+   * Returns a new initial state: a plain object, each of whose fields is a {@link table} or a value that the
+   * default codec supports. A release may add fields. A field that is stored already keeps its value, and
+   * only a migration changes its shape.
    */
   readonly state: () => State
-  /** Identifies the definition to tools. The `quorate` command uses it to find `locks` and `scheduler` under any name. */
+  /**
+   * Identifies the definition to tools. The `quorate` command uses it to find `locks` and `scheduler` under
+   * any name.
+   */
   readonly kind?: string | undefined
   /** Returns the key by which watchers select an event. Its parameter declares the type of the events. */
   readonly eventKey?: ((event: Event) => string) | undefined
   /**
-   * Synchronous functions that change the state, each as a transaction. One that throws changes nothing. Its caller
-   * receives a `CommandRejectedError` as it is, and a `HandlerError` for anything else.
+   * Synchronous functions that change the state, each as a transaction. One that throws changes nothing. Its
+   * caller receives a `CommandRejectedError` as it is, and a `HandlerError` for anything else.
    *
    * The leader runs them, possibly more than once, so they must have no side effects.
    */
@@ -72,32 +88,35 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client, Sche
   /** Synchronous functions that read the state. The caller receives a copy of the result. */
   readonly queries?: Checked<Queries, QueryContext<State>, Schemas> | undefined
   /**
-   * Called as a transaction when a timer is due. If it throws, it changes nothing: the timer stays set, is retried with backoff,
-   * and is reported by `quorate status`.
+   * Called as a transaction when a timer is due. If it throws, it changes nothing: the timer stays set, is
+   * retried with backoff, and is reported by `quorate status`.
    */
   readonly onTimer?: ((context: CommandContext<State, Event>, key: string) => NotPromise) | undefined
   /**
-   * Validates the arguments of commands and queries. A schema is synchronous and runs with its handler, so on the leader for a
-   * command. Callers pass its input, which must be plain data, and the handler receives its output. The inputs of one
-   * call may hold at most 2,500 objects and 50,000 values.
+   * Validates the arguments of commands and queries. A schema is synchronous and runs with its handler, so on
+   * the leader for a command. Callers pass its input, which must be plain data, and the handler receives its
+   * output. The inputs of one call may hold at most 2,500 objects and 50,000 values.
    */
   readonly schemas?: (Schemas & Tuples & Uninferred<SchemasFor<Schemas, Commands, Queries>>) | undefined
   /**
-   * The earliest version whose data and clients this definition handles: 1, or the version of one of its migrations. While
-   * the data is older, the commands, queries and timers do not run. A client with an older definition is refused.
+   * The earliest version whose data and clients this definition handles: 1, or the version of one of its
+   * migrations. While the data is older, the commands, queries and timers do not run. A client with an older
+   * definition is refused.
    * @defaultValue the version of the latest migration
    */
   readonly minVersion?: number | undefined
   /**
-   * Converts the data when a version is activated, once all members run a release that has it. A new cluster runs every
-   * migration on the initial state. The versions of all machines together are consecutive, from 2 to at most 10,000.
+   * Converts the data when a version is activated, once all members run a release that has it. A new cluster
+   * runs every migration on the initial state. The versions of all machines together are consecutive, from 2
+   * to at most 10,000.
    */
   readonly migrations?: Uninferred<Readonly<Record<number, Migration<State>>>> | undefined
   /** Limits the events that each member retains for watchers. */
   readonly history?: HistoryOptions | undefined
   /**
-   * Returns the object that `node.machines` exposes in place of the commands and queries, for methods that need several
-   * calls or that run the caller's code. It is called once on each member, at the first use, and once by `connect`.
+   * Returns the object that `node.machines` exposes in place of the commands and queries, for methods that
+   * need several calls or that run the caller's code. It is called once on each member, at the first use, and
+   * once by `connect`.
    */
   readonly client?:
     | ((
@@ -142,7 +161,8 @@ export interface ResolvedMachine extends MachineSchemas {
 }
 
 /**
- * Defines a state machine whose commands and queries are typed functions. Snapshots and checksums are automatic.
+ * Defines a state machine whose commands and queries are typed functions. Snapshots and checksums are
+ * automatic.
  *
  * @throws OptionsError if the definition is invalid
  * @example

@@ -5,8 +5,8 @@ import { copyValue } from '../../common/plain-data.ts'
 import { describeCause, isRaftError, RaftError } from '../../core/errors.ts'
 
 /**
- * Returns a copy of an exception and its causes for the log. Other properties, such as `input`, may hold a caller's arguments.
- * It never throws.
+ * Returns a copy of an exception and its causes for the log. Other properties, such as `input`, may hold a
+ * caller's arguments. It never throws.
  */
 export function withoutProperties(thrown: unknown, depth = 0): Error | undefined {
   if (thrown === undefined || depth > 4) return undefined
@@ -23,8 +23,9 @@ export function withoutProperties(thrown: unknown, depth = 0): Error | undefined
 }
 
 /**
- * Returns a copy of an error that names the call. The original may be shared by many calls, and has the stack of the driver.
- * The copy has that of the async functions which await the call, so a call that succeeds need not capture one.
+ * Returns a copy of an error that names the call. The original may be shared by many calls, and has the stack
+ * of the driver. The copy has that of the async functions which await the call, so a call that succeeds need
+ * not capture one.
  */
 export function errorOfCall(error: unknown, machine: string, method: string): Error {
   if (!isRaftError(error)) return error as Error
@@ -48,8 +49,8 @@ export class PositionError extends RaftError {
   static override readonly name = 'PositionError'
   /**
    * - `expired`: the position is older than the events that this member retains.
-   * - `unknown`: the position is malformed, lies in the future, or belongs to another machine or cluster. That includes
-   *   positions that a restored backup does not contain.
+   * - `unknown`: the position is malformed, lies in the future, or belongs to another machine or cluster.
+   *   That includes positions that a restored backup does not contain.
    */
   readonly reason: 'expired' | 'unknown'
 
@@ -62,8 +63,8 @@ export class PositionError extends RaftError {
 }
 
 /**
- * A lock was not renewed in time or was released by force, or the cluster is split (`ERR_LOCK_LOST`). Another request may now
- * hold the lock.
+ * A lock was not renewed in time or was released by force, or the cluster is split (`ERR_LOCK_LOST`). Another
+ * request may now hold the lock.
  * @experimental
  */
 export class LockLostError extends RaftError {
@@ -79,7 +80,10 @@ export function tooSlowError(label: string, limitMs: number): HandlerError {
   return new HandlerError('too-slow', `${label} ran for more than ${limitMs} ms, and has changed nothing`)
 }
 
-/** Returns a copy that can be encoded, or `null` unless the application has thrown a valid rejection. It never throws. */
+/**
+ * Returns a copy that can be encoded, or `null` unless the application has thrown a valid rejection. It never
+ * throws.
+ */
 export function copyRejection(thrown: unknown): CommandRejectedError | null {
   try {
     if (!(thrown instanceof CommandRejectedError)) return null

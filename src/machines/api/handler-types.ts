@@ -22,7 +22,10 @@ export type DeepReadonly<T> = T extends Leaf
             ? { readonly [Name in keyof T]: DeepReadonly<T[Name]> }
             : T
 
-/** The result of a query as its caller receives it. It is a copy, so it may be changed although the state is read-only. */
+/**
+ * The result of a query as its caller receives it. It is a copy, so it may be changed although the state is
+ * read-only.
+ */
 export type DeepWritable<T> = T extends Leaf
   ? T
   : T extends ReadonlyMap<infer Key, infer Value>
@@ -37,7 +40,10 @@ export type DeepWritable<T> = T extends Leaf
           ? { -readonly [Name in keyof T]: DeepWritable<T[Name]> }
           : T
 
-/** Requires each list of schemas to belong to a handler. The compiler also checks them before it has inferred the handlers. */
+/**
+ * Requires each list of schemas to belong to a handler. The compiler also checks them before it has inferred
+ * the handlers.
+ */
 export type SchemasFor<Schemas, Commands, Queries> = {
   readonly [Name in keyof Schemas]: Name extends (
     unknown extends Commands | Queries ? Name : keyof (Commands & Queries)
@@ -50,7 +56,10 @@ type OutputsOf<List> = {
   -readonly [Index in keyof List]: List[Index] extends StandardSchema<infer Output, unknown> ? Output : never
 }
 
-/** Requires an argument to accept the output of its schema, and gives it that type unless it has an annotation. */
+/**
+ * Requires an argument to accept the output of its schema, and gives it that type unless it has an
+ * annotation.
+ */
 export type HandlersFor<Schemas, Context> = {
   readonly [Name in keyof Schemas]?: (
     context: Context,

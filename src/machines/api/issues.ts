@@ -1,4 +1,7 @@
-/** Reduces the issues of a schema to what is safe to send and to log. The originals refer to the input, and may quote it. */
+/**
+ * Reduces the issues of a schema to what is safe to send and to log. The originals refer to the input, and
+ * may quote it.
+ */
 
 import type { UsageError } from '../../core/errors.ts'
 

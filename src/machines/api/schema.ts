@@ -10,7 +10,10 @@ import { findExcessiveArgument, tooLargeMessage } from './input-limits.ts'
 import { type Issue, toIssues } from './issues.ts'
 import { refusePromise } from './synchronous.ts'
 
-/** A synchronous schema of Zod 4, Valibot, ArkType or another library that implements Standard Schema, version 1. */
+/**
+ * A synchronous schema of Zod 4, Valibot, ArkType or another library that implements Standard Schema,
+ * version 1.
+ */
 export interface StandardSchema<Output = unknown, Input = Output> {
   /** The part of the standard that quorate uses. */
   readonly '~standard': {
@@ -34,7 +37,10 @@ export type SchemaResult<Output> =
 type SchemasByMethod = ReadonlyMap<string, readonly (StandardSchema | undefined)[]>
 
 export interface MachineSchemas {
-  /** They run with the handler. Otherwise, during a rollout, a handler would receive what only another release accepts. */
+  /**
+   * They run with the handler. Otherwise, during a rollout, a handler would receive what only another release
+   * accepts.
+   */
   readonly schemas: SchemasByMethod
   /** They run on the member that is called, and the call carries their output. Only a map has them. */
   readonly memberSchemas?: SchemasByMethod
@@ -62,7 +68,8 @@ export function validateArguments(
   const schemas = owner.machine[kind]?.get(method)
   if (schemas === undefined) return output
 
-  // The schema of a map's value runs only on the member that is called, so it cannot stop one leader after another.
+  // The schema of a map's value runs only on the member that is called, so it cannot stop one leader after
+  // another.
   const excessive =
     kind === 'schemas' ? findExcessiveArgument(schemas.map((schema, i) => schema && args[i])) : null
   if (excessive !== null)
@@ -107,8 +114,9 @@ export function assertSchema(option: string, value: unknown): void {
 export function runSchema<T>(schema: StandardSchema<T>, input: unknown): Verdict<T> {
   if (hasAsyncFunction(schema))
     throw new TypeError('it has an async function. Do asynchronous checks before the call')
-  // The standard `validate` of Zod drops the promise of an asynchronous refinement. If that refinement threw, the unhandled
-  // rejection would end the leader's process, and then that of its successor. Zod 3 offers no synchronous alternative.
+  // The standard `validate` of Zod drops the promise of an asynchronous refinement. If that refinement threw,
+  // the unhandled rejection would end the leader's process, and then that of its successor. Zod 3 offers no
+  // synchronous alternative.
   const zod = refusePromise((schema as ZodSchema)['_zod']?.run({ value: input, issues: [] }, { async: true }))
   if (zod?.issues.length === 0) return { value: detach(zod.value as T, input) }
   // The issues of `run` have no messages, so Zod validates an invalid value again.
@@ -117,7 +125,10 @@ export function runSchema<T>(schema: StandardSchema<T>, input: unknown): Verdict
   return { issues: toIssues(result.issues, input) }
 }
 
-/** Copies an output that is plain data. A handler that changed a schema's default value would otherwise affect later calls. */
+/**
+ * Copies an output that is plain data. A handler that changed a schema's default value would otherwise affect
+ * later calls.
+ */
 function detach<T>(output: T, input: unknown): T {
   try {
     return output === input ? output : (copyValue(output) as T)

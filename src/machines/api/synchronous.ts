@@ -15,12 +15,14 @@ export function assertSynchronous(option: string, value: unknown): void {
 }
 
 /**
- * Returns the result of a handler. An async function that is wrapped or transpiled can be recognized only by its result.
+ * Returns the result of a handler. An async function that is wrapped or transpiled can be recognized only by
+ * its result.
  * @throws TypeError if the result is a promise
  */
 export function refusePromise<T>(result: T, subject = 'it'): T {
   if (!isThenable(result)) return result
-  // An unhandled rejection would end the process. Other thenables are not called, because that starts the work of a lazy one.
+  // An unhandled rejection would end the process. Other thenables are not called, because that starts the
+  // work of a lazy one.
   if (Object.prototype.toString.call(result) === '[object Promise]') result.then(undefined, () => {})
   throw new TypeError(`${subject} returned a promise. ${advice}`)
 }

@@ -4,8 +4,9 @@
 export interface WatchOptions {
   /**
    * The position of an event or a query, from any member.
-   * @defaultValue the cluster's present. A member that is starting or cut off first catches up, and skips the events that it
-   * replays. The events of commands that this member proposes after the call are always included
+   * @defaultValue the cluster's present. A member that is starting or cut off first catches up, and skips the
+   * events that it replays. The events of commands that this member proposes after the call are always
+   * included
    */
   readonly after?: string | undefined
   /** Selects the events with this key. */
@@ -15,8 +16,9 @@ export interface WatchOptions {
   /** Ends the stream. */
   readonly signal?: AbortSignal | undefined
   /**
-   * Makes the stream throw a `RefusedError` with the reason `stale` instead of waiting, while the member is cut off from the
-   * quorum, is stalled or is lagging. The member notices that after five election timeouts, so an election is no error.
+   * Makes the stream throw a `RefusedError` with the reason `stale` instead of waiting, while the member is
+   * cut off from the quorum, is stalled or is lagging. The member notices that after five election timeouts,
+   * so an election is no error.
    * @defaultValue false
    */
   readonly failIfStale?: boolean | undefined
@@ -29,24 +31,28 @@ export interface Watched<Event> {
   /** An opaque string. Pass it as `after` to resume with the next event. */
   readonly position: string
   /**
-   * The version that the machine's data had when the event was emitted: that of its latest completed migration, or 1. No migration
-   * converts events, so the event of another version may not have the declared type.
+   * The version that the machine's data had when the event was emitted: that of its latest completed
+   * migration, or 1. No migration converts events, so the event of another version may not have the declared
+   * type.
    */
   readonly version: number
 }
 
-/** The limit of a machine's history. The latest event is always retained. Members may have different limits. */
+/**
+ * The limit of a machine's history. The latest event is always retained. Members may have different limits.
+ */
 export interface HistoryOptions {
   /**
-   * The approximate maximum memory of the events: 200 bytes for each, and one byte per character of the event and of its key, or
-   * two if that text has a character outside Latin-1.
+   * The approximate maximum memory of the events: 200 bytes for each, and one byte per character of the event
+   * and of its key, or two if that text has a character outside Latin-1.
    * @defaultValue 16 MiB
    */
   readonly maxBytes?: number | undefined
 }
 
 /**
- * An option of `watch` for keys that no earlier event can have. The watcher starts from the applied state of the member,
- * so a client's next command need not wait for it. With `after`, this process must have read that position itself.
+ * An option of `watch` for keys that no earlier event can have. The watcher starts from the applied state of
+ * the member, so a client's next command need not wait for it. With `after`, this process must have read that
+ * position itself.
  */
 export const withoutBarrier: unique symbol = /* @__PURE__ */ Symbol.for('quorate:withoutBarrier')

@@ -20,9 +20,15 @@ export interface FollowOptions {
 
 /** An item of the stream that `follow` returns. */
 export interface Followed<Value> {
-  /** The contents of the map at `position`. Later changes update this object in place, until the contents are read again. */
+  /**
+   * The contents of the map at `position`. Later changes update this object in place, until the contents are
+   * read again.
+   */
   readonly entries: ReadonlyMap<string, Value>
-  /** The change since the previous item, or `null` if the contents were read: at first, and after the stream has fallen behind. */
+  /**
+   * The change since the previous item, or `null` if the contents were read: at first, and after the stream
+   * has fallen behind.
+   */
   readonly change: MapChange<Value> | null
   /** An opaque string, as for `watch`. */
   readonly position: string
@@ -49,9 +55,9 @@ export function follow<Value>(
   }
 
   /**
-   * Each page is from a later position than the one before, so the changes in between are applied before the page is added. If
-   * they were left for the end, a busy map could push them out of the history during every attempt to read a large one.
-   * Returns `null` if the watcher has ended.
+   * Each page is from a later position than the one before, so the changes in between are applied before the
+   * page is added. If they were left for the end, a busy map could push them out of the history during every
+   * attempt to read a large one. Returns `null` if the watcher has ended.
    */
   async function load(): Promise<{ entries: Map<string, Value>; position: string } | null> {
     const entries = new Map<string, Value>()
@@ -103,7 +109,8 @@ export function follow<Value>(
       unsubscribe()
       callerSignal?.removeEventListener('abort', abort)
     }
-    // The member no longer serves requests. A watcher knows whether that is an error, such as a removal, or a regular stop.
+    // The member no longer serves requests. A watcher knows whether that is an error, such as a removal, or a
+    // regular stop.
     if (!isReturned) await map.watch({ signal: callerSignal }).next()
   }
 

@@ -9,8 +9,8 @@ import { checkOnRead, sleep } from './waiting.ts'
 /** The argument of a job. */
 export interface JobRun {
   /**
-   * The scheduled time, or the time of `trigger`, in milliseconds since the epoch. All attempts have the same one, so use
-   * it in an idempotency key, together with the name of the job.
+   * The scheduled time, or the time of `trigger`, in milliseconds since the epoch. All attempts have the same
+   * one, so use it in an idempotency key, together with the name of the job.
    */
   readonly slot: number
   /** 1 for the first attempt at this slot, on any member. */
@@ -18,9 +18,9 @@ export interface JobRun {
   /** A fencing token, which is higher for each later attempt and slot. */
   readonly token: number
   /**
-   * Aborted after `timeoutMs`, when a stop can wait no longer, when the job is removed, and before another member can take
-   * over, unless this process is paused.
-   * A job that then gives up must throw, as `signal.throwIfAborted()` does, because returning reports a success.
+   * Aborted after `timeoutMs`, when a stop can wait no longer, when the job is removed, and before another
+   * member can take over, unless this process is paused. A job that then gives up must throw, as
+   * `signal.throwIfAborted()` does, because returning reports a success.
    */
   readonly signal: AbortSignal
 }
@@ -30,7 +30,10 @@ export interface Attempt {
   readonly grant: Grant
   readonly run: (run: JobRun) => unknown
   readonly timeoutMs: number
-  /** The time for which a run that has timed out keeps its lease, so that the next one does not overlap with it. */
+  /**
+   * The time for which a run that has timed out keeps its lease, so that the next one does not overlap with
+   * it.
+   */
   readonly graceMs: number
   readonly lease: AbortSignal
   /** Aborted when a stop can wait no longer. */

@@ -12,7 +12,10 @@ export interface JobInfo extends Omit<JobMetrics, 'machine'> {
   readonly isPaused: boolean
   /** The next slot to start, or `null` if the calendar has no more. */
   readonly nextSlot: number | null
-  /** The slot that is running or waits for another attempt, with the attempts so far and the error of the last one that ended. */
+  /**
+   * The slot that is running or waits for another attempt, with the attempts so far and the error of the last
+   * one that ended.
+   */
   readonly current: {
     readonly slot: number
     readonly attempts: number

@@ -6,7 +6,10 @@ import { isAhead, type Job, lastSlotOf, type Schedule, type SlotRecord, type Ste
 
 /** A source of slots. A `Cron` of the croner package is one. */
 export interface Calendar {
-  /** Returns the first slot that is later than `after`, or `null` if there is none. It must depend only on `after`. */
+  /**
+   * Returns the first slot that is later than `after`, or `null` if there is none. It must depend only on
+   * `after`.
+   */
   nextRun(after: Date): Date | null
   /** Names the calendar in listings. A change of the name counts as a change of the schedule. */
   getPattern?(): string | undefined
@@ -14,13 +17,18 @@ export interface Calendar {
 
 /** When a job runs. Pass either `everyMs` or `cron`. */
 export interface SlotOptions {
-  /** The slots are the multiples of this many milliseconds since the epoch, so 3,600,000 is each full hour in UTC. */
+  /**
+   * The slots are the multiples of this many milliseconds since the epoch, so 3,600,000 is each full hour in
+   * UTC.
+   */
   readonly everyMs?: number | undefined
   /** For example, `new Cron('0 9 * * MON', { timezone: 'Europe/Paris' })`. */
   readonly cron?: Calendar | undefined
   /**
-   * Which slots to run when several are due, after an outage or a slow run. The others are recorded as skipped.
-   * - `recent`: all of them if the oldest is at most a minute late, as after a failover, and otherwise only the latest.
+   * Which slots to run when several are due, after an outage or a slow run. The others are recorded as
+   * skipped.
+   * - `recent`: all of them if the oldest is at most a minute late, as after a failover, and otherwise only
+   *   the latest.
    * - `latest`: only the latest.
    * - `all`: all of them, however many there are.
    * @defaultValue 'recent'
@@ -98,7 +106,10 @@ export class Planner {
     return { step: { revision, skipped, slot, schedule: this.scheduleAfter(slot) }, hasRun: true }
   }
 
-  /** Returns the last slot up to `now`, by a binary search, because a long outage may have left millions of slots. */
+  /**
+   * Returns the last slot up to `now`, by a binary search, because a long outage may have left millions of
+   * slots.
+   */
   #latest(first: number, now: number): number {
     let slot = first
     for (let end = now; slot < end;) {

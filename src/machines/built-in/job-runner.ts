@@ -29,13 +29,14 @@ export interface ScheduleOptions extends SlotOptions {
    */
   readonly timeoutMs?: number | undefined
   /**
-   * The number of attempts after which a slot is recorded as failed. An attempt counts however it ends. After an error or
-   * a timeout, the next one waits for a delay that doubles from one second up to one minute.
+   * The number of attempts after which a slot is recorded as failed. An attempt counts however it ends. After
+   * an error or a timeout, the next one waits for a delay that doubles from one second up to one minute.
    * @defaultValue 5
    */
   readonly maxAttempts?: number | undefined
   /**
-   * The time after which another member takes over a run whose member has died. See {@link LockOptions.ttlMs}.
+   * The time after which another member takes over a run whose member has died. See
+   * {@link LockOptions.ttlMs}.
    * @defaultValue 10,000
    */
   readonly ttlMs?: number | undefined
@@ -47,7 +48,9 @@ interface RunnerHandlers extends JobCommands {
 
 type Machine = MachineClient<RunnerHandlers>
 
-/** The longest sleep. The cluster's timestamp jumps with the wall clocks, and other members change the row. */
+/**
+ * The longest sleep. The cluster's timestamp jumps with the wall clocks, and other members change the row.
+ */
 const pollMs = 1000
 const maxClaimDelayMs = 250
 /** Up to about this many workers, the number of claims for one run does not depend on theirs. */
@@ -63,7 +66,9 @@ export class JobRunner {
   readonly #cancelled = new AbortController()
   #wake = new AbortController()
   #isBusy = false
-  /** Whether the next poll claims without a delay: it has waited for one, or continues after a run of its own. */
+  /**
+   * Whether the next poll claims without a delay: it has waited for one, or continues after a run of its own.
+   */
   #mayClaim = false
   #contestAt = -Infinity
   /** The row as it was last read, so that only news is logged. */
@@ -118,7 +123,9 @@ export class JobRunner {
     }
   }
 
-  /** The schedule applies from the call, and not from its registration, which may have to wait for a quorum. */
+  /**
+   * The schedule applies from the call, and not from its registration, which may have to wait for a quorum.
+   */
   #register(calledAt: number): Promise<boolean> {
     const context = this.#context
     const { signal } = this.#cancelled
@@ -137,7 +144,10 @@ export class JobRunner {
     return retry(this.#context, `the job ${this.#name}`, signal, request)
   }
 
-  /** Takes the next step, if there is one, and returns the time until another may be due. Waiting writes nothing to the log. */
+  /**
+   * Takes the next step, if there is one, and returns the time until another may be due. Waiting writes
+   * nothing to the log.
+   */
   async #poll(): Promise<number> {
     const context = this.#context
     const name = this.#name
@@ -153,7 +163,8 @@ export class JobRunner {
     if (job === undefined) return pollMs
 
     if (!this.#planner.matches(job)) {
-      // The members that have the schedule in effect may all be gone, as after a rollback. The job would then never run again.
+      // The members that have the schedule in effect may all be gone, as after a rollback. The job would then
+      // never run again.
       if (context.clock.now() < this.#contestAt || context.isStopping()) return pollMs
       const schedule = this.#planner.scheduleAfter(now)
       await this.#retry(signal, () => machine.contest(name, schedule, now))
@@ -186,7 +197,10 @@ export class JobRunner {
     return Math.min(...waits.filter((ms) => ms > 0))
   }
 
-  /** The loop continues meanwhile, because it must notice a jump of the clocks, a contest or an overdue slot also during a long run. */
+  /**
+   * The loop continues meanwhile, because it must notice a jump of the clocks, a contest or an overdue slot
+   * also during a long run.
+   */
   #startAttempt(step: Step, now: number): void {
     const context = this.#context
     const stopped = new AbortController()
@@ -236,7 +250,8 @@ export class JobRunner {
     await context
       .runTask(async (deadline) => {
         const [outcome, error] = await runAttempt(context, { ...attempt, deadline })
-        // On a leader that is near its `maxPendingBytes`, further renewals could starve the command that ends the lease.
+        // On a leader that is near its `maxPendingBytes`, further renewals could starve the command that ends
+        // the lease.
         renewal.end()
         await finish(outcome, error)
       })
@@ -283,9 +298,10 @@ export class JobRunner {
 }
 
 /**
- * Returns the time for which a worker waits before it reads the row again and claims the run. Without it, every worker would
- * write a claim for every slot, and the fastest would get all runs. Short delays are exponentially less likely than long ones,
- * so the shortest is well ahead of the next for any number of workers, as in the Sift protocol (Jamieson et al., 2006).
+ * Returns the time for which a worker waits before it reads the row again and claims the run. Without it,
+ * every worker would write a claim for every slot, and the fastest would get all runs. Short delays are
+ * exponentially less likely than long ones, so the shortest is well ahead of the next for any number of
+ * workers, as in the Sift protocol (Jamieson et al., 2006).
  */
 function claimDelayMs({ schedule }: Step, random: number): number {
   const windowMs = Math.min(maxClaimDelayMs, ((schedule.next ?? Infinity) - schedule.after) / 2)

@@ -1,4 +1,7 @@
-/** Validates the arguments of the scheduler's commands, so that no caller can store a row that the members cannot read. */
+/**
+ * Validates the arguments of the scheduler's commands, so that no caller can store a row that the members
+ * cannot read.
+ */
 
 import { isObject } from '../../core/validate.ts'
 import type { StandardSchema } from '../api/schema.ts'

@@ -1,15 +1,17 @@
 /**
  * The replicated part of the scheduler: a row for each job.
  *
- * Commands cannot compute slots, because a calendar is code of the application. A member computes the next step from the row,
- * and `advance` carries it out if the row has not changed since.
+ * Commands cannot compute slots, because a calendar is code of the application. A member computes the next
+ * step from the row, and `advance` carries it out if the row has not changed since.
  */
 
 import { CommandRejectedError } from '../../common/errors.ts'
 import type { CommandContext } from '../api/definition.ts'
 import type { Table } from '../data/table.ts'
 
-/** The outcome of the slots of a job from `from` to `to`, both inclusive and in milliseconds since the epoch. */
+/**
+ * The outcome of the slots of a job from `from` to `to`, both inclusive and in milliseconds since the epoch.
+ */
 export interface SlotRecord {
   /** A failed slot has a record of its own. */
   readonly outcome: 'completed' | 'failed' | 'skipped'
@@ -17,11 +19,17 @@ export interface SlotRecord {
   readonly from: number
   /** The last slot, or for skipped slots a time before the next one. */
   readonly to: number
-  /** For a failed slot, the error of its last attempt. For skipped ones, `missed`, `paused` or `schedule-changed`. */
+  /**
+   * For a failed slot, the error of its last attempt. For skipped ones, `missed`, `paused` or
+   * `schedule-changed`.
+   */
   readonly reason: string | null
 }
 
-/** Identifies a schedule. Two calendars with the same description differ if they disagree about the slot after `after`. */
+/**
+ * Identifies a schedule. Two calendars with the same description differ if they disagree about the slot after
+ * `after`.
+ */
 export interface Schedule {
   readonly description: string
   readonly after: number
@@ -65,7 +73,10 @@ export interface Job {
   since: number | null
   /** Set when a member with another schedule asks whether any member still has this one. */
   contested: { readonly elapsed: number; readonly term: number } | null
-  /** The last slot that was started, or the end of the last skipped ones. Until it is set, `schedule.after` takes its place. */
+  /**
+   * The last slot that was started, or the end of the last skipped ones. Until it is set, `schedule.after`
+   * takes its place.
+   */
   lastSlot?: number
   isPaused: boolean
   /** The time up to which the slots of a pause have yet to be recorded as skipped. */
@@ -101,7 +112,8 @@ type Context = CommandContext<JobTable>
 /** `now` is the sender's estimate of the timestamp. */
 export interface JobCommands {
   /**
-   * Puts a schedule into effect from its `after`, unless it already is. Returns false if the member's time is too far off.
+   * Puts a schedule into effect from its `after`, unless it already is. Returns false if the member's time is
+   * too far off.
    * @param isDifferent - whether the member's calendar disagrees with the stored one
    */
   readonly register: (
@@ -111,7 +123,10 @@ export interface JobCommands {
     now: number,
     isDifferent: boolean,
   ) => boolean
-  /** Puts a schedule into effect if no member has called `advance` since an earlier `contest`, at least `contestMs` ago. */
+  /**
+   * Puts a schedule into effect if no member has called `advance` since an earlier `contest`, at least
+   * `contestMs` ago.
+   */
   readonly contest: (context: Context, name: string, schedule: Schedule, now: number) => void
   /** Carries out a step. Returns the attempt that it has granted to `claim`, if any. */
   readonly advance: (
@@ -137,7 +152,9 @@ const maxHistory = 20
 const maxRetryDelayMs = 60_000
 /** The most by which a member's estimate may differ from the timestamp of its command. */
 const maxSkewMs = 5000
-/** A job waits out a backward step of the clocks, unless its last slot is now further in the future than this. */
+/**
+ * A job waits out a backward step of the clocks, unless its last slot is now further in the future than this.
+ */
 const maxAheadMs = 60_000
 
 export const jobCommands: JobCommands = {
@@ -227,8 +244,9 @@ export function lastSlotOf({ lastSlot, schedule }: Job): number {
 }
 
 /**
- * Returns whether the job must continue from the present instead of after its last slot. If it always waited, one slot under
- * clocks that were a year ahead would stop it for a year. Slots may then run again (docs/internals/adr/0022-cluster-time.md).
+ * Returns whether the job must continue from the present instead of after its last slot. If it always waited,
+ * one slot under clocks that were a year ahead would stop it for a year. Slots may then run again
+ * (docs/internals/adr/0022-cluster-time.md).
  */
 export function isAhead(job: Job, timestamp: number): boolean {
   return lastSlotOf(job) > timestamp + maxAheadMs
@@ -264,7 +282,10 @@ function isCurrent({ timestamp }: Context, now: number, maxAgeMs = 0): boolean {
   return now <= timestamp + maxSkewMs && now >= timestamp - Math.max(maxSkewMs, maxAgeMs)
 }
 
-/** The new schedule starts from the present. What was due by either schedule, and will not run, goes on record. */
+/**
+ * The new schedule starts from the present. What was due by either schedule, and will not run, goes on
+ * record.
+ */
 function replace(context: Context, job: Job, schedule: Schedule): void {
   const from = Math.min(job.schedule.next ?? Infinity, schedule.next ?? Infinity)
   const to = isAhead(job, context.timestamp) ? schedule.after : Math.max(lastSlotOf(job), schedule.after)
@@ -312,8 +333,9 @@ function startLease(
 }
 
 /**
- * A success counts even if the attempt has lost its lease. Otherwise a job that blocks its process for longer than the lease
- * would never complete. If another attempt is running by now, it keeps its lease, so that the next slot waits for it.
+ * A success counts even if the attempt has lost its lease. Otherwise a job that blocks its process for longer
+ * than the lease would never complete. If another attempt is running by now, it keeps its lease, so that the
+ * next slot waits for it.
  */
 function complete(context: Context, job: Job, { slot, token }: Grant): void {
   const completed = { outcome: 'completed', from: slot, to: slot, reason: null } as const
@@ -348,7 +370,10 @@ function endAttempt(context: Context, name: string, outcome: Outcome, error: str
   }
 }
 
-/** Consecutive slots with the same outcome share a record, so that a frequent job does not push its failures out of the history. */
+/**
+ * Consecutive slots with the same outcome share a record, so that a frequent job does not push its failures
+ * out of the history.
+ */
 function record({ history }: Job, next: SlotRecord): void {
   const last = history.at(-1)
   const isSame = last?.outcome === next.outcome && last.reason === next.reason && next.outcome !== 'failed'

@@ -1,4 +1,7 @@
-/** The requester's part of a lock: it waits for its turn, renews its lease, and notices when it may have lost the lock. */
+/**
+ * The requester's part of a lock: it waits for its turn, renews its lease, and notices when it may have lost
+ * the lock.
+ */
 
 import { RefusedError } from '../../common/errors.ts'
 import { UsageError } from '../../core/errors.ts'
@@ -14,14 +17,15 @@ export interface Lock {
   readonly name: string
   readonly mode: LockMode
   /**
-   * The fencing token, which is higher for each later grant. A paused process cannot notice that its lease has ended, so
-   * have the protected resource refuse a token lower than one it has seen.
+   * The fencing token, which is higher for each later grant. A paused process cannot notice that its lease
+   * has ended, so have the protected resource refuse a token lower than one it has seen.
    */
   readonly token: number
   /**
-   * Aborted with a {@link LockLostError} before the lease can pass to another request, by this process's monotonic clock.
-   * It is also aborted when the lock is released, and when the node is about to stop. The node then keeps renewing the lease
-   * while it waits for the release. After a forced release, it is aborted once this member learns of that.
+   * Aborted with a {@link LockLostError} before the lease can pass to another request, by this process's
+   * monotonic clock. It is also aborted when the lock is released, and when the node is about to stop. The
+   * node then keeps renewing the lease while it waits for the release. After a forced release, it is aborted
+   * once this member learns of that.
    */
   readonly signal: AbortSignal
 }
@@ -46,7 +50,10 @@ export interface LeaseOptions {
 
 type Table = MachineClient<LockCommands, string>
 
-/** If this many grants arrive too late, the lease is too short for the latency of the cluster, and no further one would help. */
+/**
+ * If this many grants arrive too late, the lease is too short for the latency of the cluster, and no further
+ * one would help.
+ */
 const maxLateGrants = 10
 
 /** Returns `null` if the lock is taken and `wait` is false. */
@@ -105,7 +112,8 @@ export async function acquire(
     }
   } catch (error) {
     if (sentAt > -Infinity) void table.with({ priority }).release(name, id).then(stop.done, stop.done)
-    // The node is about to stop. If this rejected at once, a caller's retry loop would run in microtasks only, and prevent that.
+    // The node is about to stop. If this rejected at once, a caller's retry loop would run in microtasks
+    // only, and prevent that.
     else await sleep(context, retryMs, new AbortController().signal)
     throw signal.aborted ? signal.reason : error
   } finally {
@@ -167,7 +175,8 @@ class Lease implements HeldLock {
     this.#renewal = new Renewal(context, { name, ttlMs, sentAt }, (signal) =>
       table.with({ signal, priority: 'high' }).renew(name, id, token),
     )
-    // A stop only asks the holder to finish. If the lease ended now, the next holder would run at the same time.
+    // A stop only asks the holder to finish. If the lease ended now, the next holder would run at the same
+    // time.
     this.#stop = onStopping(context, (error) =>
       this.#controller.abort(new LockLostError(name, 'the node is stopping or has left the cluster', error)),
     )

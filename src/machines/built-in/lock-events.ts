@@ -1,4 +1,7 @@
-/** Delivers the events of all lock requests of a process through one watcher. The ids of these requests share a prefix. */
+/**
+ * Delivers the events of all lock requests of a process through one watcher. The ids of these requests share
+ * a prefix.
+ */
 
 import type { ClientContext, CommonMethods } from '../api/client.ts'
 import { withoutBarrier } from '../api/watch.ts'
@@ -36,7 +39,8 @@ export class LockEvents {
       for await (const { event } of this.#table.watch(options))
         this.#listeners.get(event.split(' ')[0] as string)?.(event)
     } catch {
-      // Events only save time. The next renewal also finds out that it is a request's turn, or that its lock is lost.
+      // Events only save time. The next renewal also finds out that it is a request's turn, or that its lock
+      // is lost.
     }
     this.#isWatching = false
   }

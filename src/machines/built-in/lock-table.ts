@@ -1,7 +1,7 @@
 /**
- * The replicated part of locks: a queue of requests for each name. An exclusive request can be granted if it is the first, and
- * a shared one if no exclusive request precedes it. Every request has a lease, so that the requests of a member that has died
- * leave the queue.
+ * The replicated part of locks: a queue of requests for each name. An exclusive request can be granted if it
+ * is the first, and a shared one if no exclusive request precedes it. Every request has a lease, so that the
+ * requests of a member that has died leave the queue.
  */
 
 import { CommandRejectedError } from '../../common/errors.ts'
@@ -41,7 +41,10 @@ export interface LockTable {
   readonly requests: Table<Request>
   /** The ids of the requests, by `queueKey`. */
   readonly queues: Table<string>
-  /** The rows of `queues` whose requests are exclusive, so that a renewal need not read the shared ones before it. */
+  /**
+   * The rows of `queues` whose requests are exclusive, so that a renewal need not read the shared ones before
+   * it.
+   */
   readonly exclusive: Table<string>
   /** The number of requests, by lock name. A lock without requests has no row. */
   readonly counts: Table<number>
@@ -70,8 +73,8 @@ export interface LockCommands {
 
 const maxRequestsPerLock = 10_000
 /**
- * Bounds the work of a release, which must never be rejected as too slow or too large. Each grant of a shared request notifies
- * one more, so the rest follow.
+ * Bounds the work of a release, which must never be rejected as too slow or too large. Each grant of a shared
+ * request notifies one more, so the rest follow.
  */
 const maxNotified = 100
 const arrivalDigits = 16
@@ -94,7 +97,8 @@ export const lockCommands: LockCommands = {
       state.counts.set(name, count + 1)
     }
     startLease(context, name, id, request)
-    // Only the requester's own command grants the lock, so the requester knows a time before which the lease began.
+    // Only the requester's own command grants the lock, so the requester knows a time before which the lease
+    // began.
     if (request.token === null && isGrantable(state, name, request)) {
       request.token = revision
       request.since = timestamp
@@ -135,7 +139,10 @@ export function forceRelease(context: Context, name: string, id: string, token: 
   return true
 }
 
-/** Tells the waiting requests behind `request` that they can be granted, if they can. It reads at most `limit` of them. */
+/**
+ * Tells the waiting requests behind `request` that they can be granted, if they can. It reads at most `limit`
+ * of them.
+ */
 function notify({ state, emit }: Context, name: string, request: Request, limit: number): void {
   const range = { prefix: JSON.stringify(name), after: queueKey(name, request), limit }
   for (const [, id] of state.queues.entries(range)) {
@@ -146,9 +153,10 @@ function notify({ state, emit }: Context, name: string, request: Request, limit:
 }
 
 /**
- * Ends a lease. That of a waiter starts again if it began under an earlier leader, because nobody could renew during the
- * election. It does so only once: if leaders changed more often than once per lease, a dead member would wait forever. A
- * holder would gain nothing from more time, because it has given up the lock by its own clock.
+ * Ends a lease. That of a waiter starts again if it began under an earlier leader, because nobody could renew
+ * during the election. It does so only once: if leaders changed more often than once per lease, a dead member
+ * would wait forever. A holder would gain nothing from more time, because it has given up the lock by its own
+ * clock.
  */
 export function expireLease(context: Context, key: string): void {
   const [name, id] = JSON.parse(key) as [string, string]
@@ -168,7 +176,10 @@ function requestKey(name: string, id: string): string {
   return JSON.stringify([name, id])
 }
 
-/** The quotes keep a name from being the prefix of another, and the padding makes the order of the keys numeric. */
+/**
+ * The quotes keep a name from being the prefix of another, and the padding makes the order of the keys
+ * numeric.
+ */
 function queueKey(name: string, { arrival }: Request): string {
   return JSON.stringify(name) + String(arrival).padStart(arrivalDigits, '0')
 }

@@ -36,11 +36,14 @@ export interface LockOptions {
   readonly mode?: LockMode | undefined
   /** Gives up waiting, with the signal's reason. It has no effect once the lock is granted. */
   readonly signal?: AbortSignal | undefined
-  /** Yields `null` instead of waiting if the lock cannot be granted at once. Without a quorum, the request fails like any command. */
+  /**
+   * Yields `null` instead of waiting if the lock cannot be granted at once. Without a quorum, the request
+   * fails like any command.
+   */
   readonly ifAvailable?: boolean | undefined
   /**
-   * The time after which the lock passes on if its holder stops renewing it, from 100 ms to one day. Keep it at several
-   * election timeouts, so that the holder outlasts a change of the leader.
+   * The time after which the lock passes on if its holder stops renewing it, from 100 ms to one day. Keep it
+   * at several election timeouts, so that the holder outlasts a change of the leader.
    * @defaultValue 10,000
    */
   readonly ttlMs?: number | undefined
@@ -59,26 +62,33 @@ export interface LockInfo {
   readonly member: string
   /** The fencing token, or `null` while the request is waiting. */
   readonly token: number | null
-  /** The milliseconds for which the request has held the lock, or has been waiting, by the cluster's wall time. */
+  /**
+   * The milliseconds for which the request has held the lock, or has been waiting, by the cluster's wall
+   * time.
+   */
   readonly ageMs: number
 }
 
-/** The result of {@link LocksClient.query}. The requests for one lock are adjacent, and in the order of its queue. */
+/**
+ * The result of {@link LocksClient.query}. The requests for one lock are adjacent, and in the order of its
+ * queue.
+ */
 export interface LockSnapshot {
   readonly held: LockInfo[]
   readonly pending: LockInfo[]
 }
 
 /**
- * Locks as `node.machines` exposes them. The requests for a lock are granted in the order in which they reach the leader, and
- * those of one member in the order of its calls. A waiting request that is cut off for longer than its `ttlMs` loses its place.
- * Locks are not reentrant.
+ * Locks as `node.machines` exposes them. The requests for a lock are granted in the order in which they reach
+ * the leader, and those of one member in the order of its calls. A waiting request that is cut off for longer
+ * than its `ttlMs` loses its place. Locks are not reentrant.
  */
 export interface LocksClient {
   /**
-   * Waits for the lock, also through outages, and holds it until `callback` has settled. Returns the callback's result.
-   * @throws LockLostError if the lock was lost while the callback ran, unless the callback throws, or if commands take
-   * too long for `ttlMs`
+   * Waits for the lock, also through outages, and holds it until `callback` has settled. Returns the
+   * callback's result.
+   * @throws LockLostError if the lock was lost while the callback ran, unless the callback throws, or if
+   * commands take too long for `ttlMs`
    * @throws RefusedError if the node stops before the lock is granted
    * @throws CommandRejectedError (`too-many-waiters`) if the lock already has 10,000 requests
    */
@@ -100,16 +110,17 @@ export interface LocksClient {
   /** With `ifAvailable`, returns `null` if the lock is taken. */
   acquire(name: string, options: LockOptions): Promise<HeldLock | null>
   /**
-   * Returns the holders and the waiting requests of all locks, or of the named one. It reads 1,000 requests at a time, so a
-   * larger result is not from a single moment.
+   * Returns the holders and the waiting requests of all locks, or of the named one. It reads 1,000 requests
+   * at a time, so a larger result is not from a single moment.
    */
   query(name?: string): Promise<LockSnapshot>
   /**
-   * Takes a lock from its present holders, and returns their number. The waiting requests follow, with higher tokens. A former holder
-   * may still be running until its signal is aborted, so only the token protects a resource from it.
+   * Takes a lock from its present holders, and returns their number. The waiting requests follow, with higher
+   * tokens. A former holder may still be running until its signal is aborted, so only the token protects a
+   * resource from it.
    *
-   * With `token`, only the holder with that token loses the lock. Pass it if you may repeat the call, so that a repetition
-   * cannot affect the next holder.
+   * With `token`, only the holder with that token loses the lock. Pass it if you may repeat the call, so that
+   * a repetition cannot affect the next holder.
    */
   forceRelease(name: string, options?: { readonly token?: number | undefined }): Promise<number>
 }

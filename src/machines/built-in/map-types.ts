@@ -4,7 +4,10 @@
 export interface MapPage<Value> {
   /** In the order of their keys. */
   readonly entries: [key: string, value: Value][]
-  /** Whether the range has further entries. To read them, pass the last key as `after`, or as `before` with `reverse`. */
+  /**
+   * Whether the range has further entries. To read them, pass the last key as `after`, or as `before` with
+   * `reverse`.
+   */
   readonly more: boolean
   /** The position from which to watch the entries. */
   readonly position: string

@@ -22,7 +22,10 @@ import {
 
 /** Options of {@link map}. */
 export interface MapOptions<Value, Input = Value> {
-  /** Validates each value that is written, on the member that is called. Writers pass its input, and the map stores its output. */
+  /**
+   * Validates each value that is written, on the member that is called. Writers pass its input, and the map
+   * stores its output.
+   */
   readonly schema?: StandardSchema<Value, Input> | undefined
   /** Limits the changes that are retained for watchers. */
   readonly history?: HistoryOptions | undefined
@@ -30,16 +33,23 @@ export interface MapOptions<Value, Input = Value> {
 
 /** Options of a write to a map. */
 export interface SetOptions {
-  /** Deletes the key after this many milliseconds, never earlier. A later write replaces or removes the limit. */
+  /**
+   * Deletes the key after this many milliseconds, never earlier. A later write replaces or removes the limit.
+   */
   readonly ttlMs?: number | undefined
 }
 
-/** One key of {@link MapMethods.update}. It needs `value` or `expected`, and `ttlMs` needs a value to store. */
+/**
+ * One key of {@link MapMethods.update}. It needs `value` or `expected`, and `ttlMs` needs a value to store.
+ */
 export type MapUpdate<Value, Input = Value> = SetOptions & {
   readonly key: string
   /** The new value. `undefined` deletes the key. Without this property, the key is only compared. */
   readonly value?: Input | undefined
-  /** The value that the key must have. `undefined` requires it to be missing. Without this property, any value will do. */
+  /**
+   * The value that the key must have. `undefined` requires it to be missing. Without this property, any value
+   * will do.
+   */
   readonly expected?: Value | undefined
 } & ({ readonly value: unknown } | { readonly expected: unknown; readonly ttlMs?: undefined })
 
@@ -51,7 +61,10 @@ export interface MapMethods<Value, Input = Value> {
   readonly set: (key: string, value: Input, options?: SetOptions) => Promise<void>
   /** Returns whether the key existed. */
   readonly delete: (key: string) => Promise<boolean>
-  /** Sets a key if it has the expected value, and returns whether it did. `undefined` stands for a missing key. */
+  /**
+   * Sets a key if it has the expected value, and returns whether it did. `undefined` stands for a missing
+   * key.
+   */
   readonly compareAndSet: (
     key: string,
     expected: Value | undefined,
@@ -61,8 +74,10 @@ export interface MapMethods<Value, Input = Value> {
   /** Makes up to 1,000 changes atomically if every key has its expected value, and returns whether it did. */
   readonly update: (updates: readonly MapUpdate<Value, Input>[]) => Promise<boolean>
   /**
-   * Returns entries in the order of their keys. A page ends at `limit`, or once it has 10,000 entries or 1 MiB.
-   * @throws CommandRejectedError (`range-too-large`) if there is no `limit`, and the range does not fit into one page
+   * Returns entries in the order of their keys. A page ends at `limit`, or once it has 10,000 entries or 1
+   * MiB.
+   * @throws CommandRejectedError (`range-too-large`) if there is no `limit`, and the range does not fit into
+   * one page
    */
   readonly list: (range?: TableRange) => Promise<MapPage<Value>>
 }
@@ -71,8 +86,9 @@ export interface MapMethods<Value, Input = Value> {
 export interface MapClient<Value, Input = Value>
   extends MapMethods<Value, Input>, CommonMethods<MapMethods<Value, Input>, MapChange<Value>> {
   /**
-   * Streams the present contents of the map, and then its contents after each change. It reads a map of any size in pages,
-   * waits through outages, and reads the map again if it falls behind the history. The stream ends and fails like that of `watch`.
+   * Streams the present contents of the map, and then its contents after each change. It reads a map of any
+   * size in pages, waits through outages, and reads the map again if it falls behind the history. The stream
+   * ends and fails like that of `watch`.
    *
    * @example
    * ```ts
@@ -189,8 +205,8 @@ export function map<Value, Input = Value>(
     },
   })
 
-  // The handlers accept any value, so they need not share a release with the schema. An older leader's schema would drop
-  // the new fields of a value.
+  // The handlers accept any value, so they need not share a release with the schema. An older leader's schema
+  // would drop the new fields of a value.
   return { resolved: { ...resolved, schemas: new Map(), memberSchemas: resolved.schemas } }
 }
 
@@ -232,7 +248,10 @@ function readPage<Value>(values: ReadonlyTable<Value>, range: TableRange): Omit<
   return { entries, more: false }
 }
 
-/** Compares values of the default codec. The order of properties does not matter, but that of collections does. */
+/**
+ * Compares values of the default codec. The order of properties does not matter, but that of collections
+ * does.
+ */
 function isEqual(a: unknown, b: unknown): boolean {
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return Object.is(a, b)
   if (Object.prototype.toString.call(a) !== Object.prototype.toString.call(b)) return false

@@ -19,7 +19,10 @@ interface Lease {
 type Renew = (signal: AbortSignal) => Promise<boolean>
 
 export class Renewal {
-  /** Aborted with a `LockLostError` before the lease can pass on, and by `end`. A graceful stop does not abort it while it waits. */
+  /**
+   * Aborted with a `LockLostError` before the lease can pass on, and by `end`. A graceful stop does not abort
+   * it while it waits.
+   */
   readonly signal: AbortSignal
   readonly #context: ClientContext
   readonly #lease: Lease
@@ -52,8 +55,9 @@ export class Renewal {
   }
 
   /**
-   * The lease is counted from before the command was sent. The cluster counts it from the time at which the leader appended the
-   * command, which is later. If it were counted from the response, a slow response would let the holder outlast its lease.
+   * The lease is counted from before the command was sent. The cluster counts it from the time at which the
+   * leader appended the command, which is later. If it were counted from the response, a slow response would
+   * let the holder outlast its lease.
    */
   async #run(renew: Renew): Promise<void> {
     const context = this.#context

@@ -1,9 +1,10 @@
 /**
  * Grants the requests of one member for a lock in the order of their calls, as the Web Locks API does.
  *
- * The cluster queues requests in the order of the log, which is usually that order. It differs if a request is refused and
- * sent again, or if the leases of waiting requests expire during a partition. A request that has overtaken an earlier one
- * therefore gives the lock back before its caller sees it, and queues again once it is next.
+ * The cluster queues requests in the order of the log, which is usually that order. It differs if a request
+ * is refused and sent again, or if the leases of waiting requests expire during a partition. A request that
+ * has overtaken an earlier one therefore gives the lock back before its caller sees it, and queues again once
+ * it is next.
  */
 
 import type { ClientContext } from '../api/client.ts'

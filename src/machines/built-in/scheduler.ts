@@ -1,4 +1,7 @@
-/** Runs jobs on a schedule. Every member that has a job waits for its next slot, and the first to claim the slot runs it. */
+/**
+ * Runs jobs on a schedule. Every member that has a job waits for its next slot, and the first to claim the
+ * slot runs it.
+ */
 
 import { argumentError } from '../../core/errors.ts'
 import { defineMachine, type Machine } from '../api/definition.ts'
@@ -12,14 +15,14 @@ import { expireAttempt, jobCommands, type JobTable } from './job-table.ts'
 import { checkOptions, leaseTime, positiveInteger } from './schemas.ts'
 
 /**
- * A scheduler as `node.machines` exposes it. The methods that change a job apply to all members, and reject with a
- * `CommandRejectedError` (`unknown-job`) if there is no such job.
+ * A scheduler as `node.machines` exposes it. The methods that change a job apply to all members, and reject
+ * with a `CommandRejectedError` (`unknown-job`) if there is no such job.
  */
 export interface SchedulerClient {
   /**
-   * Runs `job` for each slot after this call, on one of the members that have scheduled this name. Slots run in order and
-   * one at a time, unless a run outlasts its timeout or its lease. A slot has completed when `job` returns, and is attempted again
-   * if it throws, so it may run more than once.
+   * Runs `job` for each slot after this call, on one of the members that have scheduled this name. Slots run
+   * in order and one at a time, unless a run outlasts its timeout or its lease. A slot has completed when
+   * `job` returns, and is attempted again if it throws, so it may run more than once.
    *
    * If the stored schedule is another one, this one replaces it and starts from the present.
    * @param name - 1 to 256 characters
@@ -30,18 +33,20 @@ export interface SchedulerClient {
   schedule(name: string, options: ScheduleOptions, job: (run: JobRun) => unknown): () => void
   /** Returns all jobs, in the order of their names. It reads 100 of them at a time. */
   list(): Promise<JobInfo[]>
-  /** Starts no further attempt until `resume` or `trigger`, also across restarts. A running attempt continues. */
+  /**
+   * Starts no further attempt until `resume` or `trigger`, also across restarts. A running attempt continues.
+   */
   pause(name: string): Promise<void>
   /** Continues a paused job from the present. The slots that were due meanwhile are recorded as skipped. */
   resume(name: string): Promise<void>
   /**
-   * Requests one extra run, also of a paused job. It starts within about a second, or after the current slot. Resolves once the
-   * request is stored. Further requests before the run starts have no effect.
+   * Requests one extra run, also of a paused job. It starts within about a second, or after the current slot.
+   * Resolves once the request is stored. Further requests before the run starts have no effect.
    */
   trigger(name: string): Promise<void>
   /**
-   * Deletes a job with its history, and aborts a running attempt. The next call to `schedule` creates it anew, and the other
-   * members that have scheduled it then run it again too.
+   * Deletes a job with its history, and aborts a running attempt. The next call to `schedule` creates it
+   * anew, and the other members that have scheduled it then run it again too.
    */
   remove(name: string): Promise<void>
 }

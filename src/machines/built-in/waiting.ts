@@ -24,10 +24,12 @@ export function sleep({ clock }: ClientContext, ms: number, signal: AbortSignal)
 }
 
 /**
- * Calls `check` whenever the state of a signal that is not yet aborted is read, so that it can abort the signal first.
+ * Calls `check` whenever the state of a signal that is not yet aborted is read, so that it can abort the
+ * signal first.
  *
- * A timer alone is not enough. After a pause of the process, overdue timers fire in the order of their deadlines. A holder that
- * slept for a second would therefore continue, and find its signal intact, before the timer of its expired lease has fired.
+ * A timer alone is not enough. After a pause of the process, overdue timers fire in the order of their
+ * deadlines. A holder that slept for a second would therefore continue, and find its signal intact, before
+ * the timer of its expired lease has fired.
  */
 export function checkOnRead(signal: AbortSignal, check: () => unknown): void {
   const read = (name: string): unknown => Reflect.get(AbortSignal.prototype, name, signal)
@@ -40,14 +42,18 @@ export function checkOnRead(signal: AbortSignal, check: () => unknown): void {
     })
 }
 
-/** Returns whether a request has failed because of the state of the cluster, so that a later attempt may succeed. */
+/**
+ * Returns whether a request has failed because of the state of the cluster, so that a later attempt may
+ * succeed.
+ */
 export function isTemporary(error: unknown): boolean {
   return error instanceof RefusedError || error instanceof OutcomeUnknownError
 }
 
 /**
  * Repeats an idempotent request until it succeeds. Rejects with the reason of `signal` once that is aborted.
- * Lasting failures are logged: the caller only sees a pending promise, and some causes need an operator, such as a held version.
+ * Lasting failures are logged: the caller only sees a pending promise, and some causes need an operator, such
+ * as a held version.
  * @param subject - what is waiting, such as `the job cleanup`
  */
 export async function retry<T>(

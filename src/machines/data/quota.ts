@@ -1,18 +1,22 @@
 /**
- * The rules of `maxDataBytes`. Only the leader enforces them, before it appends an effect. A replica that refused a committed
- * effect or a snapshot would diverge from the others.
+ * The rules of `maxDataBytes`. Only the leader enforces them, before it appends an effect. A replica that
+ * refused a committed effect or a snapshot would diverge from the others.
  */
 
 import { quotaAdvice } from '../../common/errors.ts'
 import { rowBytes } from './size.ts'
 import type { Store, Write } from './store.ts'
 
-/** Locks and jobs continue at the quota, because a job or the holder of a lock may be what deletes old data. */
+/**
+ * Locks and jobs continue at the quota, because a job or the holder of a lock may be what deletes old data.
+ */
 export function isExempt({ kind }: { readonly kind: string | undefined }): boolean {
   return kind === 'locks' || kind === 'scheduler'
 }
 
-/** Returns whether the store would have more than `maxBytes` after the writes. It does not change the store. */
+/**
+ * Returns whether the store would have more than `maxBytes` after the writes. It does not change the store.
+ */
 export function wouldExceed(store: Store, writes: readonly Write[], maxBytes: number): boolean {
   let upperBound = store.bytes
   for (const [, key = '', text = null] of writes) upperBound += rowBytes(key, text)
@@ -37,7 +41,9 @@ function countStateRows(store: Store): number {
 
 /** The share of the quota from which members warn. */
 export const warningShare = 0.8
-/** The share from which a cluster counts as full. Refusals keep the data up to one command below the quota. */
+/**
+ * The share from which a cluster counts as full. Refusals keep the data up to one command below the quota.
+ */
 export const fullShare = 0.95
 
 export const fullAdvice: string = `Delete data that you do not need. ${quotaAdvice}`

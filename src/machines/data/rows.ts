@@ -24,7 +24,10 @@ export interface RowPage {
   readonly more: boolean
 }
 
-/** These limits bound the time for which one request blocks the member's event loop, and the size of its response. */
+/**
+ * These limits bound the time for which one request blocks the member's event loop, and the size of its
+ * response.
+ */
 export const maxPageRows = 10_000
 const maxPageLength = 2 ** 20
 

@@ -1,6 +1,11 @@
-/** Estimates the memory of rows and events on a 64-bit V8. An estimate depends only on the text, so all replicas agree. */
+/**
+ * Estimates the memory of rows and events on a 64-bit V8. An estimate depends only on the text, so all
+ * replicas agree.
+ */
 
-/** Two string headers with their padding, and a share of the B+ tree. The measured value is 75 to 90 bytes. */
+/**
+ * Two string headers with their padding, and a share of the B+ tree. The measured value is 75 to 90 bytes.
+ */
 const rowOverhead = 96
 
 /** One character outside Latin-1 makes V8 store every character of the string in two bytes. */
@@ -12,7 +17,10 @@ export function rowBytes(key: string, text: string | null): number {
   return text === null ? 0 : rowOverhead + textBytes(key) + textBytes(text)
 }
 
-/** Returns an equal string that keeps no other one in memory. A result of `slice` or `match` refers to its whole source. */
+/**
+ * Returns an equal string that keeps no other one in memory. A result of `slice` or `match` refers to its
+ * whole source.
+ */
 export function copyText(text: string): string {
   return ` ${text}`.slice(1)
 }

@@ -1,4 +1,7 @@
-/** The stored rows of one machine. Each table is a copy-on-write B+ tree of encoded values, so a clone copies no rows. */
+/**
+ * The stored rows of one machine. Each table is a copy-on-write B+ tree of encoded values, so a clone copies
+ * no rows.
+ */
 
 import library from 'sorted-btree'
 import { rowBytes } from './size.ts'
@@ -21,10 +24,15 @@ export interface Tree extends ReadonlyTree {
 
 type TreeClass = new (entries: undefined, compare: (a: string, b: string) => number) => Tree
 
-/** The library is CommonJS. Its default import is the class in most bundlers, but the module object in Node.js. */
+/**
+ * The library is CommonJS. Its default import is the class in most bundlers, but the module object in
+ * Node.js.
+ */
 const BTree: TreeClass = 'default' in library ? library.default : library
 
-/** The new encoding of a row, or `null` if it is deleted. A write without a key deletes all rows of the table. */
+/**
+ * The new encoding of a row, or `null` if it is deleted. A write without a key deletes all rows of the table.
+ */
 export type Write = readonly [table: string, key: string, text: string | null] | readonly [table: string]
 
 function createTree(): Tree {
@@ -55,7 +63,10 @@ export class Store {
     return [...this.#tables.values()].reduce((sum, { checksum }) => (sum + checksum) | 0, 0)
   }
 
-  /** The estimated memory of the rows. It omits `meta`, or else every migration would grow the data by its own record. */
+  /**
+   * The estimated memory of the rows. It omits `meta`, or else every migration would grow the data by its own
+   * record.
+   */
   get bytes(): number {
     let bytes = 0
     for (const table of this.#tables.values()) bytes += table.bytes
@@ -102,7 +113,10 @@ export class Store {
   }
 }
 
-/** FNV-1a, followed by the finalizer of MurmurHash3. Without that, the changes of two similar rows could cancel out in a sum. */
+/**
+ * FNV-1a, followed by the finalizer of MurmurHash3. Without that, the changes of two similar rows could
+ * cancel out in a sum.
+ */
 function hash(text: string, seed: number): number {
   let value = seed ^ 0x811c9dc5
   for (let i = 0; i < text.length; i++) value = Math.imul(value ^ text.charCodeAt(i), 0x01000193)

@@ -12,7 +12,9 @@ export interface TableRange {
   readonly prefix?: string | undefined
   /** Selects the keys that are greater than this one, such as the last key of the previous page. */
   readonly after?: string | undefined
-  /** Selects the keys that are less than this one, such as the last key of the previous page with `reverse`. */
+  /**
+   * Selects the keys that are less than this one, such as the last key of the previous page with `reverse`.
+   */
   readonly before?: string | undefined
   /** Starts at the greatest key of the range. It does not change the meaning of `after` and `before`. */
   readonly reverse?: boolean | undefined
@@ -37,13 +39,14 @@ export interface ReadonlyTable<Value> extends Iterable<[key: string, value: Valu
 }
 
 /**
- * Rows with string keys, in the order of `<`. A value is anything that the default codec supports. The cost of a call grows
- * only with the logarithm of the number of rows.
+ * Rows with string keys, in the order of `<`. A value is anything that the default codec supports. The cost
+ * of a call grows only with the logarithm of the number of rows.
  */
 export interface Table<Value> extends ReadonlyTable<Value> {
   /**
-   * Adds or replaces a row. Like a `Map`, the table keeps the object itself, and stores it as it is when the command ends. Copy an
-   * object that is shared, such as a default row, because a change of the row would also change that object.
+   * Adds or replaces a row. Like a `Map`, the table keeps the object itself, and stores it as it is when the
+   * command ends. Copy an object that is shared, such as a default row, because a change of the row would
+   * also change that object.
    * @throws UsageError if the value is not plain data, or if the encoded row has more than 2^26 characters
    */
   set(key: string, value: Value): void
@@ -54,8 +57,8 @@ export interface Table<Value> extends ReadonlyTable<Value> {
 }
 
 /**
- * Returns a table, for a top-level field of a machine's state. A command decodes only the rows that it reads. A plain
- * field is decoded and encoded as a whole.
+ * Returns a table, for a top-level field of a machine's state. A command decodes only the rows that it reads.
+ * A plain field is decoded and encoded as a whole.
  *
  * @param entries - the initial rows
  * @example
@@ -95,7 +98,10 @@ interface Row<Value> {
   readonly isWritten: boolean
 }
 
-/** Makes `console.log` show the first rows. An exported class cannot have these keys under `isolatedDeclarations`. */
+/**
+ * Makes `console.log` show the first rows. An exported class cannot have these keys under
+ * `isolatedDeclarations`.
+ */
 const Inspectable: new () => object = class {
   /** Lets the codec name a table in its error. */
   get [Symbol.toStringTag](): string {
@@ -116,7 +122,10 @@ export class BufferedTable<Value = unknown> extends Inspectable implements Table
   #onAccess: (() => void) | undefined
   /** The rows that were written, and the objects that were read, which the caller may change in place. */
   readonly #rows = new Map<string, Row<Value>>()
-  /** A clone of the stored tree with the written keys. It is created only for a range or a count that follows a write. */
+  /**
+   * A clone of the stored tree with the written keys. It is created only for a range or a count that follows
+   * a write.
+   */
   #index: Tree | null = null
   #unindexed: string[] = []
 
@@ -208,7 +217,8 @@ export class BufferedTable<Value = unknown> extends Inspectable implements Table
   }
 
   /**
-   * Returns the rows that were written or changed in place, each with its encoding, or `null` if it is deleted.
+   * Returns the rows that were written or changed in place, each with its encoding, or `null` if it is
+   * deleted.
    * @throws UsageError if a value can no longer be stored
    */
   changes(): [key: string, text: string | null][] {
@@ -228,7 +238,10 @@ export class BufferedTable<Value = unknown> extends Inspectable implements Table
     return changes
   }
 
-  /** Makes every later use of a row throw. A read throws too, because its caller may change the value in place. */
+  /**
+   * Makes every later use of a row throw. A read throws too, because its caller may change the value in
+   * place.
+   */
   close(): void {
     this.#onAccess = refuseLateAccess
     // A handler may have assigned a table of its own to a field.

@@ -1,7 +1,8 @@
 /**
- * The replicated timers of one machine. The table `timers` has the clock and the time of each key. The tables `elapsed` and
- * `timestamp` index the timers of one clock by their time, and then by their key. A timer whose handler has failed moves to
- * the index `retries`, which is in `elapsed` time, and waits for the timers that have not failed.
+ * The replicated timers of one machine. The table `timers` has the clock and the time of each key. The tables
+ * `elapsed` and `timestamp` index the timers of one clock by their time, and then by their key. A timer whose
+ * handler has failed moves to the index `retries`, which is in `elapsed` time, and waits for the timers that
+ * have not failed.
  */
 
 import { encodeText } from '../../codec/bytes.ts'
@@ -15,14 +16,20 @@ import type { Transaction } from './transaction.ts'
 export type TimerOptions =
   /** After this many milliseconds of the cluster's `elapsed` time, which no wall clock affects. */
   | { readonly afterMs: number; readonly at?: undefined }
-  /** Once the cluster's `timestamp` reaches this time, in milliseconds since the epoch, even if the clocks are wrong. */
+  /**
+   * Once the cluster's `timestamp` reaches this time, in milliseconds since the epoch, even if the clocks are
+   * wrong.
+   */
   | { readonly at: number; readonly afterMs?: undefined }
 
 type Index = keyof ClusterTime | 'retries'
 
 type Timer = readonly [index: Index, dueAt: number, failures?: number, error?: string]
 
-/** The timers of a machine whose handler has failed. The key and the error are those of the next one to be retried. */
+/**
+ * The timers of a machine whose handler has failed. The key and the error are those of the next one to be
+ * retried.
+ */
 export interface FailingTimers {
   readonly count: number
   readonly key: string
@@ -59,7 +66,8 @@ export function retryTimer(transaction: Transaction, key: string, error: string,
 }
 
 /**
- * The effect of {@link retryTimer} has the key three times, and would block the log if no message could carry it.
+ * The effect of {@link retryTimer} has the key three times, and would block the log if no message could carry
+ * it.
  * @throws UsageError if the key takes more than a quarter of an effect
  */
 function assertRetryFits(key: string, maxEffectBytes: number): void {
@@ -135,7 +143,8 @@ const float = /* @__PURE__ */ new DataView(/* @__PURE__ */ new ArrayBuffer(8))
 
 /** Returns one character for each byte of a number, such that the strings are in the order of the numbers. */
 function sortable(time: number): string {
-  // The bytes of a negative number grow with its magnitude, so they are inverted. The other numbers get the sign bit.
+  // The bytes of a negative number grow with its magnitude, so they are inverted. The other numbers get the
+  // sign bit.
   float.setFloat64(0, -Math.abs(time))
   const codes: number[] = []
   for (let i = 0; i < float.byteLength; i++) codes.push(float.getUint8(i) ^ (time < 0 ? 0xff : 0))

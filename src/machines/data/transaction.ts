@@ -1,8 +1,9 @@
 /**
- * The view of a store that one command or query has. It never changes the store: its owner applies its writes, or drops it.
+ * The view of a store that one command or query has. It never changes the store: its owner applies its
+ * writes, or drops it.
  *
- * The fields of the state are the rows of the table `fields`. A field that is a table has the text `table`, which is not the
- * encoding of any value, and its rows are in the table `state.NAME`.
+ * The fields of the state are the rows of the table `fields`. A field that is a table has the text `table`,
+ * which is not the encoding of any value, and its rows are in the table `state.NAME`.
  */
 
 import { parseValue, stringifyRow } from '../../common/codecs.ts'
@@ -109,7 +110,10 @@ const target = {
   },
 }
 
-/** Presents the fields as the properties of an object. It is a class, because closures would be allocated for each command. */
+/**
+ * Presents the fields as the properties of an object. It is a class, because closures would be allocated for
+ * each command.
+ */
 class StateHandler implements ProxyHandler<object> {
   readonly #fields: Table<unknown>
 

@@ -1,4 +1,7 @@
-/** Computes the effects of commands, timers and migrations on the leader, each from the state that the earlier ones have left. */
+/**
+ * Computes the effects of commands, timers and migrations on the leader, each from the state that the earlier
+ * ones have left.
+ */
 
 import { timeSliceMs } from '../../common/clock.ts'
 import { HandlerError, quotaAdvice, RefusedError, withoutFix } from '../../common/errors.ts'
@@ -45,7 +48,9 @@ interface Candidate {
   readonly effect: Uint8Array
 }
 
-/** Bounds the time for which a replica applies one effect. The leader proposes another command for the rest. */
+/**
+ * Bounds the time for which a replica applies one effect. The leader proposes another command for the rest.
+ */
 const maxTimersPerEffect = 1000
 /** Applying converted rows takes about as long as converting them, and every replica does it. */
 const maxCharactersPerStep = 256 * 1024
@@ -53,10 +58,16 @@ const maxCharactersPerStep = 256 * 1024
 export class MachineDraft implements Draft {
   readonly #instances: ReadonlyMap<string, Instance>
   readonly #limits: EvaluationLimits
-  /** A machine is copied at its first use. Until then no effect in flight has changed it, so its applied rows are current. */
+  /**
+   * A machine is copied at its first use. Until then no effect in flight has changed it, so its applied rows
+   * are current.
+   */
   readonly #rows = new Map<Instance, MachineRows>()
   #deadline = 0
-  /** The latest error of `#tooLarge`. Its class cannot identify it, because the application may throw any class. */
+  /**
+   * The latest error of `#tooLarge`. Its class cannot identify it, because the application may throw any
+   * class.
+   */
   #sizeError: HandlerError | null = null
 
   constructor(instances: ReadonlyMap<string, Instance>, limits: EvaluationLimits) {
@@ -119,7 +130,10 @@ export class MachineDraft implements Draft {
     return this.#commit(instance, candidate)
   }
 
-  /** Returns whether the writes of a command end above the quota, and add more than the initial values that they include. */
+  /**
+   * Returns whether the writes of a command end above the quota, and add more than the initial values that
+   * they include.
+   */
   #exceedsQuota(instance: Instance, writes: readonly Write[], entry: ApplyContext): boolean {
     const { store } = this.#current(instance)
     if (!wouldExceed(store, writes, store.bytes + this.#freeBytes())) return false
@@ -131,8 +145,9 @@ export class MachineDraft implements Draft {
   }
 
   /**
-   * The quota applies to the result of a migration. Before that, there is room to copy all rows and then delete the originals.
-   * Without any limit, a migration that multiplies the data would exhaust the heap of every member before its last step.
+   * The quota applies to the result of a migration. Before that, there is room to copy all rows and then
+   * delete the originals. Without any limit, a migration that multiplies the data would exhaust the heap of
+   * every member before its last step.
    */
   #stepExceedsQuota(instance: Instance, [, type, writes]: Change, entry: ApplyContext): boolean {
     const { store, staged } = this.#current(instance)
@@ -151,8 +166,9 @@ export class MachineDraft implements Draft {
   }
 
   /**
-   * Returns the effect of a command that has thrown. It has no change, but it takes its place in the log like any other.
-   * Otherwise a caller could get an error that is due to effects which never commit, or to the state of a deposed leader.
+   * Returns the effect of a command that has thrown. It has no change, but it takes its place in the log like
+   * any other. Otherwise a caller could get an error that is due to effects which never commit, or to the
+   * state of a deposed leader.
    */
   #effectOfError(instance: Instance, label: string, error: unknown): Uint8Array {
     if (error === this.#sizeError && this.#sizeError !== null)
@@ -185,7 +201,10 @@ export class MachineDraft implements Draft {
     return encodeEffect(toOutcome(changes.length), changes)
   }
 
-  /** Returns the timer that has been due for the longest time, so that a busy machine cannot delay the timers of the others. */
+  /**
+   * Returns the timer that has been due for the longest time, so that a busy machine cannot delay the timers
+   * of the others.
+   */
   #dueTimer(entry: ApplyContext): [Instance, DueTimer] | null {
     let first: [Instance, DueTimer] | null = null
     for (const instance of this.#instances.values()) {
@@ -196,7 +215,10 @@ export class MachineDraft implements Draft {
     return first
   }
 
-  /** If the handler fails, this adds the instance to `failed`, and returns an effect that only schedules the retry. */
+  /**
+   * If the handler fails, this adds the instance to `failed`, and returns an effect that only schedules the
+   * retry.
+   */
   #runTimer(
     instance: Instance,
     { key, dueAt }: DueTimer,
@@ -225,7 +247,10 @@ export class MachineDraft implements Draft {
     }
   }
 
-  /** Stores the initial values that the machine lacks. Returns `null` if there are none, or if they do not fit. */
+  /**
+   * Stores the initial values that the machine lacks. Returns `null` if there are none, or if they do not
+   * fit.
+   */
   #initialize(instance: Instance, entry: ApplyContext): Uint8Array | null {
     const { store } = this.#current(instance)
     if (!instance.needsInitialValues(store) || instance.cannotInitialize) return null
@@ -238,7 +263,10 @@ export class MachineDraft implements Draft {
     return null
   }
 
-  /** Runs the next step of the machine's migration, discards an abandoned attempt, or records a version that needs no migration. */
+  /**
+   * Runs the next step of the machine's migration, discards an abandoned attempt, or records a version that
+   * needs no migration.
+   */
   #migrate(instance: Instance, entry: ApplyContext): Uint8Array {
     const { name, upgrade } = instance
     const { version, term } = entry
@@ -259,8 +287,8 @@ export class MachineDraft implements Draft {
     }
 
     const next = instance.dueMigration(rows.store, version)
-    // A correction has the name of the faulty migration, so a leader cannot tell which code its predecessor has run. If it
-    // continued that leader's copy, it could publish rows that the faulty code has converted.
+    // A correction has the name of the faulty migration, so a leader cannot tell which code its predecessor
+    // has run. If it continued that leader's copy, it could publish rows that the faulty code has converted.
     if (rows.staged !== null && (next === null || progressOf(rows.staged)?.term !== term))
       return finish('idle', 'discard', [])
     const reached = instance.versionToRecord(rows.store)
@@ -270,7 +298,8 @@ export class MachineDraft implements Draft {
     const [nextVersion, migration] = next
     if (nextVersion > upgrade.confirmedVersion(term))
       throw new RefusedError('version-not-active', `The members have yet to confirm version ${nextVersion}`)
-    // Members with the faulty release confirm the same version, but could not run on the result of another migration.
+    // Members with the faulty release confirm the same version, but could not run on the result of another
+    // migration.
     const failure = failureOf(rows.store)
     if (failure?.version === nextVersion && failure.name !== migration.name)
       return fail(
@@ -374,10 +403,12 @@ export class MachineDraft implements Draft {
   }
 
   /**
-   * Runs a timer handler or a step of a migration. A pause of the process must not make it fail, so it gets a second attempt.
+   * Runs a timer handler or a step of a migration. A pause of the process must not make it fail, so it gets a
+   * second attempt.
    *
-   * Two slow attempts may cost this leader its term, and the failure then never commits. Every later leader would block in the
-   * same way, forever. A process therefore remembers the failure, and records it at once when it leads again.
+   * Two slow attempts may cost this leader its term, and the failure then never commits. Every later leader
+   * would block in the same way, forever. A process therefore remembers the failure, and records it at once
+   * when it leads again.
    */
   #attempt(instance: Instance, id: string, run: () => Candidate): Candidate {
     for (let attempts = 0; instance.tooSlow !== id; attempts++)

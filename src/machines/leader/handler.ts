@@ -1,4 +1,7 @@
-/** Runs a command or a timer handler as a transaction. It changes no store, so an exception leaves nothing to undo. */
+/**
+ * Runs a command or a timer handler as a transaction. It changes no store, so an exception leaves nothing to
+ * undo.
+ */
 
 import type { ApplyContext } from '../../common/state-machine.ts'
 import { argumentError, unexpectedArgumentError } from '../../core/errors.ts'

@@ -1,6 +1,7 @@
 /**
- * Proposes the commands that store initial values, continue migrations and fire timers, on the leader, when they are due. Each decides by the state
- * and the time of its own entry, so it is harmless if it is early, repeated, or from a former leader.
+ * Proposes the commands that store initial values, continue migrations and fire timers, on the leader, when
+ * they are due. Each decides by the state and the time of its own entry, so it is harmless if it is early,
+ * repeated, or from a former leader.
  */
 
 import { settlesWithin } from '../../common/async.ts'
@@ -13,7 +14,10 @@ import { fireTimers, type MachineCall, type MachineHandle } from '../api/call.ts
 import { clocks, firstDueAt } from '../data/timers.ts'
 import type { Instance } from '../replica/instance.ts'
 
-/** The longest sleep, because the node's estimate of the time can jump ahead. The timestamp does with the wall clocks. */
+/**
+ * The longest sleep, because the node's estimate of the time can jump ahead. The timestamp does with the wall
+ * clocks.
+ */
 const maxSleepMs = { elapsed: 60_000, timestamp: 1000 }
 const retryMs = 100
 const maxStepsInFlight = 16
@@ -31,7 +35,10 @@ export class LeaderWork {
   readonly #node: MachineHandle
   readonly #environment: NodeEnvironment
   readonly #work: DueWork
-  /** Removes the leader tasks and the stop hook. There are none without work, because a leader task takes time in each pass. */
+  /**
+   * Removes the leader tasks and the stop hook. There are none without work, because a leader task takes time
+   * in each pass.
+   */
   #remove: (() => void) | null = null
   /** Each function ends a sleep. */
   readonly #sleepers = new Set<() => void>()
@@ -44,7 +51,9 @@ export class LeaderWork {
     this.#update()
   }
 
-  /** Reports that the work has changed. The update is deferred, because the node is in the middle of a batch. */
+  /**
+   * Reports that the work has changed. The update is deferred, because the node is in the middle of a batch.
+   */
   changed(): void {
     if (this.#isUpdateScheduled) return
     this.#isUpdateScheduled = true
@@ -67,8 +76,9 @@ export class LeaderWork {
     const stopTimers = this.#repeat((signal) => this.#fireTimers(signal))
     const stopMigrations = this.#repeat((signal) => this.#migrate(signal))
 
-    // After a restart of all members, elapsed time continues from the last command. Without one at each stop, a timer on an
-    // idle node would never fire if the node is restarted more often. Followers send it too, because the leader may stop last.
+    // After a restart of all members, elapsed time continues from the last command. Without one at each stop,
+    // a timer on an idle node would never fire if the node is restarted more often. Followers send it too,
+    // because the leader may stop last.
     const removeHook = this.#environment.stopHooks.add((signal) =>
       this.#firstDueAt('elapsed') < Infinity ? this.#propose(fireTimers, signal) : undefined,
     )

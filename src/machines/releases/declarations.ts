@@ -1,8 +1,9 @@
 /**
  * Compares the fields that `state()` declares with the stored ones, which always take precedence.
  *
- * Commands and migrations may change a field in any way, so a difference alone is no mistake. It is one if `state()` has been
- * edited since the field was initialized. The row `field/NAME` of `meta` therefore has the {@link Outline} from that time.
+ * Commands and migrations may change a field in any way, so a difference alone is no mistake. It is one if
+ * `state()` has been edited since the field was initialized. The row `field/NAME` of `meta` therefore has the
+ * {@link Outline} from that time.
  */
 
 import { parseValue } from '../../common/codecs.ts'
@@ -26,7 +27,10 @@ export function fieldsOf(store: Store): string[] {
   return Array.from(store.rows('fields').entries(), ([field]) => field)
 }
 
-/** Describes a field that `state()` has changed between a table and a plain value, and that no migration has converted. */
+/**
+ * Describes a field that `state()` has changed between a table and a plain value, and that no migration has
+ * converted.
+ */
 export function findChangedField(initial: Store, store: Store): string | undefined {
   for (const field of fieldsOf(store)) {
     const declaresTable = isTable(initial, field)
@@ -40,7 +44,9 @@ export function findChangedField(initial: Store, store: Store): string | undefin
   return undefined
 }
 
-/** Returns the paths of the properties that `state()` has added inside stored fields, and that the data lacks. */
+/**
+ * Returns the paths of the properties that `state()` has added inside stored fields, and that the data lacks.
+ */
 export function missingProperties(initial: Store, store: Store): string[] {
   return fieldsOf(initial).flatMap((field) => {
     const declared = outlineOf(initial, field)
@@ -65,7 +71,10 @@ export function deletionWrites(writes: readonly Write[], version: number): Write
     .map(([, field]) => ['meta', `deleted/${field}`, String(version)])
 }
 
-/** Returns the declared fields that were deleted by a migration which the release lacks. A new cluster would have them. */
+/**
+ * Returns the declared fields that were deleted by a migration which the release lacks. A new cluster would
+ * have them.
+ */
 export function redeclaredFields(
   initial: Store,
   store: Store,

@@ -2,7 +2,8 @@
  * The shape of a machine's data: its initial fields, and the migrations that convert it.
  *
  * The table `meta` records both. It has these rows:
- * - `version`: the latest version whose migration, if there is one, the data has had. It exists once the machine is written to.
+ * - `version`: the latest version whose migration, if there is one, the data has had. It exists once the
+ *   machine is written to.
  * - `field/NAME`: the field has been initialized. See declarations.ts.
  * - `deleted/NAME`: the version of the migration that has deleted the field.
  * - `migration/VERSION`: the name of the migration that has run.
@@ -47,7 +48,9 @@ export interface StepLimits {
 const maxInitialSteps = 1000
 const unlimited: StepLimits = { onAccess() {}, isFull: () => false }
 
-/** Returns the latest version whose migration the data has had, or 0 if the machine has never been written to. */
+/**
+ * Returns the latest version whose migration the data has had, or 0 if the machine has never been written to.
+ */
 export function storedVersion(store: Store): number {
   return Number(store.rows('meta').get('version') ?? 0)
 }
@@ -89,7 +92,10 @@ export function versionWrites(version: number): Write[] {
   return [meta('version', version), meta('failure', undefined)]
 }
 
-/** Returns the stored initial state, which is as of version 1. @throws UsageError if `state()` returns anything else */
+/**
+ * Returns the stored initial state, which is as of version 1. @throws UsageError if `state()` returns
+ * anything else
+ */
 export function initialStore(name: string, shape: Shape): Store {
   const store = new Store()
   const transaction = new Transaction(store)
@@ -99,10 +105,10 @@ export function initialStore(name: string, shape: Shape): Store {
 }
 
 /**
- * Returns a copy of the store with the initial values of the fields that have never existed, and the writes that produce it.
- * A stored field always takes precedence, or else an edit of `state()` would change data. A machine that has never been
- * written to also has its migrations up to the version in effect, and at least to its `minVersion`. It has no earlier data
- * to protect, so it need not wait for an activation.
+ * Returns a copy of the store with the initial values of the fields that have never existed, and the writes
+ * that produce it. A stored field always takes precedence, or else an edit of `state()` would change data. A
+ * machine that has never been written to also has its migrations up to the version in effect, and at least to
+ * its `minVersion`. It has no earlier data to protect, so it need not wait for an activation.
  * @param recordableVersion - see `MachineUpgrade.recordableVersion`
  */
 export function withInitialFields(
@@ -137,7 +143,8 @@ export function withInitialFields(
     const steps: Write[][] = []
     try {
       for (let isDone = false; !isDone;) {
-        // A migration that never ends would block the event loop. As an ordinary migration, it shows in the status instead.
+        // A migration that never ends would block the event loop. As an ordinary migration, it shows in the
+        // status instead.
         if (steps.length === maxInitialSteps) return [store, writes]
         const step = runStep(name, staged, next, { ...entry, term: 0 }, unlimited)
         staged.apply(step.writes)
@@ -203,7 +210,9 @@ export function runStep(
   return { writes, isDone }
 }
 
-/** `setTimer` needs no `onTimer`, because a later release may drop that handler but must keep the migration. */
+/**
+ * `setTimer` needs no `onTimer`, because a later release may drop that handler but must keep the migration.
+ */
 function stepContext(transaction: Transaction, entry: TimerEntry): StepContext {
   // The table is opened now, so that it closes with the transaction and a late call throws.
   transaction.table('timers')
@@ -246,8 +255,8 @@ function convertRows(
 }
 
 /**
- * Two branches of an application may each add a migration with the same version. The one that is deployed second would never
- * run, and its commands would then misread the data.
+ * Two branches of an application may each add a migration with the same version. The one that is deployed
+ * second would never run, and its commands would then misread the data.
  * @returns a description of a migration up to `maxVersion` that the data should have had, and has not
  */
 export function findConflict(

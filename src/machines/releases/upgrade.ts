@@ -2,8 +2,9 @@
  * Tracks how far the machines of one replica have been upgraded, and which migration may run next
  * (docs/internals/adr/0024-application-versions.md).
  *
- * The version in effect only permits migrations, and may decrease again. The required version excludes earlier releases. It
- * rises when a migration completes, but not when a new machine is initialized, because no earlier release uses that data.
+ * The version in effect only permits migrations, and may decrease again. The required version excludes
+ * earlier releases. It rises when a migration completes, but not when a new machine is initialized, because
+ * no earlier release uses that data.
  */
 
 import { VersionError } from '../../common/errors.ts'
@@ -51,8 +52,9 @@ export class MachineUpgrade implements Upgrade {
   /**
    * Returns the version that this release may record for a machine that has no migration up to it.
    *
-   * Above its own version, or for a machine that it does not declare, a release cannot know that there is none, and the
-   * migration would never run. A number above the required version may be given to this machine after a rollback.
+   * Above its own version, or for a machine that it does not declare, a release cannot know that there is
+   * none, and the migration would never run. A number above the required version may be given to this machine
+   * after a rollback.
    */
   recordableVersion(name: string): number {
     return this.#instances.has(name) ? Math.min(this.#requiredVersion, this.#releaseVersion) : 1
@@ -69,8 +71,8 @@ export class MachineUpgrade implements Upgrade {
   }
 
   /**
-   * Returns the first migration of this release that the applied data lacks. All others wait for it. If a later one completed
-   * although this one fails, it would prevent the rollback.
+   * Returns the first migration of this release that the applied data lacks. All others wait for it. If a
+   * later one completed although this one fails, it would prevent the rollback.
    */
   firstPending(): { readonly instance: AppliedMachine; readonly version: number } | undefined {
     let first: ReturnType<MachineUpgrade['firstPending']>

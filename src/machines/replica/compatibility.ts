@@ -1,8 +1,9 @@
 /**
  * Decides whether a release may run a machine on its data, and for a caller.
  *
- * A definition understands the versions from its `minVersion` to that of its latest migration. Outside that range, its code
- * would misread rows, and would write rows that a migration then converts twice or not at all.
+ * A definition understands the versions from its `minVersion` to that of its latest migration. Outside that
+ * range, its code would misread rows, and would write rows that a migration then converts twice or not at
+ * all.
  */
 
 import { RefusedError } from '../../common/errors.ts'
@@ -13,7 +14,8 @@ import { dataVersion, failureOf } from '../releases/migrations.ts'
 import type { Instance } from './instance.ts'
 
 /**
- * Returns why the machine cannot run on the rows, or `null` if it can. With the reason `migrating`, the call waits.
+ * Returns why the machine cannot run on the rows, or `null` if it can. With the reason `migrating`, the call
+ * waits.
  * @param activeVersion - the version in effect
  * @param minVersion - that of the caller's definition
  */
@@ -72,8 +74,8 @@ export function dataRefusal(
 }
 
 /**
- * The arguments and results of a call have the shape of the caller's release. A caller that loads a row and saves it again
- * would otherwise store the old shape after the migration.
+ * The arguments and results of a call have the shape of the caller's release. A caller that loads a row and
+ * saves it again would otherwise store the old shape after the migration.
  * @throws RefusedError if this release no longer handles the caller's version
  */
 export function assertCaller({ name, machine }: Instance, { version }: VersionRange): void {

@@ -1,9 +1,10 @@
 /**
- * The effect of a command, as the log stores it: a JSON array of the format, the outcome and the changes to machines. Rows,
- * events and results are strings in the encoding of the default codec. A replica stores them without decoding them, so it
- * needs none of the application's code, and no value can make it fail.
+ * The effect of a command, as the log stores it: a JSON array of the format, the outcome and the changes to
+ * machines. Rows, events and results are strings in the encoding of the default codec. A replica stores them
+ * without decoding them, so it needs none of the application's code, and no value can make it fail.
  *
- * The array has only the keys of the events. Each event follows on a line of its own, which is cheaper than escaping it.
+ * The array has only the keys of the events. Each event follows on a line of its own, which is cheaper than
+ * escaping it.
  */
 
 import { decodeText } from '../../codec/bytes.ts'
@@ -40,7 +41,10 @@ interface Failure {
   readonly problem: string
 }
 
-/** The draft of a leader and the state of every replica change only through this function, so they cannot differ. */
+/**
+ * The draft of a leader and the state of every replica change only through this function, so they cannot
+ * differ.
+ */
 export function applyChange(rows: MachineRows, [, type, writes]: Change): void {
   if (!changeTypes.includes(type))
     throw unsupportedFormatError(`Cannot apply an effect of the unknown type ${describeValue(type)}`)
@@ -89,7 +93,8 @@ export function encodeEffect(outcome: Outcome, changes: readonly Change[]): Uint
 
 export function decodeEffect(bytes: Uint8Array): [outcome: Outcome, ...changes: Change[]] {
   let end = -1
-  // Each line is decoded separately. A slice of one string would keep the whole effect in memory with its event.
+  // Each line is decoded separately. A slice of one string would keep the whole effect in memory with its
+  // event.
   const nextLine = (): string => {
     const start = end + 1
     end = bytes.indexOf(newline, start)

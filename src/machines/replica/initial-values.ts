@@ -1,9 +1,10 @@
 /**
- * Makes queries wait until the leader has stored the initial values of a machine. If each member used its own, a random
- * value such as a signing key would differ between linearizable reads.
+ * Makes queries wait until the leader has stored the initial values of a machine. If each member used its
+ * own, a random value such as a signing key would differ between linearizable reads.
  *
- * During a rollout, the leader's release may lack a field, and the wait would not end. A member therefore asks the leader to
- * store its values. What is still missing afterwards, that leader lacks, and the member uses its own value for that term.
+ * During a rollout, the leader's release may lack a field, and the wait would not end. A member therefore
+ * asks the leader to store its values. What is still missing afterwards, that leader lacks, and the member
+ * uses its own value for that term.
  */
 
 import { RefusedError } from '../../common/errors.ts'

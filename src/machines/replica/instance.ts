@@ -57,7 +57,10 @@ export class Instance {
   readonly initial: Store
   readonly history: History
   readonly waiting: WaitingCursors = new WaitingCursors()
-  /** The version of the migration that last failed in this process. Another process may have corrected code, and tries it again. */
+  /**
+   * The version of the migration that last failed in this process. Another process may have corrected code,
+   * and tries it again.
+   */
   failedVersion = 0
   /** Identifies the latest timer or migration that was too slow in this process. */
   tooSlow: string | null = null
@@ -93,7 +96,10 @@ export class Instance {
     return this.#rows.store
   }
 
-  /** The version of the latest migration that the applied data has had, or 1. It does not depend on this member's release. */
+  /**
+   * The version of the latest migration that the applied data has had, or 1. It does not depend on this
+   * member's release.
+   */
   get dataVersion(): number {
     return this.#dataVersion
   }
@@ -103,7 +109,10 @@ export class Instance {
     return this.#rows
   }
 
-  /** Whether the applied data has all initial values, and this release understands it. No effect of this release ends that. */
+  /**
+   * Whether the applied data has all initial values, and this release understands it. No effect of this
+   * release ends that.
+   */
   get isServable(): boolean {
     return this.#isServable
   }
@@ -123,8 +132,8 @@ export class Instance {
   }
 
   /**
-   * Returns whether the leader should store initial values now. Those of a paused release are stored with its migration, or else
-   * they would outlive a rollback, and take precedence over those of the correction.
+   * Returns whether the leader should store initial values now. Those of a paused release are stored with its
+   * migration, or else they would outlive a rollback, and take precedence over those of the correction.
    */
   needsInitialValues(store: Store): boolean {
     if (this.isComplete(store)) return false
@@ -157,8 +166,8 @@ export class Instance {
   }
 
   /**
-   * Returns the version that the data has without a further migration, if the leader should record it. That also deletes the
-   * record of a failure whose migration has been rolled back.
+   * Returns the version that the data has without a further migration, if the leader should record it. That
+   * also deletes the record of a failure whose migration has been rolled back.
    */
   versionToRecord(store: Store): number | null {
     const stored = storedVersion(store)
@@ -166,7 +175,8 @@ export class Instance {
     const reached = (nextMigration(this.machine, store, recordable)?.[0] ?? recordable + 1) - 1
     const failure = failureOf(store)
     if (failure === undefined) return stored > 0 && reached > stored ? reached : null
-    // The required version cannot be rolled back. If the data reached it without its migration, the members that have one would stop.
+    // The required version cannot be rolled back. If the data reached it without its migration, the members
+    // that have one would stop.
     const isPending =
       this.machine.migrations.has(failure.version) || failure.version === this.upgrade.requiredVersion
     return isPending ? null : Math.max(stored, reached)
@@ -182,7 +192,10 @@ export class Instance {
       : withInitialFields(this, store, version, this.upgrade.recordableVersion(this.name), entry)
   }
 
-  /** @throws if the change shows that the data had other migrations than those of this release when the member started */
+  /**
+   * @throws if the change shows that the data had other migrations than those of this release when the member
+   * started
+   */
   apply(change: Change, { revision, timestamp }: ApplyContext): void {
     const [, type, writes, events] = change
     applyChange(this.#rows, change)
@@ -235,7 +248,10 @@ export class Instance {
     if (clock.now() > this.#queryDeadline) throw tooSlowError('The query', maxCommandMs)
   }
 
-  /** Returns the store as queries see it. For an initial field that is not stored, they see this member's value. */
+  /**
+   * Returns the store as queries see it. For an initial field that is not stored, they see this member's
+   * value.
+   */
   view(version: number): Store {
     if (this.#isServable || this.isComplete(this.store)) return this.store
     if (this.#view?.version !== version)
@@ -273,7 +289,10 @@ export class Instance {
     this.waiting.restored(next)
   }
 
-  /** Logs an unexpected exception of the application's code with its stack trace, and returns the error for the caller. */
+  /**
+   * Logs an unexpected exception of the application's code with its stack trace, and returns the error for
+   * the caller.
+   */
   reportException(label: string, error: unknown): HandlerError {
     const problem = `${label} threw: ${describeCause(error).slice(0, maxProblemLength)}`
     this.logError(problem, error)
@@ -292,7 +311,8 @@ export class Instance {
 
   #shapeChanged(): void {
     this.#dataVersion = dataVersion(this.store)
-    // A later conflict only pauses the machine. It may affect a majority of the members at once, in the middle of a rollout.
+    // A later conflict only pauses the machine. It may affect a majority of the members at once, in the
+    // middle of a rollout.
     const conflictAtStart = findConflict(this.name, this.machine, this.store, this.upgrade.versionAtStart)
     if (conflictAtStart !== null) throw new Error(conflictAtStart)
     this.#conflict = findConflict(this.name, this.machine, this.store)

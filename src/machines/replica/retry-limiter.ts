@@ -1,6 +1,7 @@
 /**
- * Limits the time and the log lines that one process spends on the failing timers of one machine. The backoff of each timer
- * does not suffice: a million such timers, or a few whose handler is too slow, would still occupy the leader all the time.
+ * Limits the time and the log lines that one process spends on the failing timers of one machine. The backoff
+ * of each timer does not suffice: a million such timers, or a few whose handler is too slow, would still
+ * occupy the leader all the time.
  */
 
 /** Retries take at most about a fiftieth of the leader's time. */
@@ -19,7 +20,10 @@ export class RetryLimiter {
     return this.#resumesAt
   }
 
-  /** Starts a pause after a batch of timers in which one has failed. A pause is never extended, so retries cannot starve. */
+  /**
+   * Starts a pause after a batch of timers in which one has failed. A pause is never extended, so retries
+   * cannot starve.
+   */
   pause(now: number, batchMs: number): void {
     if (now >= this.#resumesAt) this.#resumesAt = now + Math.max(minPauseMs, pauseFactor * batchMs)
   }

@@ -1,6 +1,6 @@
 /**
- * The snapshot of a set of machines: a sequence of records, each of which is a JSON array preceded by its length as a uint32.
- * The `rows`, `staged` and `events` records belong to the `machine` record before them.
+ * The snapshot of a set of machines: a sequence of records, each of which is a JSON array preceded by its
+ * length as a uint32. The `rows`, `staged` and `events` records belong to the `machine` record before them.
  */
 
 import { decodeText, encodeText } from '../../codec/bytes.ts'

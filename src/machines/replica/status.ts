@@ -68,13 +68,19 @@ function operatorAdvice({ reason, fix }: RefusedError): string {
     : `${fix}.`
 }
 
-/** Returns the messages for the log. A pause during a rollout is expected, and the leader logs a failed migration. */
+/**
+ * Returns the messages for the log. A pause during a rollout is expected, and the leader logs a failed
+ * migration.
+ */
 export function warningsOf(instance: Instance, version: number, isDeclared: boolean): string[] {
   const refusal = isDeclared && failureOf(instance.store) === undefined ? refusalOf(instance, version) : null
   return refusal?.reason === 'incompatible-data' ? [refusal.message] : differencesOf(instance, isDeclared)
 }
 
-/** A member that has yet to apply the data has nothing to report. It would also run all migrations on the initial state. */
+/**
+ * A member that has yet to apply the data has nothing to report. It would also run all migrations on the
+ * initial state.
+ */
 function refusalOf(instance: Instance, version: number): RefusedError | null {
   return storedVersion(instance.store) > 0 ? dataRefusal(instance, instance.rows, version) : null
 }
@@ -102,7 +108,8 @@ function differencesOf({ name, machine, initial, store }: Instance, isDeclared: 
     warnings.push(
       `The stored data of ${name} lacks properties that state() has added inside its fields: ${missing}. Add a migration that sets them`,
     )
-  // A member cannot tell a removed field from one that a later release has added, so it must not advise a deletion.
+  // A member cannot tell a removed field from one that a later release has added, so it must not advise a
+  // deletion.
   if (undeclared !== '')
     warnings.push(
       `The machine ${name} has stored fields that state() does not declare: ${undeclared}. That is expected if a later release has added them. If they were renamed, their data is still under these names`,

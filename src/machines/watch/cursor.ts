@@ -1,6 +1,6 @@
 /**
- * The place of a watcher in the history of a machine. It has no queue, so a slow watcher costs no memory. A cursor that has
- * read everything waits in an index by key, so the events of other keys cost it nothing.
+ * The place of a watcher in the history of a machine. It has no queue, so a slow watcher costs no memory. A
+ * cursor that has read everything waits in an index by key, so the events of other keys cost it nothing.
  */
 
 import { describeValue } from '../../core/errors.ts'
@@ -22,7 +22,10 @@ export class Cursor {
   /** The sequence number from which to read, or `null` before the start and while the cursor waits. */
   #next: number | null = null
 
-  /** @param onResume - is called when `take` may return an event again, possibly while an entry is being applied */
+  /**
+   * @param onResume - is called when `take` may return an event again, possibly while an entry is being
+   * applied
+   */
   constructor(
     feed: Feed,
     { key, prefix }: { readonly key?: string | undefined; readonly prefix?: string | undefined },

@@ -1,6 +1,6 @@
 /**
- * The recent events of one machine. Every replica gives an event the same sequence number, and snapshots include the history,
- * so a watcher can resume on any member.
+ * The recent events of one machine. Every replica gives an event the same sequence number, and snapshots
+ * include the history, so a watcher can resume on any member.
  */
 
 import { encodeText } from '../../codec/bytes.ts'
@@ -62,8 +62,8 @@ export class History {
   }
 
   /**
-   * Returns the sequence number of the first event of a later command than `revision`, or that of the next event. If such an
-   * event may have left the history, it returns a number that is not retained.
+   * Returns the sequence number of the first event of a later command than `revision`, or that of the next
+   * event. If such an event may have left the history, it returns a number that is not retained.
    */
   firstAfter(revision: number): number {
     if (this.#droppedRevision > revision) return this.first - 1
@@ -101,9 +101,10 @@ export class History {
   /**
    * Returns the position after a retained event, or before the first one for 0.
    *
-   * The sequence number alone is not enough. A cluster that is restored from a backup gives the numbers of the lost events to
-   * new ones, and a watcher that had seen the lost events would silently skip the new ones. The revision and the checksum
-   * identify the event itself, so they also reveal a position from another cluster or machine.
+   * The sequence number alone is not enough. A cluster that is restored from a backup gives the numbers of
+   * the lost events to new ones, and a watcher that had seen the lost events would silently skip the new
+   * ones. The revision and the checksum identify the event itself, so they also reveal a position from
+   * another cluster or machine.
    */
   positionOf(sequence: number): string {
     if (sequence === 0) return '0'

@@ -10,7 +10,10 @@ const retryMs = 100
 export class Present {
   readonly #node: MachineHandle
   readonly #clock: Clock
-  /** For each search in progress, the revision before the earliest command that this member has proposed since it began. */
+  /**
+   * For each search in progress, the revision before the earliest command that this member has proposed since
+   * it began.
+   */
   readonly #searches = new Set<{ revision: Revision }>()
 
   constructor(node: MachineHandle, clock: Clock) {
@@ -29,17 +32,18 @@ export class Present {
   }
 
   /**
-   * Returns a revision that includes every command that completed before the call, and none that this member proposes later.
-   * It waits through outages, until `signal` is aborted.
+   * Returns a revision that includes every command that completed before the call, and none that this member
+   * proposes later. It waits through outages, until `signal` is aborted.
    *
-   * A barrier alone is not enough. A command that follows `watch()` may be applied before the barrier returns, and a caller
-   * that waited for the event of that command would wait forever.
+   * A barrier alone is not enough. A command that follows `watch()` may be applied before the barrier
+   * returns, and a caller that waited for the event of that command would wait forever.
    */
   async find(signal: AbortSignal): Promise<Revision> {
     const search = { revision: Infinity }
     this.#searches.add(search)
     const revision = await this.#barrier(signal).finally(() => this.#searches.delete(search))
-    // The commands that were applied together with the barrier report their revisions within this turn of the event loop.
+    // The commands that were applied together with the barrier report their revisions within this turn of the
+    // event loop.
     await new Promise<void>((resolve) => this.#clock.defer(resolve))
     return Math.min(revision, search.revision)
   }

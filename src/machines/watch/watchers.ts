@@ -1,4 +1,7 @@
-/** Streams the events of one machine on a member. A watcher reads the history when its consumer asks for the next event. */
+/**
+ * Streams the events of one machine on a member. A watcher reads the history when its consumer asks for the
+ * next event.
+ */
 
 import { checkSignal } from '../../common/async.ts'
 import type { TimeSlice } from '../../common/time-slice.ts'
@@ -19,7 +22,10 @@ export interface WatchSource {
   staleness(): Error | null
   /** Returns a function that removes the listener. */
   onHealthChanged(listener: () => void): () => void
-  /** Calls `listener` once the node no longer serves requests: with `null` after `stop()`, and otherwise with the error. */
+  /**
+   * Calls `listener` once the node no longer serves requests: with `null` after `stop()`, and otherwise with
+   * the error.
+   */
   onEnd(listener: (error: Error | null) => void): () => void
 }
 

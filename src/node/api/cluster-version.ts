@@ -1,9 +1,13 @@
-/** The two numbers that decide what members may replicate (docs/internals/adr/0024-application-versions.md). */
+/**
+ * The two numbers that decide what members may replicate (docs/internals/adr/0024-application-versions.md).
+ */
 
 import { VersionError } from '../../common/errors.ts'
 import { unsupportedFormatError } from '../../core/errors.ts'
 
-/** Both numbers start at 1, and either may rise without the other. Only the version of machines can decrease. */
+/**
+ * Both numbers start at 1, and either may rise without the other. Only the version of machines can decrease.
+ */
 export interface ClusterVersion {
   /** The version of the application. */
   readonly version: number
@@ -16,9 +20,9 @@ export const firstClusterVersion: ClusterVersion = { version: 1, formatLevel: 1 
 /**
  * The highest format level that this release reads.
  *
- * Raise it with any change to the replicated formats or to the way in which an entry is applied, and use that change only
- * once `Applier.formatLevel` has reached the new level. Otherwise, the first upgraded leader would write entries at which
- * the other members stop, or from which they compute another state.
+ * Raise it with any change to the replicated formats or to the way in which an entry is applied, and use that
+ * change only once `Applier.formatLevel` has reached the new level. Otherwise, the first upgraded leader
+ * would write entries at which the other members stop, or from which they compute another state.
  */
 export const supportedFormatLevel = 1
 
@@ -44,9 +48,9 @@ export function lowestOf(...all: readonly ClusterVersion[]): ClusterVersion {
 }
 
 /**
- * Returns what an operator's activation aims at: the highest numbers that any member supports. While a version
- * of the application is pending, the format level is the one that all members share, so that it cannot delay
- * that version.
+ * Returns what an operator's activation aims at: the highest numbers that any member supports. While a
+ * version of the application is pending, the format level is the one that all members share, so that it
+ * cannot delay that version.
  */
 export function nextActivation(current: ClusterVersion, members: readonly ClusterVersion[]): ClusterVersion {
   const newest = highestOf(current, ...members)
@@ -56,8 +60,8 @@ export function nextActivation(current: ClusterVersion, members: readonly Cluste
 
 /**
  * Returns the highest numbers with which a member creates a cluster. `holdVersion` promises that the previous
- * release of the application can be deployed again. That release may contain an earlier quorate, so the option
- * holds the format level too.
+ * release of the application can be deployed again. That release may contain an earlier quorate, so the
+ * option holds the format level too.
  */
 export function allowedBy({
   version,

@@ -10,7 +10,10 @@ import type { TraceEvent } from '../../core/trace.ts'
 import type { ConfState, Entry, LogIndex, NodeId, RoleName, Term } from '../../core/types.ts'
 import type { Member } from './members.ts'
 
-/** Maps each event name to its payload. The experimental parts are diagnostics, which give members by id and may change in any release. */
+/**
+ * Maps each event name to its payload. The experimental parts are diagnostics, which give members by id and
+ * may change in any release.
+ */
 export interface NodeEvents {
   /** The current term increased (§5.1). */
   termChanged: { readonly from: Term; readonly term: Term }
@@ -53,13 +56,19 @@ export interface NodeEvents {
   }
   /** The commit index advanced to `index`. `term` is the node's current term. */
   logCommitted: { readonly index: LogIndex; readonly term: Term }
-  /** The state includes all entries up to `index`, and all commands up to `revision`, from the log or the leader's snapshot. */
+  /**
+   * The state includes all entries up to `index`, and all commands up to `revision`, from the log or the
+   * leader's snapshot.
+   */
   applied: { readonly index: LogIndex; readonly revision: number }
   /** The node took a snapshot. */
   snapshotTaken: { readonly index: LogIndex; readonly term: Term }
   /** The node restored its state from the leader's snapshot. */
   snapshotInstalled: { readonly index: LogIndex; readonly term: Term }
-  /** The entry or the snapshot at `index` changed the membership. `evicted` lists the former members that may rejoin. */
+  /**
+   * The entry or the snapshot at `index` changed the membership. `evicted` lists the former members that may
+   * rejoin.
+   */
   membershipChanged: {
     readonly members: readonly Member[]
     /** @experimental */
@@ -72,11 +81,13 @@ export interface NodeEvents {
   /** The node learned that it was removed from the cluster. It refuses all further requests. */
   removed: { readonly term: Term }
   /**
-   * `peer` belongs to another cluster or was configured with other initial members or another initial state, so the two nodes ignore each other. Emitted
-   * about once a minute while the conflict lasts.
+   * `peer` belongs to another cluster or was configured with other initial members or another initial state,
+   * so the two nodes ignore each other. Emitted about once a minute while the conflict lasts.
    */
   clusterMismatch: { readonly peer: string; readonly message: string }
-  /** The checksum of `peer`'s state at `index` differs from this node's, so at least one of the two is wrong. */
+  /**
+   * The checksum of `peer`'s state at `index` differs from this node's, so at least one of the two is wrong.
+   */
   stateMismatch: {
     readonly peer: string
     readonly index: LogIndex
@@ -84,8 +95,8 @@ export interface NodeEvents {
     readonly peerChecksum: string
   }
   /**
-   * This machine's wall clock no longer agrees with a majority of the voters, or agrees again. `offsetMs` is how far it is
-   * ahead of them, or `null` if no majority agrees.
+   * This machine's wall clock no longer agrees with a majority of the voters, or agrees again. `offsetMs` is
+   * how far it is ahead of them, or `null` if no majority agrees.
    */
   clockChanged: { readonly agrees: boolean; readonly offsetMs: number | null }
   /** The node stopped because of an unrecoverable error. */
@@ -127,7 +138,10 @@ export class EventQueue {
   readonly #onListenerError: (error: unknown) => void
   readonly #guarded = new WeakMap<object, AnyListener>()
   readonly #queue: NodeEvent[] = []
-  /** Ends each open stream. Reactions on the node's `stopped` promise cannot be removed, and would retain closed streams. */
+  /**
+   * Ends each open stream. Reactions on the node's `stopped` promise cannot be removed, and would retain
+   * closed streams.
+   */
   readonly #streams = new Set<() => void>()
   #sequence = 0
   #isClosed = false

@@ -13,14 +13,23 @@ export interface Limits {
   readonly maxKeys: number
   readonly maxKeyBytes: number
   readonly keyRetentionMs: number
-  /** The size at which a record of idempotency keys is full. An on-disk state machine rewrites the last one at each commit. */
+  /**
+   * The size at which a record of idempotency keys is full. An on-disk state machine rewrites the last one at
+   * each commit.
+   */
   readonly keyBlockBytes: number
 
-  /** The time within which the commands that a node has submitted should be applied. Further ones wait in its queue. */
+  /**
+   * The time within which the commands that a node has submitted should be applied. Further ones wait in its
+   * queue.
+   */
   readonly maxBacklogMs: number
   /** The committed commands that may wait for the state machine, whatever they are expected to cost. */
   readonly maxBacklogCommands: number
-  /** The small commands that a node may submit at once without a recent measurement, if they were cheap to apply before. */
+  /**
+   * The small commands that a node may submit at once without a recent measurement, if they were cheap to
+   * apply before.
+   */
   readonly minWindow: number
   readonly maxWindow: number
   /** The small commands, or the queries, that may wait during an overload that is longer than a burst. */
@@ -29,31 +38,50 @@ export interface Limits {
   readonly maxPriorityQueue: number
   /** Limits a batch of the applier, and therefore the number of proposals whose promises resolve at once. */
   readonly maxApplyBatchOperations: number
-  /** An asynchronous batch may span several time slices, so that the cost of its commit is shared by many commands. */
+  /**
+   * An asynchronous batch may span several time slices, so that the cost of its commit is shared by many
+   * commands.
+   */
   readonly maxAsyncBatchMs: number
   /** A backlog stays in the storage, from which the core reads this much at a time. */
   readonly maxCommittedBytesPerReady: number
-  /** The time for which the leader lets a command of machines run, if half of the election timeout is shorter. */
+  /**
+   * The time for which the leader lets a command of machines run, if half of the election timeout is shorter.
+   */
   readonly minCommandTimeoutMs: number
   readonly maxProposalsPerBatch: number
   readonly maxProposalBatchBytes: number
-  /** Limit the commands that share an entry. The count must fit in a byte. A larger command has an entry of its own. */
+  /**
+   * Limit the commands that share an entry. The count must fit in a byte. A larger command has an entry of
+   * its own.
+   */
   readonly maxCommandsPerEntry: number
   readonly maxSharedEntryBytes: number
   /** Applies to queries and to barriers separately. */
   readonly maxPendingReads: number
   readonly maxReadsPerSlice: number
-  /** Creating an error takes microseconds, so a mass timeout is spread over several turns of the event loop. */
+  /**
+   * Creating an error takes microseconds, so a mass timeout is spread over several turns of the event loop.
+   */
   readonly maxTimeoutsPerTurn: number
   readonly maxSnapshotChunkBytes: number
-  /** The number of election timeouts after which a leader whose log write or state machine has stalled transfers leadership. */
+  /**
+   * The number of election timeouts after which a leader whose log write or state machine has stalled
+   * transfers leadership.
+   */
   readonly handoverTimeouts: number
   readonly backupFrameBytes: number
   /** Bounds the hellos in flight, because a stranger can prompt one with each id that it claims. */
   readonly maxGreetedPeers: number
-  /** The processes of peers whose requests a node records. Half of them may have their forwarded calls resent in one term. */
+  /**
+   * The processes of peers whose requests a node records. Half of them may have their forwarded calls resent
+   * in one term.
+   */
   readonly maxCachedSenders: number
-  /** The responses that a node keeps for one such process, which needs many only while one of its requests is slow. */
+  /**
+   * The responses that a node keeps for one such process, which needs many only while one of its requests is
+   * slow.
+   */
   readonly maxCachedResponses: number
   /** Beyond this number, the leader evicts the learners that have been silent for the longest time. */
   readonly maxDeadLearners: number

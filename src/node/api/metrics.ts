@@ -19,14 +19,18 @@ export interface Latency {
 export interface FollowerMetrics {
   readonly id: NodeId
   readonly name: string
-  /** The number of entries in the leader's log that the member has not acknowledged. An entry holds up to 64 commands. */
+  /**
+   * The number of entries in the leader's log that the member has not acknowledged. An entry holds up to 64
+   * commands.
+   */
   readonly lagEntries: number
   /** Whether a message from the member arrived within two election timeouts. */
   readonly isActive: boolean
 }
 
 /**
- * A job of a `scheduler`, by this node's replicated state. The counts are those of the cluster, since the job was created.
+ * A job of a `scheduler`, by this node's replicated state. The counts are those of the cluster, since the job
+ * was created.
  * @experimental
  */
 export interface JobMetrics {
@@ -35,11 +39,14 @@ export interface JobMetrics {
   readonly name: string
   /** Counter: the slots that have completed. */
   readonly completed: number
-  /** The slots that have failed after their last attempt. It decreases if an attempt reports its success afterwards. */
+  /**
+   * The slots that have failed after their last attempt. It decreases if an attempt reports its success
+   * afterwards.
+   */
   readonly failed: number
   /**
-   * `failed` if the last slot that ended has failed, and `overdue` if a run should have started more than 30 seconds ago.
-   * A paused job has no problem. Neither affects the health of the node.
+   * `failed` if the last slot that ended has failed, and `overdue` if a run should have started more than 30
+   * seconds ago. A paused job has no problem. Neither affects the health of the node.
    */
   readonly problem: 'failed' | 'overdue' | null
   /** The error of the last slot that ended, if it has failed. */
@@ -77,15 +84,22 @@ export interface Metrics {
   readonly overloadedProposals: number
   /** Counter: the snapshots that the node has received from a leader and restored. */
   readonly snapshotsInstalled: number
-  /** Counter: the checksums of other replicas that differed from this node's. Any value above 0 needs attention. */
+  /**
+   * Counter: the checksums of other replicas that differed from this node's. Any value above 0 needs
+   * attention.
+   */
   readonly stateMismatches: number
   /**
-   * Counter: with `machines`, the effects of commands that this node has found in the log and not applied. Their commands were
-   * evaluated again. A few follow the eviction of a client session, and more indicate a bug in quorate.
+   * Counter: with `machines`, the effects of commands that this node has found in the log and not applied.
+   * Their commands were evaluated again. A few follow the eviction of a client session, and more indicate a
+   * bug in quorate.
    * @experimental
    */
   readonly skippedEffects: number
-  /** The snapshots and backups that have failed since the last success. While it is above 0, the log may grow without bound. */
+  /**
+   * The snapshots and backups that have failed since the last success. While it is above 0, the log may grow
+   * without bound.
+   */
   readonly snapshotFailures: number
   /** The time from the start of a log write until it is durable, including its wait for an earlier fsync. */
   readonly fsync: Latency

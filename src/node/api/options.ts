@@ -51,12 +51,14 @@ export interface Codecs<Command, Result> {
 }
 
 /**
- * Controls automatic snapshots, their transfer and log compaction (§7). A node takes a snapshot when replaying the log after a
- * restart would cost too much: in entries to read, in bytes, or in time spent in `apply`.
+ * Controls automatic snapshots, their transfer and log compaction (§7). A node takes a snapshot when
+ * replaying the log after a restart would cost too much: in entries to read, in bytes, or in time spent in
+ * `apply`.
  */
 export interface SnapshotPolicy {
   /**
-   * Number of applied entries that triggers a snapshot. Under load, up to 64 commands share an entry. At least 1.
+   * Number of applied entries that triggers a snapshot. Under load, up to 64 commands share an entry. At
+   * least 1.
    * @defaultValue 10_000
    */
   readonly everyEntries?: number | undefined
@@ -66,14 +68,15 @@ export interface SnapshotPolicy {
    */
   readonly everyBytes?: number | undefined
   /**
-   * Time spent in `apply`, in milliseconds, that triggers a snapshot, unless it is less than four times the duration of the
-   * last snapshot. Must be greater than 0, and may be `Infinity`.
+   * Time spent in `apply`, in milliseconds, that triggers a snapshot, unless it is less than four times the
+   * duration of the last snapshot. Must be greater than 0, and may be `Infinity`.
    * @defaultValue 5_000
    */
   readonly everyApplyMs?: number | undefined
   /**
-   * Postpones a snapshot for `everyEntries` or `everyBytes` until the entries applied since the last one reach this fraction
-   * of its size, which limits write amplification for a large state (thesis §5.1.2). 0 disables the condition.
+   * Postpones a snapshot for `everyEntries` or `everyBytes` until the entries applied since the last one
+   * reach this fraction of its size, which limits write amplification for a large state (thesis §5.1.2). 0
+   * disables the condition.
    * @defaultValue 0.25
    */
   readonly minRatio?: number | undefined
@@ -84,8 +87,9 @@ export interface SnapshotPolicy {
    */
   readonly trailingEntries?: number | undefined
   /**
-   * Maximum size of the log, in bytes, that a leader retains for a follower that is catching up, or twice the size of
-   * the snapshot if that is more. Beyond it, the leader logs a warning and the follower needs another snapshot.
+   * Maximum size of the log, in bytes, that a leader retains for a follower that is catching up, or twice the
+   * size of the snapshot if that is more. Beyond it, the leader logs a warning and the follower needs another
+   * snapshot.
    * @defaultValue 256 MiB
    */
   readonly maxRetainedBytes?: number | undefined
@@ -99,13 +103,14 @@ export interface SnapshotPolicy {
 /** Controls how the leader replaces dead members. Use the same values on all members. */
 export interface AutopilotOptions {
   /**
-   * The time after which a voter that is silent or cannot serve is exchanged for a learner, in milliseconds. May be
-   * `Infinity`.
+   * The time after which a voter that is silent or cannot serve is exchanged for a learner, in milliseconds.
+   * May be `Infinity`.
    * @defaultValue ten times `electionTimeoutMs`
    */
   readonly voterTimeoutMs?: number | undefined
   /**
-   * The time after which a silent learner is removed, in milliseconds. It rejoins by itself if it returns. May be `Infinity`.
+   * The time after which a silent learner is removed, in milliseconds. It rejoins by itself if it returns.
+   * May be `Infinity`.
    * @defaultValue 24 hours
    */
   readonly removalTimeoutMs?: number | undefined
@@ -114,19 +119,20 @@ export interface AutopilotOptions {
 /** Options of {@link RaftNode.start}. */
 export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   /**
-   * The name of this member, such as a pod name: 1 to 128 letters, digits, `.`, `_` or `-`. A named node chooses its own id,
-   * joins by itself, and may return under the same name after losing its storage. Pass either `name` or `id`.
+   * The name of this member, such as a pod name: 1 to 128 letters, digits, `.`, `_` or `-`. A named node
+   * chooses its own id, joins by itself, and may return under the same name after losing its storage. Pass
+   * either `name` or `id`.
    */
   readonly name?: string | undefined
   /**
-   * With `name`: the initial members' addresses by name, the same on all initial members. They bootstrap the cluster once all of them
-   * are running. A node that is not listed, or has lost its storage, joins through them. Without `members` and `join`, a new
-   * node bootstraps a cluster alone.
+   * With `name`: the initial members' addresses by name, the same on all initial members. They bootstrap the
+   * cluster once all of them are running. A node that is not listed, or has lost its storage, joins through
+   * them. Without `members` and `join`, a new node bootstraps a cluster alone.
    */
   readonly members?: Readonly<Record<string, string>> | undefined
   /**
-   * With `name`: the addresses of one or more running members, through which a new node joins. A DNS name stands for all its
-   * addresses, which may include this node's, and is resolved again at each attempt.
+   * With `name`: the addresses of one or more running members, through which a new node joins. A DNS name
+   * stands for all its addresses, which may include this node's, and is resolved again at each attempt.
    */
   readonly join?: readonly string[] | undefined
   /**
@@ -135,20 +141,21 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly role?: 'voter' | 'learner' | undefined
   /**
-   * The availability zone or rack of this member: 1 to 128 letters, digits, `.`, `_` or `-`. The leader spreads the voters
-   * over the zones. Members without this option count as one zone.
+   * The availability zone or rack of this member: 1 to 128 letters, digits, `.`, `_` or `-`. The leader
+   * spreads the voters over the zones. Members without this option count as one zone.
    */
   readonly zone?: string | undefined
   /**
-   * With `name`: the number of voters that a new cluster keeps. Any further members are learners. It must be the same on all
-   * initial members, and is ignored once the cluster exists; change it with `changeMembership({ voterCount })`.
+   * With `name`: the number of voters that a new cluster keeps. Any further members are learners. It must be
+   * the same on all initial members, and is ignored once the cluster exists; change it with
+   * `changeMembership({ voterCount })`.
    * @defaultValue 3, or the number of `members` if that is larger
    */
   readonly voterCount?: number | undefined
   /**
-   * With `name`: the leader keeps `voterCount` voters, spreads them over the zones, exchanges a dead voter for a learner, and
-   * removes dead learners. With `false`, a new member stays a learner until the application promotes it, unless it replaces a
-   * voter of the same name.
+   * With `name`: the leader keeps `voterCount` voters, spreads them over the zones, exchanges a dead voter
+   * for a learner, and removes dead learners. With `false`, a new member stays a learner until the
+   * application promotes it, unless it replaces a voter of the same name.
    * @defaultValue see {@link AutopilotOptions}
    */
   readonly autopilot?: AutopilotOptions | false | undefined
@@ -158,32 +165,42 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly joinTimeoutMs?: number | undefined
   /**
-   * For an application that manages ids itself: the node id, a positive safe integer. Never reuse an id, even after its
-   * storage was wiped.
+   * For an application that manages ids itself: the node id, a positive safe integer. Never reuse an id, even
+   * after its storage was wiped.
    */
   readonly id?: NodeId | undefined
-  /** The replicated state: a {@link StateMachine} in memory, or a {@link DurableStateMachine} in a database. */
+  /**
+   * The replicated state: a {@link StateMachine} in memory, or a {@link DurableStateMachine} in a database.
+   */
   readonly stateMachine:
     | StateMachine<Command, Result, Query, QueryResult>
     | DurableStateMachine<Command, Result, Query, QueryResult>
   /** Stores the log. It must survive restarts; use `MemStorage` only in tests. */
   readonly storage: AsyncStorage | Storage
-  /** Connects the node to its peers. With `id`, `RaftNode.start` also accepts a {@link MinimalClusterTransport}. */
+  /**
+   * Connects the node to its peers. With `id`, `RaftNode.start` also accepts a
+   * {@link MinimalClusterTransport}.
+   */
   readonly transport: ClusterTransport
   /**
-   * With `id`: bootstraps a new cluster, once all initial members have reached each other and agree. Ignored if
-   * the storage already belongs to a cluster. Without this option, a new node waits until an existing cluster adds it.
+   * With `id`: bootstraps a new cluster, once all initial members have reached each other and agree. Ignored
+   * if the storage already belongs to a cluster. Without this option, a new node waits until an existing
+   * cluster adds it.
    */
   readonly bootstrap?:
     | {
-        /** The ids of the initial members, which are the initial voters. The members verify that their lists are identical. */
+        /**
+         * The ids of the initial members, which are the initial voters. The members verify that their lists
+         * are identical.
+         */
         readonly voters: readonly NodeId[]
         /** Transport addresses by node id, for transports that implement `setPeer`. */
         readonly addresses?: Readonly<Record<number, string>> | undefined
       }
     | undefined
   /**
-   * Serializes commands, which are stored in the log, and results, which are cached for retries. Must be the same on every node.
+   * Serializes commands, which are stored in the log, and results, which are cached for retries. Must be the
+   * same on every node.
    * @defaultValue {@link jsonCodec}
    */
   readonly codecs?: { readonly command?: Codec<Command>; readonly result?: Codec<Result> } | undefined
@@ -193,14 +210,15 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly heartbeatIntervalMs?: number | undefined
   /**
-   * Minimum election timeout, in milliseconds. Each timeout is random between this value and twice this value (§5.2,
-   * thesis §9.3). An integer of at least three times `heartbeatIntervalMs`; choose it well above a round trip plus an fsync.
+   * Minimum election timeout, in milliseconds. Each timeout is random between this value and twice this value
+   * (§5.2, thesis §9.3). An integer of at least three times `heartbeatIntervalMs`; choose it well above a
+   * round trip plus an fsync.
    * @defaultValue 1_000
    */
   readonly electionTimeoutMs?: number | undefined
   /**
-   * Enables lease reads, which skip the quorum round trip but assume bounded clock drift (thesis §6.4.1). All nodes must
-   * use the same value and the same `electionTimeoutMs`.
+   * Enables lease reads, which skip the quorum round trip but assume bounded clock drift (thesis §6.4.1). All
+   * nodes must use the same value and the same `electionTimeoutMs`.
    * @defaultValue false
    */
   readonly leases?: boolean | undefined
@@ -216,48 +234,49 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly timeoutMs?: number | undefined
   /**
-   * Maximum size of an encoded command, in bytes. With `machines`, the changes of a command may have four times this size.
+   * Maximum size of an encoded command, in bytes. With `machines`, the changes of a command may have four
+   * times this size.
    * @defaultValue 1 MiB
    */
   readonly maxCommandBytes?: number | undefined
   /**
-   * With `machines`: the quota for the estimated memory of all rows and timers, in bytes. While this node leads, it refuses a
-   * command that would grow them beyond it with `quota-exceeded`. Timer handlers, initial values, locks and jobs are exempt.
-   * The node warns from 80% of it. May be `Infinity`.
-   * @defaultValue with `openNode`, a sixth of the heap that the histories leave, and at least a sixteenth of the heap
-   * limit; otherwise 256 MiB
+   * With `machines`: the quota for the estimated memory of all rows and timers, in bytes. While this node
+   * leads, it refuses a command that would grow them beyond it with `quota-exceeded`. Timer handlers, initial
+   * values, locks and jobs are exempt. The node warns from 80% of it. May be `Infinity`.
+   * @defaultValue with `openNode`, a sixth of the heap that the histories leave, and at least a sixteenth of
+   * the heap limit; otherwise 256 MiB
    * @experimental
    */
   readonly maxDataBytes?: number | undefined
   /**
-   * Maximum memory in bytes for the commands that this node has proposed but not yet applied. Each counts with its size
-   * plus 256 bytes. Further proposals are refused with `overloaded`. A leader also makes all proposals wait while it has this
-   * many bytes of entries to apply.
+   * Maximum memory in bytes for the commands that this node has proposed but not yet applied. Each counts
+   * with its size plus 256 bytes. Further proposals are refused with `overloaded`. A leader also makes all
+   * proposals wait while it has this many bytes of entries to apply.
    * @defaultValue 64 MiB
    */
   readonly maxPendingBytes?: number | undefined
   /**
-   * Interval at which the replicas compare `checksum`, if the state machine has that method, in milliseconds. `Infinity`
-   * disables the comparison.
+   * Interval at which the replicas compare `checksum`, if the state machine has that method, in milliseconds.
+   * `Infinity` disables the comparison.
    * @defaultValue 5 minutes
    */
   readonly checksumIntervalMs?: number | undefined
   /**
-   * Keeps the cluster from activating a version of the application after this one, so that an upgrade can still be rolled back
-   * when all members run it. A cluster that is created with it starts at format level 1.
+   * Keeps the cluster from activating a version of the application after this one, so that an upgrade can
+   * still be rolled back when all members run it. A cluster that is created with it starts at format level 1.
    * `activateVersion()` overrides it. See {@link StateMachine.version}.
    * @defaultValue Infinity
    */
   readonly holdVersion?: number | undefined
   /**
-   * A pino-style logger, `console`, or `false` for no output. Elections, membership changes and snapshots are logged at
-   * `info`. A repeated message is logged about once a minute.
+   * A pino-style logger, `console`, or `false` for no output. Elections, membership changes and snapshots are
+   * logged at `info`. A repeated message is logged about once a minute.
    * @defaultValue writes warnings and errors to stderr, with the stack traces and causes of exceptions
    */
   readonly logger?: Logger | false | undefined
   /**
-   * Releases resources such as the storage. Called once after the node has stopped or failed, but not if `start` rejects.
-   * `stop()` waits for it, so it must not wait for `stop()`.
+   * Releases resources such as the storage. Called once after the node has stopped or failed, but not if
+   * `start` rejects. `stop()` waits for it, so it must not wait for `stop()`.
    */
   readonly onStopped?: (() => void | Promise<void>) | undefined
   /** Advanced options, passed to the underlying `RawNode`. */
@@ -280,8 +299,8 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly clock?: Clock | undefined
   /**
-   * The source of numbers in `[0, 1)`, for tests and simulations. Unique ids are drawn from it, so the sequence must differ
-   * between nodes and between restarts.
+   * The source of numbers in `[0, 1)`, for tests and simulations. Unique ids are drawn from it, so the
+   * sequence must differ between nodes and between restarts.
    * @defaultValue `crypto.getRandomValues`
    */
   readonly random?: Random | undefined
@@ -448,9 +467,11 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     maxMessageBytes,
     // A transport that declares no limit need only carry requests and responses of 1.1 MiB.
     maxBatchBytes: transport.maxMessageBytes === undefined ? MIB : maxMessageBytes / 4,
-    // An effect may hold a value of its command twice, as a row and in an event, and escapes each copy once more.
+    // An effect may hold a value of its command twice, as a row and in an event, and escapes each copy once
+    // more.
     maxEffectBytes: Math.min(4 * maxCommandBytes + messageOverhead, maxMessageBytes - messageOverhead),
-    // A command that blocks the leader for an election timeout would depose one leader after another, and never commit.
+    // A command that blocks the leader for an election timeout would depose one leader after another, and
+    // never commit.
     maxCommandMs: Math.max(limits.minCommandTimeoutMs, electionTimeoutMs / 2),
     tickMs,
     raft: {
@@ -475,8 +496,9 @@ function assertStateMachine(machine: AnyStateMachine): void {
   for (const method of ['commandVersion', 'migrate', 'query', 'restoreFrom', 'checksum'] as const)
     if (machine[method] !== undefined) assertMethods('stateMachine', machine, [method])
   if (machine.restoreFrom === undefined) assertMethods('stateMachine', machine, ['restore'])
-  // An in-memory state machine may have helpers with some of these names. With `load` and two more, or with any four, it is
-  // probably an incomplete DurableStateMachine, and the node would apply commands to its database without transactions.
+  // An in-memory state machine may have helpers with some of these names. With `load` and two more, or with
+  // any four, it is probably an incomplete DurableStateMachine, and the node would apply commands to its
+  // database without transactions.
   const missing = missingMethods(machine, durableMethods)
   if (missing.length > 0 && missing.length <= (missing.includes('load') ? 1 : 2))
     throw new OptionsError(
@@ -646,7 +668,10 @@ function resolveRaftOptions(raft: NonNullable<AnyOptions['raft']>, maxMessageByt
 const syncWrites = ['append', 'createSnapshot', 'saveConfState', 'saveMetadata']
 const asyncWrites = ['write', 'writeSnapshot', 'writeConfState', 'writeMetadata']
 
-/** One method does not identify the interface, because a synchronous storage may have a helper such as `write`. */
+/**
+ * One method does not identify the interface, because a synchronous storage may have a helper such as
+ * `write`.
+ */
 function isAsyncStorage(storage: AsyncStorage | Storage): storage is AsyncStorage {
   return missingMethods(storage, asyncWrites).length === 0
 }

@@ -1,9 +1,9 @@
 /**
- * The wall time on which a majority of the voters' clocks agree. It also reports a large step of that time, and when this
- * node's clock is wrong.
+ * The wall time on which a majority of the voters' clocks agree. It also reports a large step of that time,
+ * and when this node's clock is wrong.
  *
- * Each member's report carries its wall time. It is stored as an offset from this node's monotonic clock, so it remains
- * valid if this node's wall clock jumps before the next exchange.
+ * Each member's report carries its wall time. It is stored as an offset from this node's monotonic clock, so
+ * it remains valid if this node's wall clock jumps before the next exchange.
  */
 
 import { majoritySize } from '../../core/quorum/majority.ts'
@@ -21,14 +21,20 @@ interface Parts {
   readonly reports: Pick<Reports, 'provide' | 'onReceived' | 'refresh'>
 }
 
-/** The range of a wall clock's offset from this node's monotonic clock. It is as wide as the round trip that measured it. */
+/**
+ * The range of a wall clock's offset from this node's monotonic clock. It is as wide as the round trip that
+ * measured it.
+ */
 interface Sample {
   readonly low: number
   readonly high: number
   readonly expiresAt: number
 }
 
-/** The most by which a clock may differ from the agreed time, and thus the most by which wrong clocks can change it. */
+/**
+ * The most by which a clock may differ from the agreed time, and thus the most by which wrong clocks can
+ * change it.
+ */
 export const maxClockErrorMs = 1000
 /** A larger change of the agreed time is logged. A minority of wrong clocks cannot cause one. */
 const largeStepMs = 5000
@@ -88,7 +94,9 @@ export class AgreedClock {
     return this.#firstAskedAt !== null && clock.now() - this.#firstAskedAt >= timeouts * electionTimeoutMs
   }
 
-  /** Asks the voters for their clocks unless {@link AgreedClock.isReady}, at most once per heartbeat interval. */
+  /**
+   * Asks the voters for their clocks unless {@link AgreedClock.isReady}, at most once per heartbeat interval.
+   */
   requestAgreement(): void {
     if (this.isReady) return
     const { clock, heartbeatIntervalMs } = this.#options
@@ -100,8 +108,8 @@ export class AgreedClock {
   }
 
   /**
-   * Returns the agreed time in milliseconds since the epoch, which continues from the latest agreement by monotonic time.
-   * Returns `null` if there has been no agreement since the start or the last reset.
+   * Returns the agreed time in milliseconds since the epoch, which continues from the latest agreement by
+   * monotonic time. Returns `null` if there has been no agreement since the start or the last reset.
    */
   now(): number | null {
     const { clock, heartbeatIntervalMs } = this.#options
@@ -122,9 +130,10 @@ export class AgreedClock {
   /**
    * Discards all samples, as at a start, if the agreed time is too far before `timestamp`.
    *
-   * The samples are relative to the monotonic clock, which stops while a machine is suspended. Suppose that a member
-   * resumes after an hour, and is elected before its next exchange. It would take its own wall clock for wrong, and set the
-   * time back by an hour, so that jobs would repeat their slots. Only new samples can show that the time has gone back.
+   * The samples are relative to the monotonic clock, which stops while a machine is suspended. Suppose that a
+   * member resumes after an hour, and is elected before its next exchange. It would take its own wall clock
+   * for wrong, and set the time back by an hour, so that jobs would repeat their slots. Only new samples can
+   * show that the time has gone back.
    */
   resetIfBefore(timestamp: number): void {
     const now = this.now()
@@ -136,7 +145,10 @@ export class AgreedClock {
     this.#firstAskedAt = null
   }
 
-  /** Logs a step if the timestamp of the last command is far in the future: the clocks were corrected before this process started. */
+  /**
+   * Logs a step if the timestamp of the last command is far in the future: the clocks were corrected before
+   * this process started.
+   */
   checkLastCommand(timestamp: number): void {
     const now = this.now()
     // An old timestamp only shows that there was no command.
@@ -154,8 +166,9 @@ export class AgreedClock {
     )
     const quorum = majoritySize(voters.length)
 
-    // A cluster often starts with one voter, and a restarted node passes through that configuration while it replays its
-    // log. If that voter's clock is wrong, its agreement with itself must not count for the larger cluster.
+    // A cluster often starts with one voter, and a restarted node passes through that configuration while it
+    // replays its log. If that voter's clock is wrong, its agreement with itself must not count for the
+    // larger cluster.
     const isReplaying = quorum === 1 && applier.index < this.#lastIndexAtStart
     if (isReplaying) this.#compared = null
     const agreed = isReplaying ? null : findAgreement(samples, quorum, own)
@@ -183,7 +196,8 @@ export class AgreedClock {
     if (Math.abs(stepMs) <= largeStepMs) return
     this.#hasLoggedStep = true
     const step = `${stepMs > 0 ? 'forward' : 'back'} from ${new Date(from).toJSON()} to ${new Date(to).toJSON()}`
-    // The monotonic clock stops while a machine is suspended, which looks like a forward step of all other clocks.
+    // The monotonic clock stops while a machine is suspended, which looks like a forward step of all other
+    // clocks.
     const otherCause = stepMs > 0 ? ', or this machine was suspended' : ''
     const message = `the clocks of a majority of the voters have stepped ${step}${otherCause}; timestamps and jobs follow the majority`
     this.#options.log('warn', message, { stepMs })
@@ -213,8 +227,9 @@ export class AgreedClock {
 }
 
 /**
- * Returns an offset that is within the bound of a quorum of the samples, or `null` if there is no such agreement. A quorum
- * includes a correct clock unless most clocks are wrong, so the result is also within the bound of the true time.
+ * Returns an offset that is within the bound of a quorum of the samples, or `null` if there is no such
+ * agreement. A quorum includes a correct clock unless most clocks are wrong, so the result is also within the
+ * bound of the true time.
  */
 function findAgreement(
   samples: readonly Omit<Sample, 'expiresAt'>[],
@@ -222,8 +237,9 @@ function findAgreement(
   own: number,
 ): number | null {
   if (samples.length < quorum) return null
-  // A quorum of the clocks is at or after `from`, and a quorum is at or before `to`, so the true time is between the two.
-  // This node's clock is preferred within that range, because it is read without a network delay.
+  // A quorum of the clocks is at or after `from`, and a quorum is at or before `to`, so the true time is
+  // between the two. This node's clock is preferred within that range, because it is read without a network
+  // delay.
   const from = samples.map(({ low }) => low).sort((a, b) => b - a)[quorum - 1] as number
   const to = samples.map(({ high }) => high).sort((a, b) => a - b)[quorum - 1] as number
   const offset = Math.min(Math.max(own, from), to)

@@ -7,8 +7,8 @@ import { isUint } from '../../core/validate.ts'
 type Issues = UsageError['issues']
 
 /**
- * The operations of a submission that were refused with the same error. Its `code` gives the class, because a later release
- * may have more reasons.
+ * The operations of a submission that were refused with the same error. Its `code` gives the class, because a
+ * later release may have more reasons.
  */
 export type CommandRefusal = readonly [
   reason: string,

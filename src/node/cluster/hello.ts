@@ -14,7 +14,9 @@ export interface Hello {
   readonly bootstrap: readonly InitialMember[] | null
   /** The checksum of the sender's state, if it is waiting to create a cluster. */
   readonly initialState: string | null
-  /** The latest version of the application with which the sender would bootstrap a cluster. The default is 1. */
+  /**
+   * The latest version of the application with which the sender would bootstrap a cluster. The default is 1.
+   */
   readonly version?: number | undefined
   /** The same for the format level. */
   readonly formatLevel?: number | undefined

@@ -1,11 +1,15 @@
-/** One run of a member, and the relations between two runs (docs/internals/adr/0028-copies-of-a-member.md). */
+/**
+ * One run of a member, and the relations between two runs (docs/internals/adr/0028-copies-of-a-member.md).
+ */
 
 import type { Fields } from '../../common/fields.ts'
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId, isUint } from '../../core/validate.ts'
 
 export interface Incarnation {
-  /** Counts the election timeouts in which the member has written to its log, over all starts of its storage. */
+  /**
+   * Counts the election timeouts in which the member has written to its log, over all starts of its storage.
+   */
   readonly progress: number
   /** Counts the starts of the storage. */
   readonly generation: number
@@ -18,7 +22,10 @@ export interface Incarnation {
 /** The accepted incarnation of each member. */
 export type IncarnationList = readonly (readonly [id: NodeId, incarnation: Incarnation])[]
 
-/** The latest incarnations of one storage, newest first, each with the last progress that this storage has of it. */
+/**
+ * The latest incarnations of one storage, newest first, each with the last progress that this storage has of
+ * it.
+ */
 export type Lineage = readonly Incarnation[]
 
 /** The part of a hello that identifies processes. */
@@ -28,16 +35,19 @@ export interface IncarnationReport {
   readonly accepted: IncarnationList
   /** Whether the sender is in contact with a leader, or is one. */
   readonly hasLeader: boolean
-  /** The token of a process that claims to be a restart of the recipient, and that the sender has not accepted. */
+  /**
+   * The token of a process that claims to be a restart of the recipient, and that the sender has not
+   * accepted.
+   */
   readonly challenger: number | null
 }
 
 /**
  * Returns whether a storage has everything that was seen of an incarnation.
  *
- * An incarnation and its progress are durable before any peer sees them, so this holds for the whole past of a storage, and
- * a delayed message cannot make it look like a copy. Once it is false, no write or restart of the storage makes it true,
- * for as long as the lineage reaches back to that generation.
+ * An incarnation and its progress are durable before any peer sees them, so this holds for the whole past of
+ * a storage, and a delayed message cannot make it look like a copy. Once it is false, no write or restart of
+ * the storage makes it true, for as long as the lineage reaches back to that generation.
  */
 export function includes(lineage: Lineage, seen: Incarnation): boolean {
   const own = lineage.findLast(({ generation }) => generation >= seen.generation)

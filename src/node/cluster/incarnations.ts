@@ -1,13 +1,13 @@
 /**
  * Keeps cloned and rolled-back storages out of the cluster (docs/internals/adr/0028-copies-of-a-member.md).
  *
- * Raft assumes that a member remembers its vote and its entries (figure 2). Two processes with one id could vote for two
- * leaders of one term, or complete a quorum on each side of a partition. A process on an old copy could help to elect a
- * leader that lacks committed entries.
+ * Raft assumes that a member remembers its vote and its entries (figure 2). Two processes with one id could
+ * vote for two leaders of one term, or complete a quorum on each side of a partition. A process on an old
+ * copy could help to elect a leader that lacks committed entries.
  *
- * Each member therefore accepts one process of every other member, and ignores any other process with that id.
- * It accepts a successor only if that has all the data that was seen of the member, and answers a hello that was sent to the
- * member. While the original runs, it gets those hellos itself.
+ * Each member therefore accepts one process of every other member, and ignores any other process with that
+ * id. It accepts a successor only if that has all the data that was seen of the member, and answers a hello
+ * that was sent to the member. While the original runs, it gets those hellos itself.
  */
 
 import { ShutOutError } from '../../common/errors.ts'
@@ -93,7 +93,9 @@ export class Incarnations {
     })
   }
 
-  /** The accepted incarnations of the other members. The voters come first, so that they are never left out. */
+  /**
+   * The accepted incarnations of the other members. The voters come first, so that they are never left out.
+   */
   get list(): IncarnationList {
     const { voters } = this.#parts.applier.membership.confState
     const rank = ([id]: IncarnationList[number]): number => Number(!voters.includes(id))
@@ -102,7 +104,10 @@ export class Incarnations {
       .slice(0, maxListed)
   }
 
-  /** The leader with which this process works. The copy of a sole voter also leads, but no peer has accepted it. */
+  /**
+   * The leader with which this process works. The copy of a sole voter also leads, but no peer has accepted
+   * it.
+   */
   get leader(): NodeId | null {
     return this.#isAccepted ? this.#parts.liveness.activeLeader : null
   }
@@ -154,7 +159,9 @@ export class Incarnations {
     return this.#accepted.has(member)
   }
 
-  /** Returns false if a message or request with this token comes from another process than the accepted one. */
+  /**
+   * Returns false if a message or request with this token comes from another process than the accepted one.
+   */
   accepts(peer: NodeId, token: unknown): boolean {
     return token === undefined || token === (this.#accepted.get(peer)?.incarnation.token ?? token)
   }
@@ -189,7 +196,9 @@ export class Incarnations {
     return 'challenger'
   }
 
-  /** Records the sender of a hello and the processes that it accepts, without replacing an accepted process. */
+  /**
+   * Records the sender of a hello and the processes that it accepts, without replacing an accepted process.
+   */
   recordReport(peer: NodeId, { lineage, accepted }: IncarnationReport): void {
     if (lineage[0] !== undefined) this.#record(peer, lineage[0])
     for (const [id, incarnation] of accepted) this.#record(id, incarnation)
@@ -203,8 +212,9 @@ export class Incarnations {
     const seen = accepted.find(([id]) => id === this.#options.id)?.[1]
     this.#isAccepted ||= seen?.token === this.#token
 
-    // Members can accept different copies during a partition. The view of the leader then decides, because a quorum
-    // works with it. Without a leader, the order of the incarnations lets all members choose the same copy.
+    // Members can accept different copies during a partition. The view of the leader then decides, because a
+    // quorum works with it. Without a leader, the order of the incarnations lets all members choose the same
+    // copy.
     const { leader } = this
     const prevails = (theirs: Incarnation, ours: Incarnation): boolean =>
       leader === null ? hasLeader || outranks(theirs, ours) : leader === peer
@@ -224,8 +234,8 @@ export class Incarnations {
       )
     }
 
-    // The copy of an idle member looks like a restart of it, and would be accepted whenever this process is unreachable for
-    // a moment. After this step, the copy lacks something that the peers have seen.
+    // The copy of an idle member looks like a restart of it, and would be accepted whenever this process is
+    // unreachable for a moment. After this step, the copy lacks something that the peers have seen.
     const token = rival?.token ?? challenger
     if (token === null || token === this.#token || token === this.#lastRival || !this.#isAccepted) return
     this.#lastRival = token
@@ -253,17 +263,21 @@ export class Incarnations {
       if (report !== null) this.#record(id, report.incarnation)
     }
     for (const id of this.#accepted.keys()) if (removed.has(id)) this.#accepted.delete(id)
-    // An old copy also writes before anyone has accepted it, and must not outrank the original because of that.
+    // An old copy also writes before anyone has accepted it, and must not outrank the original because of
+    // that.
     const hasProgressed = this.#isAccepted && writes.dataWrites > this.#countedWrites
     if (hasProgressed || this.#hasUnsaved) void tasks.spawn(this.#save(hasProgressed))
   }
 
-  /** Records the progress of the accepted process of a member, or the first process that this node hears of. */
+  /**
+   * Records the progress of the accepted process of a member, or the first process that this node hears of.
+   */
   #record(id: NodeId, incarnation: Incarnation): void {
     const known = this.#accepted.get(id)
     if (known === undefined) {
-      // A node that has just been added knows no members until its first snapshot, which can take minutes. If it recorded
-      // nobody meanwhile, it would follow a copy of its leader, and then report that copy to the original.
+      // A node that has just been added knows no members until its first snapshot, which can take minutes. If
+      // it recorded nobody meanwhile, it would follow a copy of its leader, and then report that copy to the
+      // original.
       const { confState } = this.#parts.applier.membership
       if (id !== this.#options.id && (confState.voters.length === 0 || isMember(confState, id)))
         this.#accept(id, incarnation)

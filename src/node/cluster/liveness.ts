@@ -1,11 +1,11 @@
 /**
  * Decides whether a peer is alive. There are three kinds of evidence:
  *
- * - A peer is *active* while its Raft messages reach this node. Followers exchange none, so this describes only a leader and
- *   its followers.
+ * - A peer is *active* while its Raft messages reach this node. Followers exchange none, so this describes
+ *   only a leader and its followers.
  * - A member is *alive* while its reports reach this node, directly or through others. That needs no leader.
- * - A member is *serving* while it is active and reports that it is ready. The leader observes for how long that has been
- *   true or false, and only then calls a member stable, silent or dead.
+ * - A member is *serving* while it is active and reports that it is ready. The leader observes for how long
+ *   that has been true or false, and only then calls a member stable, silent or dead.
  */
 
 import { memberIds } from '../../core/conf-state.ts'
@@ -46,7 +46,10 @@ export class Liveness {
   readonly #seenAt = new Map<NodeId, number>()
   /** The time since which the node has had no active leader, or `null` while it has one or takes no part. */
   #leaderlessSince: number | null = null
-  /** Whether each member can serve, and the time since which this leader has observed that without interruption. */
+  /**
+   * Whether each member can serve, and the time since which this leader has observed that without
+   * interruption.
+   */
   #observed = new Map<NodeId, { readonly canServe: boolean; readonly since: number }>()
   #lastObservation: { readonly term: Term; readonly at: number } = { term: 0, at: -Infinity }
 
@@ -71,7 +74,10 @@ export class Liveness {
     return this.#options.clock.now() - this.lastSeen(peer) < this.#activeMs
   }
 
-  /** The leader, unless this node has not heard from it recently. In the core, a learner never times out its leader. */
+  /**
+   * The leader, unless this node has not heard from it recently. In the core, a learner never times out its
+   * leader.
+   */
   get activeLeader(): NodeId | null {
     const { leader } = this.#parts.core
     return leader === null || leader === this.#options.id || this.isActive(leader) ? leader : null
@@ -83,7 +89,9 @@ export class Liveness {
     return clock.now() - (this.#leaderlessSince ?? Infinity) >= noQuorumTimeouts * electionTimeoutMs
   }
 
-  /** Without `checkQuorum`, a leader that has been cut off keeps its role until it hears from its successor. */
+  /**
+   * Without `checkQuorum`, a leader that has been cut off keeps its role until it hears from its successor.
+   */
   get leadsWithoutQuorum(): boolean {
     const { id: self, clock, electionTimeoutMs } = this.#options
     const { core, applier } = this.#parts
@@ -109,7 +117,10 @@ export class Liveness {
     return progress.some(({ id, recentActive }) => id === member && recentActive) && this.isActive(member)
   }
 
-  /** On the leader, returns a function that tells whether a member is still running, regardless of its messages so far. */
+  /**
+   * On the leader, returns a function that tells whether a member is still running, regardless of its
+   * messages so far.
+   */
   watch(member: NodeId): () => 'running' | 'down' | 'undecided' {
     const { id: self, clock, electionTimeoutMs } = this.#options
     // Messages from a process that has just died may arrive during the first election timeout.
@@ -131,7 +142,9 @@ export class Liveness {
     )
   }
 
-  /** Returns whether a member is not alive, has announced its stop, or has not reported within `maxSilenceMs`. */
+  /**
+   * Returns whether a member is not alive, has announced its stop, or has not reported within `maxSilenceMs`.
+   */
   isDown(id: NodeId, maxSilenceMs: number = Number.POSITIVE_INFINITY): boolean {
     const { reports } = this.#parts
     return !this.isAlive(id) || reports.hasStopped(id) || reports.silenceMs(id) > maxSilenceMs
@@ -148,7 +161,8 @@ export class Liveness {
   observe(): void {
     const { core, applier } = this.#parts
     const now = this.#options.clock.now()
-    // A process that was paused has heard from nobody, and would otherwise take all members for dead when it resumes.
+    // A process that was paused has heard from nobody, and would otherwise take all members for dead when it
+    // resumes.
     const { term, at } = this.#lastObservation
     if (term !== core.leaderTerm || now - at > this.#activeMs) this.#observed.clear()
     this.#lastObservation = { term: core.leaderTerm, at: now }
@@ -179,7 +193,10 @@ export class Liveness {
     return this.#hasBeen(id, 'serving', stableMs)
   }
 
-  /** The silence may have begun under another leader, but this one must have had the time to hear from the member. */
+  /**
+   * The silence may have begun under another leader, but this one must have had the time to hear from the
+   * member.
+   */
   isSilent(id: NodeId, ms: number): boolean {
     const isConfirmed = this.#hasBeen(id, 'failing', this.#activeMs)
     return isConfirmed && !this.isActive(id) && this.#parts.reports.silenceMs(id) >= ms

@@ -30,7 +30,9 @@ export interface MemberReport {
   /** The member's `zone` option. */
   readonly zone: string | null
   readonly departure: Departure | null
-  /** Whether the member has caught up, and is `starting` only until the leader has decided whether it votes. */
+  /**
+   * Whether the member has caught up, and is `starting` only until the leader has decided whether it votes.
+   */
   readonly isAwaitingVote: boolean
   /** The latest version of the application that the member supports. */
   readonly version: number
@@ -76,7 +78,10 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
   elapsed: isUint,
 }
 
-/** The latest report of another member and its age, or else `null` and the time for which one has been awaited. */
+/**
+ * The latest report of another member and its age, or else `null` and the time for which one has been
+ * awaited.
+ */
 export type RelayedReport = readonly [id: NodeId, ageMs: number, report: MemberReport | null]
 
 export interface ReportResponse {
@@ -91,8 +96,9 @@ export function isMemberReport(value: unknown): boolean {
 }
 
 /**
- * Gives the values of a later release their cautious meaning, so that the member is neither promoted nor evicted because
- * of them. An unknown health is kept for the operator. Like any other except `ready`, it means that the member cannot serve.
+ * Gives the values of a later release their cautious meaning, so that the member is neither promoted nor
+ * evicted because of them. An unknown health is kept for the operator. Like any other except `ready`, it
+ * means that the member cannot serve.
  */
 export function withKnownValues(report: MemberReport): MemberReport {
   const departure =

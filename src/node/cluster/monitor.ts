@@ -126,7 +126,9 @@ export class Monitor {
     }
   }
 
-  /** Warns from half of an election timeout on, so that the cause can be found before it costs an election. */
+  /**
+   * Warns from half of an election timeout on, so that the cause can be found before it costs an election.
+   */
   #reportBlockedLoop(): void {
     const { clock, log, electionTimeoutMs, heartbeatIntervalMs } = this.#options
     const durationMs = Math.round(clock.now() - this.#timerAt)

@@ -1,8 +1,9 @@
 /**
- * The encoding of everything that is sent with `ClusterTransport.request`, and of the responses (docs/reference/wire-format.md).
+ * The encoding of everything that is sent with `ClusterTransport.request`, and of the responses
+ * (docs/reference/wire-format.md).
  *
- * A request is a length-prefixed JSON header followed by length-prefixed payloads. The header's `type` selects the row of
- * {@link validators} that validates it. A response is JSON: `{ value }` or `{ error }`.
+ * A request is a length-prefixed JSON header followed by length-prefixed payloads. The header's `type`
+ * selects the row of {@link validators} that validates it. A response is JSON: `{ value }` or `{ error }`.
  */
 
 import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
@@ -58,7 +59,10 @@ export function encodeResponse(value: unknown): Uint8Array {
   return encodeText(JSON.stringify({ value }))
 }
 
-/** Encodes a failure. An error with a `reason` is a refusal, or an incomplete change if it also has an `index`. */
+/**
+ * Encodes a failure. An error with a `reason` is a refusal, or an incomplete change if it also has an
+ * `index`.
+ */
 export function encodeErrorResponse(error: unknown): Uint8Array {
   const message = withoutFix(error)
   let details = {}

@@ -1,4 +1,7 @@
-/** The receiver's record of requests, which lets a sender recover from a lost message without a second execution. */
+/**
+ * The receiver's record of requests, which lets a sender recover from a lost message without a second
+ * execution.
+ */
 
 import { decodeText } from '../../codec/bytes.ts'
 import { RefusedError } from '../../common/errors.ts'
@@ -8,18 +11,24 @@ import type { RequestId, RpcResponses } from './rpc.ts'
 
 /** The requests of one process of a peer. */
 interface Sender {
-  /** By sequence number: the response, the promise of a request in progress, or `null` for a cancelled request. */
+  /**
+   * By sequence number: the response, the promise of a request in progress, or `null` for a cancelled
+   * request.
+   */
   readonly requests: Map<number, Uint8Array | Promise<Uint8Array> | null>
-  /** Requests with lower sequence numbers may have been forgotten, so they are neither executed nor cancelled. */
+  /**
+   * Requests with lower sequence numbers may have been forgotten, so they are neither executed nor cancelled.
+   */
   floor: number
   /** The latest term for which the record was pinned. */
   term: Term | null
 }
 
 /**
- * A request that must not be executed twice is valid for one term. The leader of that term pins the sender's record until a later
- * term, so it knows whether it has executed the request. No other process ever executes it, because a node that restarts must
- * win a new term before it leads again. The cache therefore need not be durable.
+ * A request that must not be executed twice is valid for one term. The leader of that term pins the sender's
+ * record until a later term, so it knows whether it has executed the request. No other process ever executes
+ * it, because a node that restarts must win a new term before it leads again. The cache therefore need not be
+ * durable.
  */
 export class ResponseCache {
   readonly #options: Config<'limits'>
@@ -62,8 +71,8 @@ export class ResponseCache {
   }
 
   /**
-   * Returns the state of a request, and cancels it if it has not arrived. It may only be delayed, and would otherwise be
-   * executed in addition to the request that the peer sends in its place.
+   * Returns the state of a request, and cancels it if it has not arrived. It may only be delayed, and would
+   * otherwise be executed in addition to the request that the peer sends in its place.
    * @param term - as for {@link ResponseCache.serve}
    */
   poll(peer: NodeId, id: RequestId, term: Term | null, isIdempotent: boolean): RpcResponses['poll'] {

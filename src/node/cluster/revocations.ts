@@ -26,8 +26,8 @@ export class Revocations {
   }
 
   /**
-   * Whether the list has at least the names that were revoked before this node was added. Having a membership is not enough,
-   * because the first snapshot of a new member may be as old as the cluster.
+   * Whether the list has at least the names that were revoked before this node was added. Having a membership
+   * is not enough, because the first snapshot of a new member may be as old as the cluster.
    */
   get areKnown(): boolean {
     return this.#areKnown
@@ -52,8 +52,9 @@ export class Revocations {
   }
 
   /**
-   * A node restarts from its snapshot, and listens before it has applied the later entries again. A name that one of them
-   * revokes could connect until then, so they are read ahead. The stored commit index covers each change that was applied.
+   * A node restarts from its snapshot, and listens before it has applied the later entries again. A name that
+   * one of them revokes could connect until then, so they are read ahead. The stored commit index covers each
+   * change that was applied.
    */
   #load(): void {
     const { id, storage } = this.#options

@@ -1,8 +1,10 @@
 /**
- * Sends requests, and recovers from the loss of a request or its response (docs/internals/adr/0029-lost-requests.md).
+ * Sends requests, and recovers from the loss of a request or its response
+ * (docs/internals/adr/0029-lost-requests.md).
  *
- * If the transport reports a failure or the response is late, the client polls the peer with a small request. The peer repeats
- * its response, reports that it is still working, or cancels the request. Only a cancelled request is sent again.
+ * If the transport reports a failure or the response is late, the client polls the peer with a small request.
+ * The peer repeats its response, reports that it is still working, or cancels the request. Only a cancelled
+ * request is sent again.
  */
 
 import { encodeText } from '../../codec/bytes.ts'
@@ -50,7 +52,10 @@ interface Exchange {
   readonly size: number
   /** The response or the failure, or `null` while there is neither. */
   result: Uint8Array | Error | null
-  /** Each wait replaces it. A promise would keep the callbacks of all waits, and a request without a deadline has any number of them. */
+  /**
+   * Each wait replaces it. A promise would keep the callbacks of all waits, and a request without a deadline
+   * has any number of them.
+   */
   onResult: ((result: Uint8Array | Error) => void) | null
 }
 
@@ -80,7 +85,8 @@ export class RpcClient {
 
   /**
    * Sends a request and resolves with the value of the response.
-   * @param timeoutMs - for a request with payloads, it starts when the request has arrived, which on a slow link may take minutes
+   * @param timeoutMs - for a request with payloads, it starts when the request has arrived, which on a slow
+   * link may take minutes
    * @throws RefusedError if the peer refused the request, or has certainly not executed it
    * @throws IncompleteChangeError if the peer carried out part of a membership change
    * @throws OutcomeUnknownError for any other failure
@@ -93,7 +99,8 @@ export class RpcClient {
   ): Promise<RpcResponses[Request['type']]> {
     const { clock, heartbeatIntervalMs } = this.#options
     const call: Call = { peer, request, payloads, timeoutMs, deadline: clock.now() + timeoutMs }
-    // The caller repeats a request to a leader by itself, because it knows the current leader and which calls are still waiting.
+    // The caller repeats a request to a leader by itself, because it knows the current leader and which calls
+    // are still waiting.
     const isForLeader = leaderTermOf(request) !== undefined
     let retries = isForLeader || isUrgent(request) ? 0 : maxRetriesWhileUnreachable
     for (let resends = 0; ; resends++) {
@@ -112,7 +119,10 @@ export class RpcClient {
     }
   }
 
-  /** Sends a request once, and polls until its outcome is known. Returns a refusal if the transport has not delivered it. */
+  /**
+   * Sends a request once, and polls until its outcome is known. Returns a refusal if the transport has not
+   * delivered it.
+   */
   async #attempt(call: Call, resends: number): Promise<Uint8Array | RefusedError | 'cancelled'> {
     const { transport, clock, electionTimeoutMs } = this.#options
     const { peer, request, payloads, timeoutMs } = call
@@ -208,7 +218,10 @@ export class RpcClient {
     return exchange
   }
 
-  /** Returns the first exchange that settles within `ms` and before the deadline, with its result. Throws if this node stops. */
+  /**
+   * Returns the first exchange that settles within `ms` and before the deadline, with its result. Throws if
+   * this node stops.
+   */
   #wait(
     { peer, deadline }: Call,
     exchanges: readonly (Exchange | null)[],

@@ -1,9 +1,10 @@
 /**
  * Decides whether this member is split, and must do no work for the application.
  *
- * The old members may start after a restore or a recovery, and elect their own leader. Both clusters would then acknowledge
- * writes, grant the same locks and run the same jobs. Only the restored or recovered member looks for that leader, in
- * `operations/watch-peers.ts`. The members that have joined it learn the result from its reports.
+ * The old members may start after a restore or a recovery, and elect their own leader. Both clusters would
+ * then acknowledge writes, grant the same locks and run the same jobs. Only the restored or recovered member
+ * looks for that leader, in `operations/watch-peers.ts`. The members that have joined it learn the result
+ * from its reports.
  */
 
 import { type Cancellation, refusalError } from '../../common/waiters.ts'
@@ -46,8 +47,8 @@ export class Split {
 
   /**
    * Returns whether another cluster may be one that this cluster replaces. Its data need not be related: a
-   * backup may have been restored over an empty cluster that was created by accident. One listed address is no
-   * evidence of that, because an unrelated cluster can be given the address of a member that is down.
+   * backup may have been restored over an empty cluster that was created by accident. One listed address is
+   * no evidence of that, because an unrelated cluster can be given the address of a member that is down.
    */
   isOldCluster(ours: Cluster, theirs: Cluster, members: readonly Member[]): boolean {
     if (originOf(ours) === originOf(theirs)) return true
@@ -65,8 +66,9 @@ export class Split {
   }
 
   /**
-   * Returns the rejection for a call of the application, or `null` if this member is not split. If it rejected at once, a
-   * caller's retry loop would run in microtasks only, and the member would never notice the end of the split.
+   * Returns the rejection for a call of the application, or `null` if this member is not split. If it
+   * rejected at once, a caller's retry loop would run in microtasks only, and the member would never notice
+   * the end of the split.
    */
   refusal(): Promise<never> | null {
     if (this.cause === null) return null

@@ -1,10 +1,11 @@
 /**
  * Decides whether to accept input from a stranger: a peer that is not in this node's membership.
  *
- * Raft accepts a leader or a candidate from outside the configuration, because the recipient may have missed its addition
- * (thesis §4.1). Without a further check, a removed node could claim an unused id and a high term, append a command to
- * each replica, and declare it committed. A stranger is therefore accepted only if there is reason to believe that this
- * node lags: a member lists the stranger as a voter, or this node has been without a leader for longer than an election takes.
+ * Raft accepts a leader or a candidate from outside the configuration, because the recipient may have missed
+ * its addition (thesis §4.1). Without a further check, a removed node could claim an unused id and a high
+ * term, append a command to each replica, and declare it committed. A stranger is therefore accepted only if
+ * there is reason to believe that this node lags: a member lists the stranger as a voter, or this node has
+ * been without a leader for longer than an election takes.
  */
 
 import { isMember } from '../../core/conf-state.ts'

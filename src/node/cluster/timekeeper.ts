@@ -1,9 +1,10 @@
 /**
  * Determines the time that a leader writes into its entries (docs/internals/adr/0022-cluster-time.md).
  *
- * Elapsed time continues from the last applied command by this node's monotonic clock. That command was stamped before
- * this node applied it, so elapsed time can fall behind real time, but never runs ahead of it. The timestamp follows the
- * agreed wall time, also backward. Without one, it continues from the last command as elapsed time does.
+ * Elapsed time continues from the last applied command by this node's monotonic clock. That command was
+ * stamped before this node applied it, so elapsed time can fall behind real time, but never runs ahead of it.
+ * The timestamp follows the agreed wall time, also backward. Without one, it continues from the last command
+ * as elapsed time does.
  */
 
 import type { ClusterTime } from '../../common/state-machine.ts'
@@ -40,14 +41,17 @@ export class Timekeeper {
     parts.reports.onReceived((_, { applied, elapsed }) => this.learn(applied, elapsed))
   }
 
-  /** Whether this node may stamp entries. It is `false` for a short time while {@link Timekeeper.prepare} awaits clocks. */
+  /**
+   * Whether this node may stamp entries. It is `false` for a short time while {@link Timekeeper.prepare}
+   * awaits clocks.
+   */
   get isReady(): boolean {
     return this.#parts.agreedClock.isReady
   }
 
   /**
-   * Asks for the clocks of the other voters after a start, and if this node would set the time back from the last command of
-   * an earlier term. It must have applied an entry of `term`, which it leads.
+   * Asks for the clocks of the other voters after a start, and if this node would set the time back from the
+   * last command of an earlier term. It must have applied an entry of `term`, which it leads.
    */
   prepare(term: Term): void {
     const { agreedClock } = this.#parts
@@ -68,7 +72,10 @@ export class Timekeeper {
     return Math.floor(elapsed + this.#options.clock.now() - at)
   }
 
-  /** Returns the time for entries that this node appends now. It must have applied an entry of `term`, which it leads. */
+  /**
+   * Returns the time for entries that this node appends now. It must have applied an entry of `term`, which
+   * it leads.
+   */
   stamp(term: Term): ClusterTime {
     if (term !== this.#stampedTerm) this.#parts.agreedClock.checkLastCommand(this.#currentBase().timestamp)
     this.#base = this.#read()
@@ -77,13 +84,15 @@ export class Timekeeper {
   }
 
   /**
-   * Takes over the elapsed time of a peer that has applied `index`, if it is later. A node that restarts in an idle cluster
-   * does not know how old the last command is. Without this, a rolling restart would lose all the time since that command.
+   * Takes over the elapsed time of a peer that has applied `index`, if it is later. A node that restarts in
+   * an idle cluster does not know how old the last command is. Without this, a rolling restart would lose all
+   * the time since that command.
    */
   learn(index: LogIndex, elapsed: number): void {
     const { applier } = this.#parts
-    // The time must continue from every command that this node knows. Suppose that a leader lags ten seconds behind a
-    // peer's count, and grants a lease of five seconds. If it then took over that count, the lease would expire at once.
+    // The time must continue from every command that this node knows. Suppose that a leader lags ten seconds
+    // behind a peer's count, and grants a lease of five seconds. If it then took over that count, the lease
+    // would expire at once.
     if (index < applier.index || applier.term <= this.#stampedTerm) return
     const lagMs = elapsed - this.elapsed()
     if (lagMs > 1) this.#base = { ...this.#base, at: this.#base.at - (lagMs - 1) }

@@ -6,10 +6,10 @@ import type { Clock } from '../../common/clock.ts'
 const maxCredits = 16
 
 /**
- * An announcement costs a message to each follower and a response, which is wasted if entries follow within a tick and carry
- * the commit index themselves. A steady stream of entries therefore uses up the credits, even if a leader is idle for a moment
- * between them. A pause restores the credits. That includes the pause of clients who take turns, such as those of a lock, and
- * each of whom is waiting for the announcement.
+ * An announcement costs a message to each follower and a response, which is wasted if entries follow within a
+ * tick and carry the commit index themselves. A steady stream of entries therefore uses up the credits, even
+ * if a leader is idle for a moment between them. A pause restores the credits. That includes the pause of
+ * clients who take turns, such as those of a lock, and each of whom is waiting for the announcement.
  */
 export class AnnouncementLimit {
   readonly #clock: Clock

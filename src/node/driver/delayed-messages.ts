@@ -1,11 +1,15 @@
-/** Delays messages that only announce a commit index and their acknowledgments, and drops redundant heartbeats. */
+/**
+ * Delays messages that only announce a commit index and their acknowledgments, and drops redundant
+ * heartbeats.
+ */
 
 import type { MsgApp, MsgAppResp, MsgHeartbeat, PeerMessage } from '../../core/messages.ts'
 import type { LogIndex, NodeId } from '../../core/types.ts'
 
 /**
- * Delays a MsgApp without entries until the leader is idle or its timer fires. Under load, the next entries carry the commit
- * index instead, which halves the number of messages. Raft tolerates the delay and the loss, as it does on any network.
+ * Delays a MsgApp without entries until the leader is idle or its timer fires. Under load, the next entries
+ * carry the commit index instead, which halves the number of messages. Raft tolerates the delay and the loss,
+ * as it does on any network.
  */
 export class DelayedMessages {
   /** The latest delayed message for each follower. */
@@ -37,7 +41,8 @@ export class DelayedMessages {
         }
         this.#delayed.delete(to)
       } else if (type === 'MsgAppResp') {
-        // The response to an announcement tells the leader nothing new, unless the first acknowledgment was lost.
+        // The response to an announcement tells the leader nothing new, unless the first acknowledgment was
+        // lost.
         this.#repetition = repeats(message, this.#acknowledged) ? message : null
         if (this.#repetition !== null) continue
         this.#acknowledged = message
@@ -56,7 +61,10 @@ export class DelayedMessages {
     return immediate
   }
 
-  /** Drops a delayed message that only announces a commit index. A repeated one is a probe, which needs a response. */
+  /**
+   * Drops a delayed message that only announces a commit index. A repeated one is a probe, which needs a
+   * response.
+   */
   #dropIfRedundant({ to, commit }: MsgHeartbeat): void {
     const delayed = this.#delayed.get(to)
     if (
@@ -73,7 +81,10 @@ export class DelayedMessages {
     return this.#delayed.size > 0 || this.#repetition !== null
   }
 
-  /** Whether a delayed message says that all entries sent to a follower are committed, so that no later one will replace it. */
+  /**
+   * Whether a delayed message says that all entries sent to a follower are committed, so that no later one
+   * will replace it.
+   */
   get hasFinalCommit(): boolean {
     for (const { commit, prevLogIndex } of this.#delayed.values()) if (commit === prevLogIndex) return true
     return false

@@ -1,8 +1,10 @@
 /**
- * Holds an election without waiting for the election timeout, when the transport hints that the leader's process has ended.
+ * Holds an election without waiting for the election timeout, when the transport hints that the leader's
+ * process has ended.
  *
- * Safety does not depend on the hint. A pre-vote succeeds only if a quorum has forgotten the leader (thesis §9.6), and a
- * response of the leader undoes a false hint. With leases, the core does not forget its leader, which may still be serving reads.
+ * Safety does not depend on the hint. A pre-vote succeeds only if a quorum has forgotten the leader (thesis
+ * §9.6), and a response of the leader undoes a false hint. With leases, the core does not forget its leader,
+ * which may still be serving reads.
  */
 
 import type { PeerMessage } from '../../core/messages.ts'
@@ -40,7 +42,10 @@ export class Failover {
     parts.lifecycle.onStopped(() => this.#cancelTimer())
   }
 
-  /** Forgets the leader, and campaigns in turn with the other voters, which all get the hint at about the same time. */
+  /**
+   * Forgets the leader, and campaigns in turn with the other voters, which all get the hint at about the same
+   * time.
+   */
   exited(peer: NodeId): void {
     const { clock, electionTimeoutMs, raft } = this.#options
     const { lifecycle, core } = this.#parts
@@ -58,13 +63,15 @@ export class Failover {
   /**
    * Returns false to drop a message, which is always safe.
    *
-   * The leader's last messages may arrive after the hint. A voter that took one as a sign of life would ignore vote requests for an
-   * election timeout (thesis §4.2.3), and one that appended its entries would reject the winner of the pre-vote (§5.4.1).
+   * The leader's last messages may arrive after the hint. A voter that took one as a sign of life would
+   * ignore vote requests for an election timeout (thesis §4.2.3), and one that appended its entries would
+   * reject the winner of the pre-vote (§5.4.1).
    *
-   * If a message takes longer than a turn, two pre-votes can cross. Both nodes would grant the other's, and then vote for
-   * themselves (§5.2). Two rules prevent that, for one election timeout:
+   * If a message takes longer than a turn, two pre-votes can cross. Both nodes would grant the other's, and
+   * then vote for themselves (§5.2). Two rules prevent that, for one election timeout:
    *
-   * 1. A pre-candidate ignores the pre-vote of a peer with an equally long log and a higher id, unless that peer has rejected its own.
+   * 1. A pre-candidate ignores the pre-vote of a peer with an equally long log and a higher id, unless that
+   *    peer has rejected its own.
    * 2. A node that has granted a pre-vote ignores the grants for its own.
    */
   accepts(message: PeerMessage): boolean {

@@ -1,4 +1,7 @@
-/** Replaces the timer of a node that has been shut out. Such a node only applies its log and gives local backups. */
+/**
+ * Replaces the timer of a node that has been shut out. Such a node only applies its log and gives local
+ * backups.
+ */
 
 import type { Formation } from '../formation/formation.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'

@@ -1,4 +1,7 @@
-/** The part of `recoverCluster` that needs the state machine, and therefore runs when the recovered node starts. */
+/**
+ * The part of `recoverCluster` that needs the state machine, and therefore runs when the recovered node
+ * starts.
+ */
 
 import type { LogReader } from '../../core/log/log-reader.ts'
 import type { Entry, LogIndex } from '../../core/types.ts'
@@ -8,9 +11,10 @@ import type { Applier } from '../state/applier.ts'
 import { decodeEnvelopes } from '../state/envelope.ts'
 
 /**
- * If the log ends with a `skipTo` entry, applies the whole log and replaces it with a snapshot at that entry's target. The
- * commands keep their revisions while they are applied, because the state may contain them as fencing tokens. The node is
- * not active yet, so no entry can follow, and after a crash the next start finds the same one.
+ * If the log ends with a `skipTo` entry, applies the whole log and replaces it with a snapshot at that
+ * entry's target. The commands keep their revisions while they are applied, because the state may contain
+ * them as fencing tokens. The node is not active yet, so no entry can follow, and after a crash the next
+ * start finds the same one.
  */
 export async function completeRecovery(
   { storage, clock, limits }: Config<'storage' | 'clock' | 'limits'>,

@@ -56,14 +56,14 @@ export interface Discovery {
 }
 
 /**
- * A transport refuses a description of 64 KiB, and no node could then join. The other large fields come from the metadata,
- * which has at most 32 KiB.
+ * A transport refuses a description of 64 KiB, and no node could then join. The other large fields come from
+ * the metadata, which has at most 32 KiB.
  */
 const maxMemberListBytes = 24 * 1024
 
 /**
- * Each request needs a TLS handshake. If many nodes that start together all asked each other at once, they would be too
- * busy to respond in time, and each retry would fail in the same way.
+ * Each request needs a TLS handshake. If many nodes that start together all asked each other at once, they
+ * would be too busy to respond in time, and each retry would fail in the same way.
  */
 const maxRequestsPerSeed = 4
 
@@ -96,8 +96,9 @@ export function describeCluster({ transport }: Config<'transport'>, parts: Parts
 }
 
 /**
- * Returns the members that fit in a description, the most important first. An initial member that is left out joins under a
- * new id, and a leaderless member that is left out asks the leader to add it, which has no effect.
+ * Returns the members that fit in a description, the most important first. An initial member that is left out
+ * joins under a new id, and a leaderless member that is left out asks the leader to add it, which has no
+ * effect.
  */
 function listMembers(
   self: NodeId,

@@ -1,4 +1,7 @@
-/** Draws the conclusions from the peers' hellos, and decides when a node with an empty storage may take part in a cluster. */
+/**
+ * Draws the conclusions from the peers' hellos, and decides when a node with an empty storage may take part
+ * in a cluster.
+ */
 
 import { isMember } from '../../core/conf-state.ts'
 import { invariant } from '../../core/errors.ts'
@@ -84,7 +87,8 @@ export class Handshake {
     const cluster = this.#identity.cluster
     if (cluster === null) {
       const verdict = this.#receiveAsNewNode(peer, hello)
-      // The report is stored, so that the node also refuses to start while that peer is down. A named node stores a new id instead.
+      // The report is stored, so that the node also refuses to start while that peer is down. A named node
+      // stores a new id instead.
       if (verdict.type === 'wiped' && this.#options.name === null) await this.#identity.markWiped(peer)
       return verdict
     }
@@ -116,8 +120,8 @@ export class Handshake {
   }
 
   /**
-   * Compares the `members` option of an initial member with this node's, and returns the mismatch, if any. A hello cannot
-   * reveal it if the two options give that member different ids.
+   * Compares the `members` option of an initial member with this node's, and returns the mismatch, if any. A
+   * hello cannot reveal it if the two options give that member different ids.
    */
   compareMembers(peer: NodeId, theirs: readonly InitialMember[]): string | null {
     const ours = { initialMembers: this.#identity.initialMembers ?? [], initialState: null }
@@ -133,8 +137,8 @@ export class Handshake {
   /**
    * Returns the initial members that have not confirmed that they are new, and that they agree with this one.
    *
-   * A majority would not be enough. If two of three members had lost their disks while the third was unreachable, they
-   * would create an empty cluster beside the data, and report that they are ready.
+   * A majority would not be enough. If two of three members had lost their disks while the third was
+   * unreachable, they would create an empty cluster beside the data, and report that they are ready.
    */
   awaited(): readonly NodeId[] {
     return this.contacts().filter((id) => {
@@ -166,7 +170,8 @@ export class Handshake {
       return null
     }
     this.#readySince ??= now
-    // All initial members may have been wiped, and a recovered node that they do not list needs time to invite them.
+    // All initial members may have been wiped, and a recovered node that they do not list needs time to
+    // invite them.
     const delayMs = name !== null && initialMembers.length > 1 ? electionTimeoutMs / 2 : 0
     return now - this.#readySince < delayMs ? null : this.#newCluster(initialMembers)
   }
@@ -189,7 +194,8 @@ export class Handshake {
 
   #receiveAsNewNode(peer: NodeId, hello: Hello): Verdict {
     const { storageId, isRemoved, hasRun } = hello.recipient
-    // The node has derived its id from `members`, but that member was replaced. It must join under another id.
+    // The node has derived its id from `members`, but that member was replaced. It must join under another
+    // id.
     if (isRemoved) return { type: this.#options.name === null ? 'removed' : 'wiped' }
     if (storageId !== null && storageId !== this.#identity.storageId) return { type: 'wiped' }
     // The storage was rolled back to a time before it had a cluster, and the member may have voted since.
@@ -240,7 +246,10 @@ function compareClusters(peer: NodeId, ours: Cluster, theirs: Cluster): Verdict 
 
 type Origin = Pick<Cluster, 'initialState'> & { readonly initialMembers: readonly InitialMember[] }
 
-/** Each initial member starts from its own state, so equal logs lead to equal replicas only if those states are equal (§2). */
+/**
+ * Each initial member starts from its own state, so equal logs lead to equal replicas only if those states
+ * are equal (§2).
+ */
 function compareOrigins(peer: NodeId, ours: Origin, theirs: Origin): Verdict {
   const name = [...ours.initialMembers, ...theirs.initialMembers].find(({ id }) => id === peer)?.name
   if (!haveSameMembers(ours.initialMembers, theirs.initialMembers))

@@ -39,14 +39,18 @@ export class MessageFilter {
     return this.#parts.lifecycle.shutOut !== null || this.#parts.succession.mustBeSilent
   }
 
-  /** Returns whether the core may see the message. If the sender's identity is in doubt, the node exchanges hellos with it. */
+  /**
+   * Returns whether the core may see the message. If the sender's identity is in doubt, the node exchanges
+   * hellos with it.
+   */
   accepts(message: TransportMessage): boolean {
     const { applier, strangers, incarnations } = this.#parts
     const { type, from, fingerprint, incarnation } = message
-    // Nodes use requests in place of these messages, so one that arrives here has bypassed the checks of those requests.
+    // Nodes use requests in place of these messages, so one that arrives here has bypassed the checks of
+    // those requests.
     if (type === 'MsgProp' || type === 'MsgSnap' || type === 'MsgTransferLeader') return false
-    // A reader counts toward the quorum of its read, so all later checks apply to it too. Otherwise an old copy
-    // of a member, which has forgotten the latest term, could read stale data from a deposed leader.
+    // A reader counts toward the quorum of its read, so all later checks apply to it too. Otherwise an old
+    // copy of a member, which has forgotten the latest term, could read stale data from a deposed leader.
     if (type === 'MsgReadIndex' && !isMember(applier.membership.confState, from)) return false
     if (!this.isSameCluster(from, fingerprint)) return this.#greet(from)
     if (!strangers.accepts(from)) return false
@@ -62,7 +66,10 @@ export class MessageFilter {
     return true
   }
 
-  /** @throws RefusedError unless the sender of a request is part of this node's cluster, and is not a clone or an old copy */
+  /**
+   * @throws RefusedError unless the sender of a request is part of this node's cluster, and is not a clone or
+   * an old copy
+   */
   authorize(peer: NodeId, fingerprint: unknown, incarnation: unknown): void {
     const { lifecycle, applier, peers, incarnations } = this.#parts
     if (

@@ -1,4 +1,7 @@
-/** Keeps a cluster of one from running beside the cluster that its options name, as after restoring a backup on every member. */
+/**
+ * Keeps a cluster of one from running beside the cluster that its options name, as after restoring a backup
+ * on every member.
+ */
 
 import { JoinError } from '../../common/errors.ts'
 import { memberIds } from '../../core/conf-state.ts'
@@ -10,7 +13,9 @@ import { type Cluster, formatClusterId, isSameCluster } from '../cluster/cluster
 import type { Identity } from '../cluster/identity.ts'
 import { discover } from './discovery.ts'
 
-/** Returns the stored cluster if this node is its only member although the options name peers, or else `null`. */
+/**
+ * Returns the stored cluster if this node is its only member although the options name peers, or else `null`.
+ */
 export function soleMemberCluster(
   { storage, seeds }: ResolvedNodeOptions,
   { id, cluster }: Identity,
@@ -20,8 +25,8 @@ export function soleMemberCluster(
 }
 
 /**
- * After a restore or a recovery, an old member without a leader is tolerated, or it could keep a working cluster from restarting.
- * A sole member is not, because it is about to lead.
+ * After a restore or a recovery, an old member without a leader is tolerated, or it could keep a working
+ * cluster from restarting. A sole member is not, because it is about to lead.
  * @throws JoinError if a peer belongs to another cluster
  */
 export async function assertNoOtherCluster(
@@ -39,7 +44,10 @@ export async function assertNoOtherCluster(
     )
 }
 
-/** Returns the configuration after all changes in the log, using a temporary RawNode that treats them as applied. */
+/**
+ * Returns the configuration after all changes in the log, using a temporary RawNode that treats them as
+ * applied.
+ */
 export function finalConfState(storage: LogReader): ConfState {
   return new RawNode({ id: 1, storage, applied: storage.lastIndex() }).status().confState
 }

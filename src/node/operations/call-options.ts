@@ -11,13 +11,15 @@ import type { StartedNode } from './start.ts'
 /** Options of {@link RaftNode.stop}. */
 export interface StopOptions {
   /**
-   * Whether a leader transfers leadership first, so that the cluster does not wait for an election timeout. A voter keeps its vote.
+   * Whether a leader transfers leadership first, so that the cluster does not wait for an election timeout. A
+   * voter keeps its vote.
    * @defaultValue true
    */
   readonly transfer?: boolean | undefined
   /**
-   * The total time in milliseconds for running jobs, locks, leader tasks, the transfer and pending requests. Jobs get at most
-   * two thirds of it, and each phase leaves time for the later ones. 0 skips them all. `writeTimeoutMs` applies afterwards.
+   * The total time in milliseconds for running jobs, locks, leader tasks, the transfer and pending requests.
+   * Jobs get at most two thirds of it, and each phase leaves time for the later ones. 0 skips them all.
+   * `writeTimeoutMs` applies afterwards.
    * @defaultValue 5,000 for running jobs, and 1,000 for each other phase
    */
   readonly timeoutMs?: number | undefined

@@ -5,7 +5,10 @@ import { InvariantError } from '../../core/errors.ts'
 import { membersOf } from '../state/membership.ts'
 import { awaitClearance, type MemberParts } from './clearance.ts'
 
-/** The number of election timeouts after which a wait for a vote is reported. By default, a vote moves within about ten. */
+/**
+ * The number of election timeouts after which a wait for a vote is reported. By default, a vote moves within
+ * about ten.
+ */
 const overdueTimeouts = 20
 
 /** Retries until the node has started or no longer serves. */
@@ -28,7 +31,10 @@ export async function catchUp(parts: MemberParts): Promise<void> {
   }
 }
 
-/** Waits until the node has caught up, then updates a named node's address and waits for any vote that is due to it. */
+/**
+ * Waits until the node has caught up, then updates a named node's address and waits for any vote that is due
+ * to it.
+ */
 async function attempt(parts: MemberParts): Promise<void> {
   const { config, lifecycle, tasks, reads, applier, admin } = parts
   const context = () => tasks.backgroundContext(5 * config.electionTimeoutMs)
@@ -70,7 +76,10 @@ function mayAwaitVote({ config, applier }: MemberParts): boolean {
   )
 }
 
-/** A member also loses its vote without a restart, while it is cut off. It is then not ready until the vote has returned. */
+/**
+ * A member also loses its vote without a restart, while it is cut off. It is then not ready until the vote
+ * has returned.
+ */
 function watchOwnVote(parts: MemberParts): void {
   const { lifecycle, events } = parts
   let isAsking = false

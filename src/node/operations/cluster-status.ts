@@ -9,7 +9,10 @@ import type { Config } from '../runtime/config.ts'
 import { membersOf } from '../state/membership.ts'
 import { leaderNameOf } from './status.ts'
 
-/** One member in {@link ClusterStatus}. What it has reported is up to two election timeouts old while it is alive. */
+/**
+ * One member in {@link ClusterStatus}. What it has reported is up to two election timeouts old while it is
+ * alive.
+ */
 export interface MemberStatus extends Member {
   /** Its `zone` option, or `null` if it has none or that is unknown. */
   readonly zone: string | null
@@ -27,13 +30,19 @@ export interface MemberStatus extends Member {
   readonly lagEntries: number | null
   /** The 99th percentile of its recent log writes in milliseconds, or `null` if it is not alive. */
   readonly diskLatencyMs: number | null
-  /** The latest version of the application that it supported when it last reported, or `null` if that is unknown. */
+  /**
+   * The latest version of the application that it supported when it last reported, or `null` if that is
+   * unknown.
+   */
   readonly version: number | null
   /** The highest format level that its version of quorate supported then, or `null` if that is unknown. */
   readonly formatLevel: number | null
   /** Its version of quorate then, such as `'1.0.0'`, or `null` if that is unknown. */
   readonly packageVersion: string | null
-  /** How far its wall clock is ahead of a majority of the voters, or `null` if it is not alive or no majority agrees. */
+  /**
+   * How far its wall clock is ahead of a majority of the voters, or `null` if it is not alive or no majority
+   * agrees.
+   */
   readonly clockOffsetMs: number | null
 }
 
@@ -42,15 +51,17 @@ export interface ClusterStatus {
   /** The unique id of the cluster, or `null` if this member has not bootstrapped or joined one. */
   readonly clusterId: string | null
   /**
-   * When the cluster was bootstrapped, recovered or restored, in milliseconds since the epoch, or `null` if `clusterId` is. An
-   * unexpectedly recent time means that empty members have created a new cluster.
+   * When the cluster was bootstrapped, recovered or restored, in milliseconds since the epoch, or `null` if
+   * `clusterId` is. An unexpectedly recent time means that empty members have created a new cluster.
    */
   readonly createdAt: number | null
   /** The latest term that this member knows. */
   readonly term: Term
   /** The name of the leader, or `null` if this member is not in contact with one. */
   readonly leader: string | null
-  /** The number of voters that can fail now without the loss of the quorum. Negative if the quorum is lost. */
+  /**
+   * The number of voters that can fail now without the loss of the quorum. Negative if the quorum is lost.
+   */
   readonly failureTolerance: number
   /** The number of voters that the autopilot keeps, or `null` if this member runs without it. */
   readonly voterCount: number | null
@@ -61,8 +72,9 @@ export interface ClusterStatus {
   /** The level of quorate's own formats in effect. Only {@link RaftNode.activateVersion} raises it. */
   readonly formatLevel: number
   /**
-   * While a member supports a later version or format level, the names of those that prevent its activation because they are
-   * down, are rejoining or run an earlier one. A member that only has `holdVersion` is not listed.
+   * While a member supports a later version or format level, the names of those that prevent its activation
+   * because they are down, are rejoining or run an earlier one. A member that only has `holdVersion` is not
+   * listed.
    */
   readonly blockedBy: readonly string[]
   /** The names that have been revoked. */
@@ -108,8 +120,8 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
     }
   })
 
-  // Reports also arrive from a member that nobody can connect to. If the others have a leader and it has none, it is cut off.
-  // If nobody has a leader, those that are alive lack a quorum however many they are.
+  // Reports also arrive from a member that nobody can connect to. If the others have a leader and it has
+  // none, it is cut off. If nobody has a leader, those that are alive lack a quorum however many they are.
   const isLeaderless =
     liveness.activeLeader === null &&
     members.some(({ health }) => health === 'no-quorum') &&

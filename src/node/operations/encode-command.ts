@@ -27,8 +27,8 @@ export function encodeCommand(
     throw argumentError(problem, 'Split the command, or raise `maxCommandBytes`', bytes.length)
   }
 
-  // Many codecs validate only in `decode`, as a schema parser does. Once such a command is committed, no node can skip it
-  // without risking a different state, so every node would stop when it applies the entry.
+  // Many codecs validate only in `decode`, as a schema parser does. Once such a command is committed, no node
+  // can skip it without risking a different state, so every node would stop when it applies the entry.
   try {
     if (!isBuiltIn(codec)) codec.decode(bytes)
   } catch (cause) {

@@ -1,19 +1,25 @@
 /**
  * Lets the empty members find a recovered or restored node (docs/internals/adr/0017-named-members.md).
  *
- * Their `members` or `join` option may not list that node, for example because it has replaced an initial member. They would
- * then assume that no cluster exists, and bootstrap an empty cluster beside it. The node therefore contacts the
- * addresses in its own options and those of the old cluster's initial members, and an empty node there joins it.
+ * Their `members` or `join` option may not list that node, for example because it has replaced an initial
+ * member. They would then assume that no cluster exists, and bootstrap an empty cluster beside it. The node
+ * therefore contacts the addresses in its own options and those of the old cluster's initial members, and an
+ * empty node there joins it.
  */
 
 import { isSameCluster } from '../cluster/cluster-record.ts'
 import { discover } from '../formation/discovery.ts'
 import type { MemberParts } from './clearance.ts'
 
-/** New initial members wait half an election timeout before they bootstrap, which allows for two invitations. */
+/**
+ * New initial members wait half an election timeout before they bootstrap, which allows for two invitations.
+ */
 const invitationsPerElectionTimeout = 5
 
-/** Sends invitations until another member runs at one of the addresses, through which the remaining nodes find the cluster. */
+/**
+ * Sends invitations until another member runs at one of the addresses, through which the remaining nodes find
+ * the cluster.
+ */
 export function inviteEmptyNodes({ config, lifecycle, tasks, identity }: MemberParts): void {
   const { cluster, invitees } = identity
   if (cluster === null || invitees === null) return

@@ -1,6 +1,6 @@
 /**
- * How a named node gets its id and its place in the membership (docs/internals/adr/0017-named-members.md). A name may be
- * reused, but an id never is. See `runtime/states.ts`.
+ * How a named node gets its id and its place in the membership (docs/internals/adr/0017-named-members.md). A
+ * name may be reused, but an id never is. See `runtime/states.ts`.
  */
 
 import { JoinError, RefusedError, withoutFix } from '../../common/errors.ts'
@@ -16,7 +16,9 @@ import { minRandomId, randomNodeId } from '../formation/node-id.ts'
 import type { Config } from '../runtime/config.ts'
 import type { MemberParts } from './clearance.ts'
 
-/** Makes a named node on an empty log join in place of a member whose data is unusable. It never bootstraps. */
+/**
+ * Makes a named node on an empty log join in place of a member whose data is unusable. It never bootstraps.
+ */
 export interface Rejoin {
   /** Addresses to ask besides those in the options. */
   readonly seeds: readonly string[]
@@ -58,8 +60,8 @@ export function isExpected(
 }
 
 /**
- * Waits while an initial member is bootstrapping, and joins if it gives up its id. There is no timeout, because `start` has
- * resolved, and the other nodes may take any time to appear.
+ * Waits while an initial member is bootstrapping, and joins if it gives up its id. There is no timeout,
+ * because `start` has resolved, and the other nodes may take any time to appear.
  */
 export async function joinAfterNewId(parts: MemberParts): Promise<void> {
   const { lifecycle, tasks } = parts
@@ -101,7 +103,8 @@ export async function joinCluster(
     } catch (error) {
       problem = withoutFix(error)
       const reason = error instanceof RefusedError ? error.reason : ''
-      // A stored id may have been removed since, or have been used by a copy of this storage at another address.
+      // A stored id may have been removed since, or have been used by a copy of this storage at another
+      // address.
       if (reason === 'removed' || (reason === 'invalid-conf-change' && !hasChangedId)) {
         hasChangedId = true
         await tasks.spawn(formation.takeNewId(problem))
@@ -149,7 +152,8 @@ async function findCluster(
 }
 
 /**
- * Sends one request to join, and waits a while for the admission. Returns the likely cause in case that has not followed.
+ * Sends one request to join, and waits a while for the admission. Returns the likely cause in case that has
+ * not followed.
  * @throws RefusedError if the leader refuses the request
  */
 async function askLeader(
@@ -160,19 +164,22 @@ async function askLeader(
 ): Promise<string> {
   const { clock, electionTimeoutMs } = config
   if (leader === identity.id) await tasks.spawn(formation.takeNewId(`id ${leader} is that of the leader`))
-  // If the leader was wiped and is now this node, its followers go on naming it until they have elected another.
+  // If the leader was wiped and is now this node, its followers go on naming it until they have elected
+  // another.
   const isFormerSelf = members.some(
     (one) => one.id === leader && one.name === name && one.address === address,
   )
   if (leader === null || isFormerSelf) return 'the cluster has no leader'
-  // The leader must be reachable even if it has this node's name, so that it can refuse the request. The learners are not
-  // needed for joining, and may be many.
+  // The leader must be reachable even if it has this node's name, so that it can refuse the request. The
+  // learners are not needed for joining, and may be many.
   peers.introduce(members.filter((one) => one.id === leader || (one.role === 'voter' && one.name !== name)))
-  // The id must be durable before the leader adds it, so that the node resumes an interrupted join under that id.
+  // The id must be durable before the leader adds it, so that the node resumes an interrupted join under that
+  // id.
   await identity.written
   const timeoutMs = Math.max(1, Math.min(deadline - clock.now(), 10 * electionTimeoutMs))
   await rpc.request(leader, { type: 'join', name, address, timeoutMs }, timeoutMs + electionTimeoutMs)
-  // The request is repeated if the admission does not follow, because the leader may have evicted this node as silent.
+  // The request is repeated if the admission does not follow, because the leader may have evicted this node
+  // as silent.
   const retryAt = clock.now() + 5 * electionTimeoutMs
   await tasks.when(() => identity.cluster !== null || clock.now() >= retryAt)
   return `the leader has not reached this node at ${address}. The node remains a learner until it joins again or is removed`

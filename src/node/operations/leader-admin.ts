@@ -1,4 +1,7 @@
-/** Membership changes and leadership transfers, which the leader carries out in several steps (thesis §3.10, thesis §4). */
+/**
+ * Membership changes and leadership transfers, which the leader carries out in several steps (thesis §3.10,
+ * thesis §4).
+ */
 
 import {
   IncompleteChangeError,
@@ -64,7 +67,8 @@ export class LeaderAdmin {
   // Leadership transfers.
 
   /**
-   * Transfers leadership to `target`, or to the first of several or all voters that is ready, and returns the new leader.
+   * Transfers leadership to `target`, or to the first of several or all voters that is ready, and returns the
+   * new leader.
    * @throws RefusedError if the transfer was not started
    */
   async transfer(target: NodeId | readonly NodeId[] | null, context: RequestContext): Promise<NodeId> {
@@ -94,7 +98,8 @@ export class LeaderAdmin {
         `Node ${this.#nameOf(transferee)} cannot become leader: ${refused}`,
       )
 
-    // The core abandons the transfer after an election timeout, but a delayed MsgTimeoutNow can still complete it.
+    // The core abandons the transfer after an election timeout, but a delayed MsgTimeoutNow can still
+    // complete it.
     const started = `Leadership transfer to node ${this.#nameOf(transferee)} was started`
     const hasEnded = (): boolean => {
       const status = core.status()
@@ -108,7 +113,8 @@ export class LeaderAdmin {
   // Membership changes.
 
   /**
-   * Adds a named node, which may have been evicted, as a learner. A member with the same name is removed first, unless it is running.
+   * Adds a named node, which may have been evicted, as a learner. A member with the same name is removed
+   * first, unless it is running.
    * @throws RefusedError if the node was not added
    */
   async join(id: NodeId, name: string, address: string, context: RequestContext): Promise<void> {
@@ -144,14 +150,15 @@ export class LeaderAdmin {
       await this.change({ remove: namesake.id, isReplaced: true }, null, context, id)
     }
 
-    // The node has moved during its join. A member that has run records its own address, so that a copy cannot change it.
+    // The node has moved during its join. A member that has run records its own address, so that a copy
+    // cannot change it.
     if (namesake?.id === id && namesake.address !== address && !formation.hasRun(id))
       await this.change({ update: id, address }, null, context, id)
     try {
       await this.change({ add: id, as: 'learner', address, name }, null, context, id)
     } catch (error) {
-      // The response to an earlier request may have been lost, and the node may have been promoted since. It would take
-      // the refusal to demote it for a mistake in its configuration, and stop.
+      // The response to an earlier request may have been lost, and the node may have been promoted since. It
+      // would take the refusal to demote it for a mistake in its configuration, and stop.
       const member = findMember(applier.membership, name)
       const hasJoined = member?.id === id && member.role === 'voter' && member.address === address
       if (!(hasJoined && error instanceof RefusedError && error.reason === 'invalid-conf-change')) throw error
@@ -159,8 +166,8 @@ export class LeaderAdmin {
   }
 
   /**
-   * Carries out all steps of a change, after any that is in progress. Once it resolves, the nodes that it has removed may be
-   * switched off.
+   * Carries out all steps of a change, after any that is in progress. Once it resolves, the nodes that it has
+   * removed may be switched off.
    * @throws RefusedError if nothing changed, for example because this node is not the leader
    * @throws IncompleteChangeError if only some steps took effect
    */
@@ -175,9 +182,9 @@ export class LeaderAdmin {
     while (this.#isChanging) await this.#awaitOtherChange(() => !this.#isChanging, context)
     this.#isChanging = true
     try {
-      // The plan is based on the applied membership. A new leader may not have applied the changes of its predecessor, and
-      // a deposed one does not know those of its successor (§8). Either could find that there is nothing to do, and report
-      // a removal as complete although the node is a member.
+      // The plan is based on the applied membership. A new leader may not have applied the changes of its
+      // predecessor, and a deposed one does not know those of its successor (§8). Either could find that
+      // there is nothing to do, and report a removal as complete although the node is a member.
       await reads.barrier('linearizable', context).catch((error: unknown) => {
         // A peer must not take this node's removal for its own.
         this.#assertLeader()
@@ -263,8 +270,9 @@ export class LeaderAdmin {
   }
 
   /**
-   * Returns a learner that has caught up and should take the vote that `steps` remove, or `null`. If the autopilot promoted it
-   * afterwards, three voters would be two for a moment, and a restart of either would pause the cluster.
+   * Returns a learner that has caught up and should take the vote that `steps` remove, or `null`. If the
+   * autopilot promoted it afterwards, three voters would be two for a moment, and a restart of either would
+   * pause the cluster.
    */
   async #findSubstitute(steps: readonly Step[], context: RequestContext): Promise<NodeId | null> {
     const { clock, autopilot, electionTimeoutMs } = this.#options
@@ -326,8 +334,9 @@ export class LeaderAdmin {
       (cancellation) => unknownOutcomeError(appended, cancellation),
     )
 
-    // Only this node appends entries in this term. If one of them is applied at or after the index, the log matches this
-    // node's up to there (§5.3), so it includes the change, even if that entry has been compacted.
+    // Only this node appends entries in this term. If one of them is applied at or after the index, the log
+    // matches this node's up to there (§5.3), so it includes the change, even if that entry has been
+    // compacted.
     const { index: applied, term: appliedTerm } = applier
     const committedTerm = applied >= index ? this.#options.storage.term(index) : null
     if (appliedTerm === term || committedTerm === term) return index
@@ -336,12 +345,12 @@ export class LeaderAdmin {
   }
 
   /**
-   * Waits for a learner in rounds, each of which replicates the entries that existed at its start. The learner has caught
-   * up after a round that was shorter than an election timeout (thesis §4.2.1).
+   * Waits for a learner in rounds, each of which replicates the entries that existed at its start. The
+   * learner has caught up after a round that was shorter than an election timeout (thesis §4.2.1).
    *
-   * A round ends only when the learner confirms that it has also applied the entries. It acknowledges a snapshot as soon as
-   * that is stored, and the restore may then take minutes or fail. If it had replaced a voter by then, the cluster would have
-   * one copy of the state fewer than it appears to have.
+   * A round ends only when the learner confirms that it has also applied the entries. It acknowledges a
+   * snapshot as soon as that is stored, and the restore may then take minutes or fail. If it had replaced a
+   * voter by then, the cluster would have one copy of the state fewer than it appears to have.
    */
   async #catchUp(learner: NodeId, context: RequestContext): Promise<void> {
     const { core, tasks, applier, rpc } = this.#parts
@@ -391,7 +400,9 @@ export class LeaderAdmin {
     )
   }
 
-  /** Refuses a configuration without an active quorum, which could not even commit the change that reverts it. */
+  /**
+   * Refuses a configuration without an active quorum, which could not even commit the change that reverts it.
+   */
   #awaitQuorum(step: Step, context: RequestContext): Promise<void> {
     const { applier, liveness } = this.#parts
     const { clock, electionTimeoutMs } = this.#options
@@ -421,11 +432,12 @@ export class LeaderAdmin {
   }
 
   /**
-   * Waits until a quorum of the new voters has applied a change, which each does only after it has synced the commit index
-   * (docs/internals/adr/0004-configuration-change-takes-effect-when-applied.md). It does not need this node to remain the leader.
+   * Waits until a quorum of the new voters has applied a change, which each does only after it has synced the
+   * commit index (docs/internals/adr/0004-configuration-change-takes-effect-when-applied.md). It does not
+   * need this node to remain the leader.
    *
-   * Suppose that the leader of {1,2} removes itself, and is switched off as soon as the change is committed. Node 2 has the
-   * entry but does not know that it is committed, so it waits for the vote of node 1 forever.
+   * Suppose that the leader of {1,2} removes itself, and is switched off as soon as the change is committed.
+   * Node 2 has the entry but does not know that it is committed, so it waits for the vote of node 1 forever.
    */
   async #awaitVoters({ confState, index }: ChangeResult, context: RequestContext): Promise<void> {
     const { lifecycle, tasks, rpc } = this.#parts

@@ -16,22 +16,29 @@ import type { StartedNode } from './start.ts'
 export type Consistency =
   /** Reflects every write that completed before the read started, on any node (thesis §6.4). */
   | 'linearizable'
-  /** Uses the leader's lease instead of a quorum round trip. Same as `linearizable` unless `leases` is enabled. */
+  /**
+   * Uses the leader's lease instead of a quorum round trip. Same as `linearizable` unless `leases` is
+   * enabled.
+   */
   | 'lease'
-  /** Reads this node's state without contacting the leader. It reflects this node's own writes since its start, but may be stale. */
+  /**
+   * Reads this node's state without contacting the leader. It reflects this node's own writes since its
+   * start, but may be stale.
+   */
   | 'local'
 
 /** Options of {@link RaftNode.propose}. */
 export interface ProposeOptions extends CallOptions {
   /**
-   * Deduplicates retries from any node or process: a repeated command returns the first result. 1 to 256 characters. The
-   * cluster remembers a key for 24 hours, but at most the latest 100,000 keys and 32 MiB of results.
+   * Deduplicates retries from any node or process: a repeated command returns the first result. 1 to 256
+   * characters. The cluster remembers a key for 24 hours, but at most the latest 100,000 keys and 32 MiB of
+   * results.
    */
   readonly idempotencyKey?: string | undefined
   /**
-   * With `high`, the command is submitted ahead of the queued ones. Use it for a few small commands that must not be late,
-   * such as the renewal of a lease. It is refused with `overloaded` if too many such commands are queued to meet its timeout.
-   * Beyond 4,096 queued commands or 8 MiB, the option has no effect.
+   * With `high`, the command is submitted ahead of the queued ones. Use it for a few small commands that must
+   * not be late, such as the renewal of a lease. It is refused with `overloaded` if too many such commands
+   * are queued to meet its timeout. Beyond 4,096 queued commands or 8 MiB, the option has no effect.
    * @defaultValue 'normal'
    */
   readonly priority?: 'normal' | 'high' | undefined

@@ -14,7 +14,10 @@ import { skipAhead } from './skip-ahead.ts'
 /** Three configuration changes and the entry that skips ahead. */
 const maxAddedEntries = 4
 
-/** Summary of a stopped node's log. Recover from the node with the highest `lastTerm`, then `lastIndex` (§5.4.1). */
+/**
+ * Summary of a stopped node's log. Recover from the node with the highest `lastTerm`, then `lastIndex`
+ * (§5.4.1).
+ */
 export interface LogSummary {
   readonly lastTerm: number
   readonly lastIndex: LogIndex
@@ -35,9 +38,14 @@ export function inspectLog(storage: AsyncStorage | Storage): LogSummary {
 
 /** Options of {@link recoverCluster}. */
 export interface RecoveryOptions {
-  /** The id of the node that owns the storage. Required only for the storage of a `RawNode`, which does not record it. */
+  /**
+   * The id of the node that owns the storage. Required only for the storage of a `RawNode`, which does not
+   * record it.
+   */
   readonly id?: NodeId | undefined
-  /** Must be `true`. Entries that are stored only on the other nodes are lost, even if they were acknowledged. */
+  /**
+   * Must be `true`. Entries that are stored only on the other nodes are lost, even if they were acknowledged.
+   */
   readonly acceptDataLoss: boolean
   /**
    * The source of the new identity, for tests and simulations.
@@ -52,14 +60,16 @@ export interface RecoveryOptions {
 }
 
 /**
- * Makes a stopped node the only voter of a new cluster that continues its log. Use it only if a quorum cannot be restored,
- * and only on the node with the most up-to-date log. Then start the node, and let empty nodes join or add them under new ids.
+ * Makes a stopped node the only voter of a new cluster that continues its log. Use it only if a quorum cannot
+ * be restored, and only on the node with the most up-to-date log. Then start the node, and let empty nodes
+ * join or add them under new ids.
  *
- * The whole log is marked as committed. The cluster gets a new identity, so it ignores the old members if they return.
- * Terms and revisions skip ahead to values derived from this machine's clock, so fencing tokens keep increasing. For a
- * `RawNode`, only the term does. If the call is interrupted, repeat it.
+ * The whole log is marked as committed. The cluster gets a new identity, so it ignores the old members if
+ * they return. Terms and revisions skip ahead to values derived from this machine's clock, so fencing tokens
+ * keep increasing. For a `RawNode`, only the term does. If the call is interrupted, repeat it.
  *
- * @throws OptionsError if an option is invalid, data loss is not accepted, or the storage belongs to another node
+ * @throws OptionsError if an option is invalid, data loss is not accepted, or the storage belongs to another
+ * node
  * @throws UsageError if the node is not a member of the configuration in its own log
  */
 export async function recoverCluster(
@@ -105,7 +115,8 @@ export async function recoverCluster(
   const isRaftNode = metadata !== null && metadata.cluster !== null
   const { term, index } = await skipAhead({ index: lastIndex + maxAddedEntries, term: lastTerm }, clock)
   const entries = changesTo(id, before, { term, index: lastIndex })
-  // Indexes are consecutive, so only a snapshot can skip some. That needs the state machine, and is left to the next start.
+  // Indexes are consecutive, so only a snapshot can skip some. That needs the state machine, and is left to
+  // the next start.
   if (isRaftNode) {
     const data = encodeEnvelope({ incarnation: 0, proposal: 0, operation: { type: 'skipTo', index } })
     entries.push({ type: 'EntryNormal', term, index: lastIndex + entries.length + 1, data })
@@ -113,8 +124,8 @@ export async function recoverCluster(
   const hardState = { term, vote: null, commit: lastIndex + entries.length }
 
   const writer = toAsyncStorage(storage)
-  // The identity changes first. After a crash in the opposite order, the node would be the only voter in its log but still
-  // be accepted by the old members, and could overwrite their committed entries.
+  // The identity changes first. After a crash in the opposite order, the node would be the only voter in its
+  // log but still be accepted by the old members, and could overwrite their committed entries.
   if (isRaftNode) await renewIdentity(writer, metadata, random, clock)
   await writer.write({ hardState, entries, snapshot: null, mustSync: true })
 }

@@ -39,11 +39,13 @@ export interface RestoreOptions {
 }
 
 /**
- * Makes an empty storage the only voter of a new cluster that has the state in a backup. Start that node first, then let
- * any number of empty nodes join. The cluster has a new identity, so it ignores the old members.
+ * Makes an empty storage the only voter of a new cluster that has the state in a backup. Start that node
+ * first, then let any number of empty nodes join. The cluster has a new identity, so it ignores the old
+ * members.
  *
- * Revisions and terms skip ahead to values derived from this machine's clock, so fencing tokens keep increasing. Timestamps
- * continue from the present, and elapsed time from the backup. If the call fails or is interrupted, repeat it.
+ * Revisions and terms skip ahead to values derived from this machine's clock, so fencing tokens keep
+ * increasing. Timestamps continue from the present, and elapsed time from the backup. If the call fails or is
+ * interrupted, repeat it.
  *
  * @returns a description of the backup
  * @throws BackupError if the backup is truncated or corrupt
@@ -105,8 +107,8 @@ export async function restoreBackup(
 }
 
 /**
- * Reads a backup to its end and validates its checksums, without storing it. It does not check that a state machine can
- * restore the contents.
+ * Reads a backup to its end and validates its checksums, without storing it. It does not check that a state
+ * machine can restore the contents.
  *
  * @returns a description of the backup
  * @throws BackupError if the backup is truncated or corrupt

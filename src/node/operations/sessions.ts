@@ -1,6 +1,6 @@
 /**
- * The operations on sessions (thesis §6.3) that a member performs for the clients of `connect`. They are not part of the
- * public API: applications retry with idempotency keys.
+ * The operations on sessions (thesis §6.3) that a member performs for the clients of `connect`. They are not
+ * part of the public API: applications retry with idempotency keys.
  */
 
 import { randomId } from '../../common/clock.ts'

@@ -34,7 +34,8 @@ export class Shutdown {
   }
 
   /**
-   * Refuses new requests, waits up to `timeoutMs` for pending ones, stops the transport, and waits for the storage.
+   * Refuses new requests, waits up to `timeoutMs` for pending ones, stops the transport, and waits for the
+   * storage.
    * @throws ShutdownTimeoutError if the storage or the state machine is still in use after `writeTimeoutMs`
    */
   async stop(timeoutMs: number, writeTimeoutMs: number): Promise<void> {
@@ -77,7 +78,9 @@ export class Shutdown {
     else this.#stopped.reject(failure)
   }
 
-  /** Waits for background work and the transport, then calls `onStopped`. That still happens after a timeout. */
+  /**
+   * Waits for background work and the transport, then calls `onStopped`. That still happens after a timeout.
+   */
   async #release(timeoutMs: number): Promise<void> {
     const { id, clock, onStopped } = this.#options
     const { tasks, peers } = this.#parts

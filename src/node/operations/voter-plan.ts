@@ -1,6 +1,7 @@
 /**
- * Chooses the voters of a cluster (docs/internals/adr/0017-named-members.md). This is the only place that does so. It is a
- * pure function of what the leader has observed; `autopilot.ts` makes the observations and carries out the plan.
+ * Chooses the voters of a cluster (docs/internals/adr/0017-named-members.md). This is the only place that
+ * does so. It is a pure function of what the leader has observed; `autopilot.ts` makes the observations and
+ * carries out the plan.
  */
 
 import { majoritySize } from '../../core/quorum/majority.ts'
@@ -19,7 +20,10 @@ export interface MemberFacts {
   readonly isVoter: boolean
   /** Whether it may be promoted. */
   readonly mayVote: boolean
-  /** Whether it has been serving for several election timeouts. A member in a crash loop must not take the vote of one that works. */
+  /**
+   * Whether it has been serving for several election timeouts. A member in a crash loop must not take the
+   * vote of one that works.
+   */
   readonly isStable: boolean
   /** Whether it has caught up, and remains `starting` until the plan clears it. */
   readonly isAwaitingVote: boolean
@@ -45,8 +49,9 @@ export interface VoterPlan {
 }
 
 /**
- * Puts the initial members first, and then orders by name, with `app-2` before `app-10`. An orchestrator that scales down stops
- * the members with the highest numbers. If votes stayed wherever a restart had moved them, that could end the quorum.
+ * Puts the initial members first, and then orders by name, with `app-2` before `app-10`. An orchestrator that
+ * scales down stops the members with the highest numbers. If votes stayed wherever a restart had moved them,
+ * that could end the quorum.
  */
 export function precedenceOf(name: string, isInitial: boolean): string {
   return `${isInitial ? 0 : 1} ${name.replaceAll(/\d+/g, (digits) => digits.padStart(20, '0'))} ${name}`
@@ -71,7 +76,10 @@ export function planVoters(facts: ClusterFacts): VoterPlan {
   }
 }
 
-/** Returns the learners that may take the vote of a member that is being removed, best first. An excess voter has none. */
+/**
+ * Returns the learners that may take the vote of a member that is being removed, best first. An excess voter
+ * has none.
+ */
 export function substitutesFor(removed: NodeId, facts: ClusterFacts): readonly NodeId[] {
   const members = facts.members.map((one): MemberFacts =>
     one.id === removed ? { ...one, departure: 'leaving' } : one,
@@ -82,8 +90,9 @@ export function substitutesFor(removed: NodeId, facts: ClusterFacts): readonly N
 }
 
 /**
- * Returns the next voters on the way to a target without the leader. A leader that demotes itself leaves the cluster without one
- * for an election timeout (thesis §4.2.2). It therefore keeps its vote and transfers leadership, and its successor demotes it.
+ * Returns the next voters on the way to a target without the leader. A leader that demotes itself leaves the
+ * cluster without one for an election timeout (thesis §4.2.2). It therefore keeps its vote and transfers
+ * leadership, and its successor demotes it.
  */
 function stepWithoutLeader(
   { leader, members, voterCount }: ClusterFacts,
@@ -91,11 +100,15 @@ function stepWithoutLeader(
 ): readonly NodeId[] {
   const isLeaving = members.some(({ id, departure }) => id === leader && departure === 'leaving')
   if (isLeaving || target.length >= voterCount) return [...idsOf(target), leader]
-  // Below `voterCount`, the successor would keep the additional voter. Leadership thus moves first, if any voter can take it.
+  // Below `voterCount`, the successor would keep the additional voter. Leadership thus moves first, if any
+  // voter can take it.
   return idsOf(target.some(canLead) ? members.filter(({ isVoter }) => isVoter) : target)
 }
 
-/** Returns the voters that the cluster should have. Unless they are the present ones, they can commit a change. */
+/**
+ * Returns the voters that the cluster should have. Unless they are the present ones, they can commit a
+ * change.
+ */
 function chooseVoters(facts: ClusterFacts): readonly MemberFacts[] {
   const { leader, members } = facts
   const voters = members.filter(({ isVoter }) => isVoter)
@@ -106,16 +119,20 @@ function chooseVoters(facts: ClusterFacts): readonly MemberFacts[] {
   if (staying.length === voters.length) return voters
   const withoutAbsent = select(facts, (member) => !works(member))
   if (hasQuorum(withoutAbsent)) return withoutAbsent
-  // Suppose that one of three voters is down and another leaves. The two that remain would have no quorum, so the one
-  // that is down must give up its vote as well.
+  // Suppose that one of three voters is down and another leaves. The two that remain would have no quorum, so
+  // the one that is down must give up its vote as well.
   const working = withoutAbsent.filter(works)
   if (working.length > 0)
     return [...working, ...withoutAbsent.filter((one) => !works(one)).slice(0, working.length - 1)]
-  // Every member is departing or down. Unless a quorum is going to return, the leader keeps the data for a successor.
+  // Every member is departing or down. Unless a quorum is going to return, the leader keeps the data for a
+  // successor.
   return staying.length >= majoritySize(voters.length) ? voters : voters.filter(({ id }) => id === leader)
 }
 
-/** Returns the best voters among the members that are not leaving. `isReplaceable` selects the voters that should go. */
+/**
+ * Returns the best voters among the members that are not leaving. `isReplaceable` selects the voters that
+ * should go.
+ */
 function select(
   { voterCount, members }: ClusterFacts,
   isReplaceable: (voter: MemberFacts) => boolean,
@@ -126,8 +143,9 @@ function select(
   const absent = staying.filter((voter) => !works(voter) && !isReplaceable(voter))
   const learners = members.filter((member) => !member.isVoter && member.mayVote && works(member))
 
-  // A second or fourth voter adds no fault tolerance, and a second one makes the cluster depend on both. An even
-  // `voterCount` is reached only with members that work, or the learner could not replace a voter that stays down.
+  // A second or fourth voter adds no fault tolerance, and a second one makes the cluster depend on both. An
+  // even `voterCount` is reached only with members that work, or the learner could not replace a voter that
+  // stays down.
   const usable = working.length + absent.length + learners.length
   const grown = usable % 2 === 1 || usable - absent.length >= voterCount ? usable : usable - 1
   const present = Math.min(voters.length, staying.length + learners.length)
@@ -153,11 +171,12 @@ function select(
 }
 
 /**
- * Returns the members that must not become `ready` yet, because a vote is going to move if nothing else changes.
+ * Returns the members that must not become `ready` yet, because a vote is going to move if nothing else
+ * changes.
  *
- * A rolling replacement stops the next machine as soon as the previous replacement is ready. If the vote of the first machine
- * had not moved by then, two of three voters would be gone. If that vote is due to a member that is ready already, the new
- * members wait in its place.
+ * A rolling replacement stops the next machine as soon as the previous replacement is ready. If the vote of
+ * the first machine had not moved by then, two of three voters would be gone. If that vote is due to a member
+ * that is ready already, the new members wait in its place.
  */
 function awaitedMembers(facts: ClusterFacts): readonly NodeId[] {
   const members = facts.members.map((member): MemberFacts => {

@@ -1,6 +1,6 @@
 /**
- * Asks the peers of a named node to describe their cluster: at the start, and again while something is wrong. This finds what
- * hellos cannot, because those need the right id at the right address.
+ * Asks the peers of a named node to describe their cluster: at the start, and again while something is wrong.
+ * This finds what hellos cannot, because those need the right id at the right address.
  */
 
 import { splitAdvice, wrongAddressAdvice } from '../../common/errors.ts'
@@ -57,7 +57,8 @@ function addressesToAsk(
   isFirst: boolean,
 ): readonly string[] {
   const isLeaderless = liveness.activeLeader === null
-  // The member that bootstrapped a cluster alone has no seeds, and can rejoin only through the members that it knows.
+  // The member that bootstrapped a cluster alone has no seeds, and can rejoin only through the members that
+  // it knows.
   const watched = core.leader === config.id || isLeaderless ? membersOf(applier.membership) : []
   const missing = watched.filter(({ id }) => id !== config.id && (isLeaderless || !liveness.isActive(id)))
   const isAlone = watched.length === 1
@@ -70,7 +71,10 @@ function addressesToAsk(
   return [...seeds, ...missing.flatMap(({ address }) => address ?? [])]
 }
 
-/** Makes an initial member join if a cluster exists already, and otherwise reports why it cannot bootstrap one. */
+/**
+ * Makes an initial member join if a cluster exists already, and otherwise reports why it cannot bootstrap
+ * one.
+ */
 function checkBootstrap(
   { config, tasks, identity, formation }: MemberParts,
   { responses, nonMembers, problems }: Discovery,
@@ -84,7 +88,8 @@ function checkBootstrap(
     const peer = initialMembers.find(({ address }) => address === advertised)?.id
     if (peer !== undefined && theirs !== null) formation.compareMembers(peer, theirs)
   }
-  // No hello reports this if the other initial members have been replaced, or have never been part of that cluster.
+  // No hello reports this if the other initial members have been replaced, or have never been part of that
+  // cluster.
   const running = responses.find((response) => !isExpected(config, initialMembers, response))
   const awaited = formation.awaitedMembers()
   if (running !== undefined)
@@ -112,12 +117,15 @@ function locateMembers(
       )
       continue
     }
-    // A member that responds at its recorded address has not moved, so any other process with its id is a copy.
+    // A member that responds at its recorded address has not moved, so any other process with its id is a
+    // copy.
     if (!unmoved.includes(response) && unmoved.some((one) => one.id === id)) continue
     if (liveness.activeLeader === null) {
-      // If a quorum has moved at once, the replicated addresses are obsolete and cannot be updated without the new ones.
+      // If a quorum has moved at once, the replicated addresses are obsolete and cannot be updated without
+      // the new ones.
       peers.introduce(members.filter((member) => member.id === id))
-      // If this node has moved, the leader cannot reach it until it makes contact, and may be a member that it does not know.
+      // If this node has moved, the leader cannot reach it until it makes contact, and may be a member that
+      // it does not know.
       if (leader === null) continue
       if (!responses.some((one) => one.id === leader))
         peers.introduce(members.filter((member) => member.id === leader))
@@ -128,7 +136,8 @@ function locateMembers(
 
   if (liveness.activeLeader !== config.id) return
   for (const member of membersOf(applier.membership).filter(({ id }) => !liveness.isActive(id))) {
-    // A new member that has moved before it received the log knows no other member, and its seeds may be obsolete.
+    // A new member that has moved before it received the log knows no other member, and its seeds may be
+    // obsolete.
     const address = nonMembers.find(({ joinedAs }) => joinedAs === member.id)?.advertised
     if (typeof address === 'string') peers.introduce([{ ...member, address }])
   }

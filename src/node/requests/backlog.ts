@@ -1,4 +1,6 @@
-/** Estimates the time that this node needs to apply its log, and slows down the peers that would add to it. */
+/**
+ * Estimates the time that this node needs to apply its log, and slows down the peers that would add to it.
+ */
 
 import { overloadedError } from '../../common/errors.ts'
 import type { MsgApp } from '../../core/messages.ts'
@@ -24,9 +26,15 @@ interface Parts {
   >
 }
 
-/** A follower with a backlog applies this many commands for each one that it accepts, so that the backlog shrinks. */
+/**
+ * A follower with a backlog applies this many commands for each one that it accepts, so that the backlog
+ * shrinks.
+ */
 const drainRatio = 1.1
-/** A follower may take over as leader with this multiple of `maxBacklogMs` to apply. Proposals then wait for that long. */
+/**
+ * A follower may take over as leader with this multiple of `maxBacklogMs` to apply. Proposals then wait for
+ * that long.
+ */
 const maxTakeoverBacklog = 4
 
 export class Backlog {
@@ -53,7 +61,8 @@ export class Backlog {
 
   /** The time that a command has recently taken to apply. */
   get msPerCommand(): number {
-    // A fast leader commits thousands of entries during one asynchronous batch, so that batch counts before it ends.
+    // A fast leader commits thousands of entries during one asynchronous batch, so that batch counts before
+    // it ends.
     return Math.max(this.#msPerCommand ?? 0, this.#parts.applier.msPerCommandInProgress)
   }
 
@@ -62,13 +71,19 @@ export class Backlog {
     return this.#unapplied * this.msPerCommand
   }
 
-  /** Whether this node knows that `index` is committed, and has so little left to apply that it could take over as leader. */
+  /**
+   * Whether this node knows that `index` is committed, and has so little left to apply that it could take
+   * over as leader.
+   */
   allowsTakeover(index: LogIndex): boolean {
     const maxMs = maxTakeoverBacklog * this.#options.limits.maxBacklogMs
     return this.isMeasured && this.#commitIndex >= index && this.durationMs <= maxMs
   }
 
-  /** Accepts a larger backlog for a while. A transfer is abandoned unless its target gets the whole log in an election timeout. */
+  /**
+   * Accepts a larger backlog for a while. A transfer is abandoned unless its target gets the whole log in an
+   * election timeout.
+   */
   expectTakeover(): void {
     const { clock, electionTimeoutMs } = this.#options
     this.#takeoverUntil = clock.now() + electionTimeoutMs
@@ -84,11 +99,13 @@ export class Backlog {
   }
 
   /**
-   * Returns the message with the entries that a follower takes now, or `null` to drop it. The leader resends the rest.
+   * Returns the message with the entries that a follower takes now, or `null` to drop it. The leader resends
+   * the rest.
    *
-   * If a majority applied more slowly than the leader commits, its backlog would grow for as long as the load lasts, and
-   * so would the delay of its reads and of the next failover. A follower with a backlog therefore accepts uncommitted
-   * entries only as fast as it applies. A slow minority does not delay the cluster, because the others commit without it.
+   * If a majority applied more slowly than the leader commits, its backlog would grow for as long as the load
+   * lasts, and so would the delay of its reads and of the next failover. A follower with a backlog therefore
+   * accepts uncommitted entries only as fast as it applies. A slow minority does not delay the cluster,
+   * because the others commit without it.
    */
   admit(message: MsgApp): MsgApp | null {
     const { entries, commit } = message
@@ -125,13 +142,15 @@ export class Backlog {
   }
 
   /**
-   * A follower measures the delay until it applies its own proposals, which does not include the leader's backlog.
+   * A follower measures the delay until it applies its own proposals, which does not include the leader's
+   * backlog.
    * @throws RefusedError if this leader is too far behind to append a follower's proposals
    */
   assertCanAppend(commands: number, isHighPriority: boolean): void {
     const { maxBacklogMs, maxBacklogCommands } = this.#options.limits
     const unapplied = this.#unapplied
-    // The leader's own proposals alone keep the backlog near `maxBacklogMs`, and those of followers near twice that.
+    // The leader's own proposals alone keep the backlog near `maxBacklogMs`, and those of followers near
+    // twice that.
     const maxMs = (isHighPriority ? 4 : 2) * maxBacklogMs
     const fits = unapplied < maxBacklogCommands && (unapplied + commands) * this.msPerCommand <= maxMs
     if (unapplied === 0 || fits) return

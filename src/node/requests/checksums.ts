@@ -1,6 +1,6 @@
 /**
- * Detects replicas that have diverged. The leader appends a request, each node computes its checksum when it applies that
- * entry and appends the result, and each node compares those results with its own.
+ * Detects replicas that have diverged. The leader appends a request, each node computes its checksum when it
+ * applies that entry and appends the result, and each node compares those results with its own.
  */
 
 import { promiseTry } from '../../common/async.ts'
@@ -68,7 +68,8 @@ export class Checksums {
     for (const report of checksumReports) this.#compare(report)
     if (needsChecksum) this.#checkedRevision = applier.revision
     if (!needsChecksum || applier.index <= this.#startIndex || stateMachine.checksum === undefined) return
-    // A new member replays the requests from before it joined. It would report the divergence of the member that it replaces.
+    // A new member replays the requests from before it joined. It would report the divergence of the member
+    // that it replaces.
     if (!isMember(applier.membership.confState, id)) return
     this.#dueAt = clock.now() + checksumIntervalMs
     void tasks.spawn(this.#report(applier.index))
@@ -82,7 +83,8 @@ export class Checksums {
       this.#propose(this.#own)
     } catch (error) {
       log('warn', `could not compute the checksum: ${withoutFix(error)}`, { err: error })
-      // The same cause often makes snapshots fail. Taking one now reports that, whereas the next regular one may be days away.
+      // The same cause often makes snapshots fail. Taking one now reports that, whereas the next regular one
+      // may be days away.
       snapshots.request()
     }
     tasks.wake()

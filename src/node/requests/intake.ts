@@ -1,6 +1,6 @@
 /**
- * The leader's side of proposals. It takes batches from this node and from the followers. The commands of machines go to the
- * evaluator, which appends their effects, and everything else is appended as it is.
+ * The leader's side of proposals. It takes batches from this node and from the followers. The commands of
+ * machines go to the evaluator, which appends their effects, and everything else is appended as it is.
  */
 
 import { CommandRejectedError, RefusedError } from '../../common/errors.ts'
@@ -50,7 +50,8 @@ export class Intake {
   /** Prepares the leader of `term` for a batch of its own proposals. Returns false if they must wait. */
   prepareLocal(term: Term): boolean {
     const { writes, applier, timekeeper } = this.#parts
-    // Proposals that arrive during a write form the next batch. The time limit lets followers commit if the disk stalls.
+    // Proposals that arrive during a write form the next batch. The time limit lets followers commit if the
+    // disk stalls.
     const isWriting = (writes.age ?? Infinity) < this.#options.tickMs
     if (isWriting || applier.term < term || !applier.isInitialized) return false
     timekeeper.prepare(term)
@@ -103,7 +104,10 @@ export class Intake {
     return core.request((raw) => this.#append(raw, entries, term))
   }
 
-  /** Appends an internal operation ahead of all waiting batches. Returns its index, or `null` if it is refused. */
+  /**
+   * Appends an internal operation ahead of all waiting batches. Returns its index, or `null` if it is
+   * refused.
+   */
   appendNow(entry: Uint8Array): LogIndex | null {
     const { core, appender } = this.#parts
     try {
@@ -114,7 +118,9 @@ export class Intake {
     }
   }
 
-  /** The follower has decoded the commands with its own codec, but during an upgrade the leader's may differ. */
+  /**
+   * The follower has decoded the commands with its own codec, but during an upgrade the leader's may differ.
+   */
   #findUndecodable(envelopes: readonly Envelope[]): CommandRefusal[] {
     const { applier } = this.#parts
     const refusals: CommandRefusal[] = []

@@ -13,9 +13,14 @@ import type { Applier } from '../state/applier.ts'
 
 /** The argument of a {@link RaftNode.whileLeader} task. */
 export interface Leadership {
-  /** Aborted when the node steps down, starts to transfer leadership, is split, stops or fails, or the task throws or is cancelled. */
+  /**
+   * Aborted when the node steps down, starts to transfer leadership, is split, stops or fails, or the task
+   * throws or is cancelled.
+   */
   readonly signal: AbortSignal
-  /** The fencing token. No other node ever leads this term, and every later leader has a higher one (§5.2). */
+  /**
+   * The fencing token. No other node ever leads this term, and every later leader has a higher one (§5.2).
+   */
   readonly term: Term
 }
 
@@ -25,8 +30,8 @@ export type LeaderTask = (leadership: Leadership) => unknown
 interface Registration {
   readonly task: LeaderTask
   /**
-   * Whether the task is the library's own, which fires timers and runs migrations. It continues during a split
-   * and while a stopping leader waits for the application, or no lease would expire in that time.
+   * Whether the task is the library's own, which fires timers and runs migrations. It continues during a
+   * split and while a stopping leader waits for the application, or no lease would expire in that time.
    */
   readonly isInternal: boolean
   /** The latest run, until it is aborted. */
@@ -97,8 +102,9 @@ export class LeaderTasks {
   /**
    * Returns the term if this node leads it and is not giving it up, or else `null`.
    *
-   * The node must also have applied an entry of that term (§8). Until then it may lack commands that the previous leader
-   * has committed, and a task that reads the state could repeat work that is already recorded as done.
+   * The node must also have applied an entry of that term (§8). Until then it may lack commands that the
+   * previous leader has committed, and a task that reads the state could repeat work that is already recorded
+   * as done.
    */
   #establishedTerm(): Term | null {
     const { lifecycle, core, applier } = this.#parts

@@ -5,8 +5,8 @@ import { type Link, LinkedList } from '../../common/linked-list.ts'
 /**
  * - `internal`: an operation of the node itself, which precedes all others.
  * - `high`: a command with `priority: 'high'`, which precedes the other commands.
- * - `patient`: the timeout is longer than the node's default. These take turns with the `normal` ones, which would otherwise
- *   be refused for as long as a large import is waiting.
+ * - `patient`: the timeout is longer than the node's default. These take turns with the `normal` ones, which
+ *   would otherwise be refused for as long as a large import is waiting.
  */
 export type Lane = 'internal' | 'high' | 'normal' | 'patient'
 
@@ -53,7 +53,10 @@ export class ProposalQueue<Item extends Queued> {
     if (item.lane !== 'high') this.#lastLane = item.lane
   }
 
-  /** Visits the items in order until `visitor` returns false, which in the `high` lane ends only that lane. It may delete them. */
+  /**
+   * Visits the items in order until `visitor` returns false, which in the `high` lane ends only that lane. It
+   * may delete them.
+   */
   visit(visitor: (item: Item) => boolean): void {
     const { internal, high, normal, patient } = this.#items
     for (const item of internal) if (!visitor(item)) return

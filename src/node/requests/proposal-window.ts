@@ -1,4 +1,7 @@
-/** Counts this node's submitted proposals until they are applied, and decides how much the next batch may add (docs/internals/overload.md). */
+/**
+ * Counts this node's submitted proposals until they are applied, and decides how much the next batch may add
+ * (docs/internals/overload.md).
+ */
 
 import type { Config } from '../runtime/config.ts'
 import type { Backlog } from './backlog.ts'
@@ -19,7 +22,10 @@ type Cost = Pick<Backlog, 'isMeasured' | 'msPerCommand'>
 const initialWindow = 16
 
 export class ProposalWindow {
-  /** The time for which the leader has recently run each of this node's commands before it appended their effects. */
+  /**
+   * The time for which the leader has recently run each of this node's commands before it appended their
+   * effects.
+   */
   evaluationMs = 0
   readonly #options: Options
   readonly #cost: Cost
@@ -43,18 +49,23 @@ export class ProposalWindow {
     return Math.max(0, this.work - this.#appliedWork)
   }
 
-  /** Returns the most that the next batch may contain. Its `priorityWork` applies even if there is no room for other work. */
+  /**
+   * Returns the most that the next batch may contain. Its `priorityWork` applies even if there is no room for
+   * other work.
+   */
   room(): Amount {
     const { limits } = this.#options
     const minimum = this.#minimum()
     const size = Math.max(minimum, this.#window.size())
-    // Two round trips of work keep the state machine busy. More would only delay reads, and cannot be withdrawn if `apply`
-    // becomes slower. This limit also reacts to that long before the submissions that show it are complete.
+    // Two round trips of work keep the state machine busy. More would only delay reads, and cannot be
+    // withdrawn if `apply` becomes slower. This limit also reacts to that long before the submissions that
+    // show it are complete.
     const busyMs = Math.min(2 * Math.max(localLatencyMs, this.#window.roundTripMs), limits.maxBacklogMs)
     const maxCommands = Math.max(minimum, busyMs / this.#msPerCommand)
     return {
       commands: maxCommands - this.#commands,
-      // With the whole window in one batch, the state machine would be idle while the next batch is replicated.
+      // With the whole window in one batch, the state machine would be idle while the next batch is
+      // replicated.
       work: Math.min(size - this.work, Math.max(minimum, size / 2)),
       // High priority gets only half a window, so it can neither flood the log nor starve the rest.
       priorityWork: Math.min(size, maxCommands) / 2 - this.#priorityWork,
@@ -83,10 +94,12 @@ export class ProposalWindow {
   }
 
   /**
-   * Records the time until a submission was committed, its work, and the work in the window once it had joined.
+   * Records the time until a submission was committed, its work, and the work in the window once it had
+   * joined.
    *
-   * Under load, the time includes queueing, so only the lowest one counts. That of a small submission in an empty window
-   * replaces the earlier ones. Otherwise the window would stay too small after a disk or a link has become slower.
+   * Under load, the time includes queueing, so only the lowest one counts. That of a small submission in an
+   * empty window replaces the earlier ones. Otherwise the window would stay too small after a disk or a link
+   * has become slower.
    */
   recordRoundTrip(work: number, used: number, latencyMs: number): void {
     const isUnloaded = work === used && work <= this.#options.limits.minWindow
@@ -108,8 +121,8 @@ export class ProposalWindow {
   }
 
   /**
-   * Returns the work that may be submitted however long it takes. A delay that this node has not caused, such as a slow
-   * fsync or the load of other members, would otherwise reduce it to one command per round trip.
+   * Returns the work that may be submitted however long it takes. A delay that this node has not caused, such
+   * as a slow fsync or the load of other members, would otherwise reduce it to one command per round trip.
    */
   #minimum(): number {
     const { limits } = this.#options

@@ -28,12 +28,14 @@ export class Refusals {
   }
 
   /**
-   * Returns a promise that rejects a few milliseconds later, with the error of the first request refused by then.
+   * Returns a promise that rejects a few milliseconds later, with the error of the first request refused by
+   * then.
    *
-   * A caller that retries an immediate rejection in a loop runs in microtasks only. No timer or socket would be served, so
-   * the overload would never end and the node would lose its leadership. The delay grows with the number of requests
-   * refused at its start, so that thousands of such callers still leave most of the time to the others. Later ones are not
-   * retries. If they counted, a high rate of them would always cause the longest delay, and keep their callers in memory.
+   * A caller that retries an immediate rejection in a loop runs in microtasks only. No timer or socket would
+   * be served, so the overload would never end and the node would lose its leadership. The delay grows with
+   * the number of requests refused at its start, so that thousands of such callers still leave most of the
+   * time to the others. Later ones are not retries. If they counted, a high rate of them would always cause
+   * the longest delay, and keep their callers in memory.
    */
   reject(refusal: RefusedError): Promise<never> {
     const { clock, tickMs, limits } = this.#options

@@ -1,15 +1,22 @@
-/** Limits the work in progress to the amount that completes within a target delay, like a delay-based congestion window. */
+/**
+ * Limits the work in progress to the amount that completes within a target delay, like a delay-based
+ * congestion window.
+ */
 
 import type { Config } from '../runtime/config.ts'
 
 /** The work in progress is at most this multiple of an amount that has recently completed in time. */
 const maxGrowth = 4
 /**
- * Replaces `maxGrowth` once the target has been exceeded, like TCP's congestion avoidance. A slow follower accepts a batch at
- * once whenever it has caught up. After a few such rounds, fast growth would hand it many times the target again.
+ * Replaces `maxGrowth` once the target has been exceeded, like TCP's congestion avoidance. A slow follower
+ * accepts a batch at once whenever it has caught up. After a few such rounds, fast growth would hand it many
+ * times the target again.
  */
 const congestedGrowth = 1.5
-/** The limits of a window apply per this much of the lowest latency, so that a long round trip does not limit the throughput. */
+/**
+ * The limits of a window apply per this much of the lowest latency, so that a long round trip does not limit
+ * the throughput.
+ */
 export const localLatencyMs = 20
 
 export class Window {
@@ -28,7 +35,9 @@ export class Window {
     this.#targetMs = targetMs
   }
 
-  /** The work that may be in progress. It is 0 without a recent measurement, so the caller must add a minimum. */
+  /**
+   * The work that may be in progress. It is 0 without a recent measurement, so the caller must add a minimum.
+   */
   size(): number {
     if (this.used === 0 && this.#options.clock.now() - this.#measuredAt > this.#targetMs) this.reset()
     return this.#size
@@ -37,9 +46,9 @@ export class Window {
   /**
    * Records that some work took `latencyMs`, and that `used` was in progress when it started.
    *
-   * The cost of work is known only afterwards. If the window grew to a second of cheap commands and the next ones were a
-   * thousand times slower, the log would hold many minutes of work that cannot be withdrawn. The window therefore grows
-   * only as far as it is used, and has a maximum.
+   * The cost of work is known only afterwards. If the window grew to a second of cheap commands and the next
+   * ones were a thousand times slower, the log would hold many minutes of work that cannot be withdrawn. The
+   * window therefore grows only as far as it is used, and has a maximum.
    */
   record(used: number, latencyMs: number): void {
     const { clock, limits } = this.#options
@@ -48,7 +57,8 @@ export class Window {
     const ratio = this.#targetMs / latencyMs
     if (ratio < 1) this.#growth = congestedGrowth
     this.#size = Math.min(
-      // The latency may show the effect of a larger window only one round later, so growing by the full ratio oscillates.
+      // The latency may show the effect of a larger window only one round later, so growing by the full ratio
+      // oscillates.
       used * Math.min(ratio, Math.sqrt(ratio)),
       this.#growth * Math.max(used, this.used),
       limits.maxWindow * Math.max(1, this.roundTripMs / localLatencyMs),

@@ -55,7 +55,10 @@ export class CoreHandle {
     return this.#view.term
   }
 
-  /** For the ticker, which runs just before a pass or keeps the timer running, so that no pass is scheduled here. */
+  /**
+   * For the ticker, which runs just before a pass or keeps the timer running, so that no pass is scheduled
+   * here.
+   */
   get timing(): CoreTiming {
     return this.#active()
   }
@@ -77,7 +80,10 @@ export class CoreHandle {
     this.#fixedStatus = null
   }
 
-  /** Called by the driver for each Ready that changes the role or the leader. Returns the leader that this node reports. */
+  /**
+   * Called by the driver for each Ready that changes the role or the leader. Returns the leader that this
+   * node reports.
+   */
   setLeader(leader: NodeId | null): NodeId | null {
     this.#view = this.status()
     this.#leader = this.#fixedStatus === null ? leader : null

@@ -1,4 +1,7 @@
-/** Schedules the passes and the timer of a node, and limits the time that the state machine gets in a turn of the event loop. */
+/**
+ * Schedules the passes and the timer of a node, and limits the time that the state machine gets in a turn of
+ * the event loop.
+ */
 
 import { detached } from '../../common/async-context.ts'
 import { ticksPerHeartbeat, timeSliceMs } from '../../common/clock.ts'
@@ -34,8 +37,9 @@ export class Loop {
   }
 
   /**
-   * Whether time is left for commands and queries in this turn of the event loop. A pass also follows each completed write
-   * and batch. Without a common budget, a chain of those passes would keep timers and I/O from running.
+   * Whether time is left for commands and queries in this turn of the event loop. A pass also follows each
+   * completed write and batch. Without a common budget, a chain of those passes would keep timers and I/O
+   * from running.
    */
   get hasBudget(): boolean {
     return this.#budgetMs > 0
@@ -55,7 +59,10 @@ export class Loop {
     this.#onTimer = onTimer
   }
 
-  /** Schedules a pass after the other input of this turn of the event loop, so that it is all handled together. */
+  /**
+   * Schedules a pass after the other input of this turn of the event loop, so that it is all handled
+   * together.
+   */
   wake(): void {
     if (this.#isPassScheduled || !this.#lifecycle.handlesInput) return
     this.#isPassScheduled = true

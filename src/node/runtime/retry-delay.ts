@@ -20,7 +20,10 @@ export class RetryDelay {
     this.#latestMs = ms
   }
 
-  /** Returns a heartbeat interval more than a response usually takes, doubled for each retry, and at most an election timeout. */
+  /**
+   * Returns a heartbeat interval more than a response usually takes, doubled for each retry, and at most an
+   * election timeout.
+   */
   after(retries: number): number {
     const { heartbeatIntervalMs, electionTimeoutMs } = this.#options
     return Math.min((heartbeatIntervalMs + this.#usualMs) * 2 ** retries, electionTimeoutMs)

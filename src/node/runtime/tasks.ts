@@ -10,7 +10,10 @@ import type { Loop } from './loop.ts'
 type Options = Config<'clock' | 'electionTimeoutMs' | 'limits'>
 type ToError = (cancellation: Cancellation) => Error
 
-/** Only `waitUpTo` sets a timer of its own. The driver calls `evaluate` after each pass, and `expire` when its timer fires. */
+/**
+ * Only `waitUpTo` sets a timer of its own. The driver calls `evaluate` after each pass, and `expire` when its
+ * timer fires.
+ */
 export class Tasks {
   /** The requests that callers are waiting for. A graceful stop gives them time to complete. */
   readonly requests: Waiters = new Waiters()
@@ -68,7 +71,10 @@ export class Tasks {
     return this.context(timeoutMs, this.#lifecycle.stopping)
   }
 
-  /** Tracks work that uses the storage or the state machine, so that neither is closed under it. A rejection is fatal. */
+  /**
+   * Tracks work that uses the storage or the state machine, so that neither is closed under it. A rejection
+   * is fatal.
+   */
   spawn(work: Promise<unknown>): Promise<unknown> {
     const task = work
       .catch((error: unknown) => this.#lifecycle.fail(error))
@@ -94,7 +100,10 @@ export class Tasks {
     return this.#conditions.when(condition)
   }
 
-  /** Like {@link Tasks.when}, but resolves after `ms` milliseconds at the latest, without waiting for the next tick. */
+  /**
+   * Like {@link Tasks.when}, but resolves after `ms` milliseconds at the latest, without waiting for the next
+   * tick.
+   */
   async waitUpTo(ms: number, condition: () => boolean): Promise<void> {
     const { clock } = this.#options
     const deadline = clock.now() + ms
@@ -117,7 +126,10 @@ export class Tasks {
     return hasRun
   }
 
-  /** Like {@link Tasks.when}, but rejects with `toError(cancellation)` if the request is cancelled or the node stops. */
+  /**
+   * Like {@link Tasks.when}, but rejects with `toError(cancellation)` if the request is cancelled or the node
+   * stops.
+   */
   until(condition: () => boolean, context: RequestContext, toError: ToError): Promise<void> {
     let isSettled = false
     const met = this.when(() => isSettled || condition())
@@ -136,7 +148,10 @@ export class Tasks {
     return this.#timeouts.race(this.context(timeoutMs), promise, toError)
   }
 
-  /** Calls `watcher` after each pass until it returns true. Unlike a condition, it does not make the timer fire at every tick. */
+  /**
+   * Calls `watcher` after each pass until it returns true. Unlike a condition, it does not make the timer
+   * fire at every tick.
+   */
   watch(watcher: () => boolean): void {
     this.#watchers.push(watcher)
   }
@@ -146,7 +161,10 @@ export class Tasks {
     this.#conditions.evaluate()
   }
 
-  /** Cancels the work whose deadline has passed. `explain` returns a known cause of delays, to include in the errors. */
+  /**
+   * Cancels the work whose deadline has passed. `explain` returns a known cause of delays, to include in the
+   * errors.
+   */
   expire(explain: () => string | null): void {
     if (!this.#isExpiring) this.#expireRequests(explain)
     this.#timeouts.expire(this.#options.clock.now())

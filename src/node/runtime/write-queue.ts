@@ -1,4 +1,6 @@
-/** The storage writes in flight, and the order in which they are acknowledged to the core (thesis §10.2.1). */
+/**
+ * The storage writes in flight, and the order in which they are acknowledged to the core (thesis §10.2.1).
+ */
 
 import { payloadsSize } from '../../core/entry-size.ts'
 import { invariant } from '../../core/errors.ts'
@@ -67,14 +69,18 @@ export class WriteQueue {
   }
 
   /**
-   * The durable snapshot that blocks all further acknowledgments until {@link WriteQueue.restored} is called. Once the core
-   * learns that the snapshot is stored, it hands out the entries that follow it, which would be applied to the old state.
+   * The durable snapshot that blocks all further acknowledgments until {@link WriteQueue.restored} is called.
+   * Once the core learns that the snapshot is stored, it hands out the entries that follow it, which would be
+   * applied to the old state.
    */
   get snapshotToRestore(): Snapshot | null {
     return this.#durable[0]?.snapshot ?? null
   }
 
-  /** Writes to the storage. Resolves with the votes and acknowledgments that may be sent now that it is durable (figure 2). */
+  /**
+   * Writes to the storage. Resolves with the votes and acknowledgments that may be sent now that it is
+   * durable (figure 2).
+   */
   async write(write: MsgStorageAppend): Promise<readonly PeerMessage[]> {
     const { id, clock, storage } = this.#options
     const { snapshot, entries, hardState, responses } = write
@@ -97,8 +103,8 @@ export class WriteQueue {
 
     const startTime = this.#startTimes.shift() as number
     if (write.mustSync) this.latency.record(clock.now() - startTime)
-    // A process that no peer accepts keeps campaigning. If those writes counted, a clone would seem to get newer data with
-    // each attempt, and would finally outrank an idle original (`incarnations.ts`).
+    // A process that no peer accepts keeps campaigning. If those writes counted, a clone would seem to get
+    // newer data with each attempt, and would finally outrank an idle original (`incarnations.ts`).
     const hasNoData =
       snapshot === null && entries.length === 0 && (hardState === null || hardState.vote === id)
     if (write.mustSync && !hasNoData) this.#dataWrites++
@@ -114,7 +120,9 @@ export class WriteQueue {
     return remote
   }
 
-  /** Returns the responses of the next durable write, or `null` if there is none or it waits for a restore. */
+  /**
+   * Returns the responses of the next durable write, or `null` if there is none or it waits for a restore.
+   */
   takeResponses(): readonly Message[] | null {
     return this.snapshotToRestore === null ? (this.#durable.shift()?.responses ?? null) : null
   }

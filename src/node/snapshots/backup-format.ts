@@ -4,8 +4,8 @@
  *     backup = "QRTB" version:u8 frame* end
  *     frame  = length:u32 payload crc:u32
  *
- * The first payload is a {@link BackupInfo} in JSON, the others are the snapshot data, and `end` is a frame without a
- * payload. Each CRC-32 covers all payloads so far. Integers are big-endian.
+ * The first payload is a {@link BackupInfo} in JSON, the others are the snapshot data, and `end` is a frame
+ * without a payload. Each CRC-32 covers all payloads so far. Integers are big-endian.
  */
 
 import { decodeText, encodeText } from '../../codec/bytes.ts'
@@ -24,9 +24,13 @@ export interface BackupInfo {
   /** The position of the last entry that the backup includes. */
   readonly index: LogIndex
   readonly term: Term
-  /** The version of the application that the data has. Only code that supports it can start from the backup. */
+  /**
+   * The version of the application that the data has. Only code that supports it can start from the backup.
+   */
   readonly version: number
-  /** The format level that was in effect. Only a version of quorate that supports it can restore the backup. */
+  /**
+   * The format level that was in effect. Only a version of quorate that supports it can restore the backup.
+   */
   readonly formatLevel: number
   /** The size of the state in bytes. */
   readonly bytes: number

@@ -120,8 +120,9 @@ export class CommandExecutor {
   }
 
   /**
-   * Returns the versions of a cached result that the caller of a retry understands. This member has checked that its own release
-   * suits the caller, but a later release may have used the same key. A session has one caller, which the leader has checked.
+   * Returns the versions of a cached result that the caller of a retry understands. This member has checked
+   * that its own release suits the caller, but a later release may have used the same key. A session has one
+   * caller, which the leader has checked.
    */
   #readableVersions({ caller, idempotencyKey }: CommandOperation): VersionRange | undefined {
     if (caller === undefined) return undefined
@@ -131,7 +132,8 @@ export class CommandExecutor {
 
   /** Makes the effect of a new command the head, and returns true, unless it has none or it is stale. */
   #advanceHead({ state, operation: { evaluation } }: Execution, context: ApplyContext): boolean {
-    // The leader has taken the command for a retry, but the first attempt was skipped or has been evicted since.
+    // The leader has taken the command for a retry, but the first attempt was skipped or has been evicted
+    // since.
     if (evaluation === undefined) return false
     if (!isCurrent(evaluation, state.head, context)) {
       this.#skippedEffects++
@@ -141,7 +143,9 @@ export class CommandExecutor {
     return true
   }
 
-  /** This is a separate method because its closures would cost an allocation for each synchronous command too. */
+  /**
+   * This is a separate method because its closures would cost an allocation for each synchronous command too.
+   */
   #await(execution: Execution, value: PromiseLike<unknown>): Promise<void> {
     return Promise.resolve(value).then(
       (resolved) => this.#returned(execution, resolved),
@@ -162,7 +166,8 @@ export class CommandExecutor {
   }
 
   #threw(execution: Execution, error: unknown): undefined {
-    // The failure is not cached, or a retry with the same key would still report it after the code has been corrected.
+    // The failure is not cached, or a retry with the same key would still report it after the code has been
+    // corrected.
     if (error instanceof HandlerError && this.#effects !== undefined) report(execution, error)
     else if (error instanceof CommandRejectedError)
       this.#complete(execution, encodeRejection(error as CommandRejectedError))
@@ -197,10 +202,12 @@ function report({ proposal, completions }: Execution, outcome: Completion['outco
 }
 
 /**
- * Returns the cached result of a command, `'new'` if it must be executed, or the reason for which it must not be.
+ * Returns the cached result of a command, `'new'` if it must be executed, or the reason for which it must not
+ * be.
  *
- * The session takes precedence over the key, because an evicted key looks like a new one. If the key decided, a client that
- * repeats a deposit after a lost response would make it twice, once other commands have evicted the key.
+ * The session takes precedence over the key, because an evicted key looks like a new one. If the key decided,
+ * a client that repeats a deposit after a lost response would make it twice, once other commands have evicted
+ * the key.
  */
 function deduplicate({ state, operation }: Execution): Uint8Array | 'new' | 'session-expired' | 'key-reused' {
   const { revision, elapsed, sessions, keys } = state

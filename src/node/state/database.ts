@@ -25,7 +25,8 @@ export class Database {
   }
 
   /**
-   * Returns the stored state if the log continues it, or `null` if the database is new or behind the start of the log.
+   * Returns the stored state if the log continues it, or `null` if the database is new or behind the start of
+   * the log.
    * @throws DatabaseMismatchError if the database belongs to another log or is ahead of this one
    */
   async load(log: LogReader): Promise<SystemState | null> {

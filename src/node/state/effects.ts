@@ -1,6 +1,7 @@
 /**
- * The contract of a state machine whose commands only the leader runs. The log stores the effect of each command, so a
- * replica never runs the application's code again (docs/internals/adr/0033-leader-evaluation.md).
+ * The contract of a state machine whose commands only the leader runs. The log stores the effect of each
+ * command, so a replica never runs the application's code again
+ * (docs/internals/adr/0033-leader-evaluation.md).
  */
 
 import type { Clock } from '../../common/clock.ts'
@@ -9,14 +10,18 @@ import type { VersionRange } from '../../common/version-range.ts'
 import type { Term } from '../../core/types.ts'
 import type { MachineMetrics } from '../api/metrics.ts'
 
-/** A state machine of this library that has effects. The prefix keeps the name apart from those of the application. */
+/**
+ * A state machine of this library that has effects. The prefix keeps the name apart from those of the
+ * application.
+ */
 export interface HasEffects {
   readonly 'quorate:effects': Effects
 }
 
 /**
- * The result of a command, or the reason, message and details of its rejection, as text of the default codec. Only the
- * proposer decodes it, so a value that cannot be decoded fails one call instead of stopping every replica.
+ * The result of a command, or the reason, message and details of its rejection, as text of the default codec.
+ * Only the proposer decodes it, so a value that cannot be decoded fails one call instead of stopping every
+ * replica.
  */
 export type ResultText = string | readonly [rejection: string]
 
@@ -27,7 +32,9 @@ export interface EffectResult {
 }
 
 export interface Effects {
-  /** Returns a copy of the applied state. It is used only while every effect that is applied has come from it. */
+  /**
+   * Returns a copy of the applied state. It is used only while every effect that is applied has come from it.
+   */
   draft(limits: EvaluationLimits): Draft
   /**
    * Applies an effect, and returns the result of its command.
@@ -45,13 +52,22 @@ export interface Effects {
   maxHistoryBytes(): number
 }
 
-/** With effects, migrations run after the activation of their version, which can be rolled back until one has completed. */
+/**
+ * With effects, migrations run after the activation of their version, which can be rolled back until one has
+ * completed.
+ */
 export interface Upgrade {
-  /** The earliest release that may start: the first version of the cluster, or that of the latest completed migration. */
+  /**
+   * The earliest release that may start: the first version of the cluster, or that of the latest completed
+   * migration.
+   */
   readonly requiredVersion: number
   /** Raises `requiredVersion`, unless it is higher already. */
   require(version: number): void
-  /** Returns the version in effect, or the one before a pending migration that the members have not confirmed in `term`. */
+  /**
+   * Returns the version in effect, or the one before a pending migration that the members have not confirmed
+   * in `term`.
+   */
   confirmedVersion(term: Term): number
   /**
    * Reports the required version of the cluster in which the member is starting.
@@ -63,7 +79,8 @@ export interface Upgrade {
 /** The leader's applied state, together with the effects that it has yet to apply. Queries never see it. */
 export interface Draft {
   /**
-   * Runs a command, applies its effect to the draft, and returns the effect. After an exception, the draft is unchanged.
+   * Runs a command, applies its effect to the draft, and returns the effect. After an exception, the draft is
+   * unchanged.
    * @throws RefusedError if this leader cannot run the command now
    * @throws HandlerError if the command has exceeded `maxCommandMs`, or its schema has thrown
    * @throws UsageError with `issues`, if a schema rejects an argument
@@ -78,7 +95,9 @@ export interface EvaluationLimits {
   readonly maxCommandMs: number
 }
 
-/** Identifies an effect. A process never repeats a counter, and no two processes lead the same term (§5.2). */
+/**
+ * Identifies an effect. A process never repeats a counter, and no two processes lead the same term (§5.2).
+ */
 export type EffectId = readonly [term: Term, counter: number]
 
 /** The head before the first effect. */
@@ -91,7 +110,9 @@ export interface Evaluation {
   /** The effect that preceded it in the draft. */
   readonly base: EffectId
   readonly context: ApplyContext
-  /** The CRC-32 of the command, which an idempotency key stores. The effect of a retry may have other bytes. */
+  /**
+   * The CRC-32 of the command, which an idempotency key stores. The effect of a retry may have other bytes.
+   */
   readonly checksum: number
 }
 
@@ -100,12 +121,12 @@ export function effectsOf(machine: object): Effects | undefined {
 }
 
 /**
- * Returns whether an effect was computed for its place in the log. If it follows the last applied effect, then by induction
- * its command has seen the applied state. Otherwise it is stale.
+ * Returns whether an effect was computed for its place in the log. If it follows the last applied effect,
+ * then by induction its command has seen the applied state. Otherwise it is stale.
  *
- * A correct leader can append a stale effect. Suppose that it evaluates a deposit in a client session, and then a withdrawal
- * that spends the deposit. An entry in flight evicts the session, so every replica skips the deposit. Without this check,
- * they would still apply the withdrawal.
+ * A correct leader can append a stale effect. Suppose that it evaluates a deposit in a client session, and
+ * then a withdrawal that spends the deposit. An entry in flight evicts the session, so every replica skips
+ * the deposit. Without this check, they would still apply the withdrawal.
  */
 export function isCurrent({ base, context }: Evaluation, head: EffectId, actual: ApplyContext): boolean {
   const followsHead = base[0] === head[0] && base[1] === head[1]

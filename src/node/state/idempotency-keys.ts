@@ -1,11 +1,12 @@
 /**
  * The replicated results of the commands that were proposed with an idempotency key.
  *
- * Keys are appended to blocks in their stored form, and each block is one record. A snapshot therefore encodes nothing, and
- * handles about a thousand records instead of 100,000.
+ * Keys are appended to blocks in their stored form, and each block is one record. A snapshot therefore
+ * encodes nothing, and handles about a thousand records instead of 100,000.
  *
- * The oldest block may begin with keys that have been evicted, and a node that loads it gets them back. That does not change
- * any outcome. The keys in force are always the newest ones that fit the limits, so the next lookup evicts them again.
+ * The oldest block may begin with keys that have been evicted, and a node that loads it gets them back. That
+ * does not change any outcome. The keys in force are always the newest ones that fit the limits, so the next
+ * lookup evicts them again.
  */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
@@ -17,7 +18,10 @@ import { type RecordChanges, recordsOfType, type StateRecord } from './records.t
 interface Block {
   /** The key of its record. */
   readonly name: string
-  /** For each key: the elapsed time, the key, the checksum of the command, and the result. It is only appended to. */
+  /**
+   * For each key: the elapsed time, the key, the checksum of the command, and the result. It is only appended
+   * to.
+   */
   readonly data: ByteWriter
   readonly keys: string[]
   /** The elapsed time of each key. */
@@ -50,8 +54,9 @@ export class IdempotencyKeys {
       block.data.raw(data)
       for (const reader = new ByteReader(data, RangeError); !reader.isAtEnd;) {
         const { key, elapsed } = readKey(reader)
-        // The key may have been evicted and used again. Evicting the earlier use once more would forget the later one on this
-        // node alone, which would then apply a retry that the others skip. The empty string is not a valid key.
+        // The key may have been evicted and used again. Evicting the earlier use once more would forget the
+        // later one on this node alone, which would then apply a retry that the others skip. The empty string
+        // is not a valid key.
         const earlier = this.#blockOfKey.get(key)
         if (earlier !== undefined) earlier.keys[earlier.keys.indexOf(key)] = ''
         this.#addKey(block, key, elapsed, reader.offset)
@@ -69,18 +74,25 @@ export class IdempotencyKeys {
     return this.#blockOfKey.size
   }
 
-  /** Returns the stored size of each key that is not evicted, oldest first. The simulator compares them with its model. */
+  /**
+   * Returns the stored size of each key that is not evicted, oldest first. The simulator compares them with
+   * its model.
+   */
   sizes(): number[] {
     return this.#blocks.flatMap((block) => block.keys.map((_, i) => sizeOf(block, i))).slice(this.#evicted)
   }
 
-  /** Returns whether the key is stored. Unlike a lookup, it evicts nothing, so one replica may call it by itself. */
+  /**
+   * Returns whether the key is stored. Unlike a lookup, it evicts nothing, so one replica may call it by
+   * itself.
+   */
   has(key: string): boolean {
     return this.#blockOfKey.has(key)
   }
 
   /**
-   * Returns the cached result, `'new'` if the command must be executed, or `'key-reused'` if the key had another command.
+   * Returns the cached result, `'new'` if the command must be executed, or `'key-reused'` if the key had
+   * another command.
    * @param command - the CRC-32 of the command
    */
   lookUp(key: string, command: number, elapsed: number): Uint8Array | 'new' | 'key-reused' {

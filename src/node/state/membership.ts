@@ -26,8 +26,8 @@ import {
 /** The argument of {@link RaftNode.changeMembership}. An existing member is given by its name or its id. */
 export type MembershipChange<Reference = NodeId | string> =
   /**
-   * Adds a node that was started with an `id`, by default as a voter. A voter joins as a learner and is promoted once it has
-   * caught up (thesis §4.2.1). A node that was started with a `name` adds itself.
+   * Adds a node that was started with an `id`, by default as a voter. A voter joins as a learner and is
+   * promoted once it has caught up (thesis §4.2.1). A node that was started with a `name` adds itself.
    */
   | {
       readonly add: NodeId
@@ -35,9 +35,15 @@ export type MembershipChange<Reference = NodeId | string> =
       /** The member's transport address. */
       readonly address?: string | undefined
     }
-  /** Promotes a learner to a voter once it has caught up, unless it is leaving. The autopilot allows no more voters than `voterCount`. */
+  /**
+   * Promotes a learner to a voter once it has caught up, unless it is leaving. The autopilot allows no more
+   * voters than `voterCount`.
+   */
   | { readonly promote: Reference }
-  /** Sets the number of voters that the autopilot keeps. It then promotes or demotes members in the background. */
+  /**
+   * Sets the number of voters that the autopilot keeps. It then promotes or demotes members in the
+   * background.
+   */
   | { readonly voterCount: number }
   /** Changes the address of a member, and nothing else. */
   | { readonly update: Reference; readonly address: string }
@@ -100,11 +106,17 @@ export interface Membership {
   /** The addresses of the members, including evicted ones. */
   readonly addresses: ReadonlyMap<NodeId, string>
   readonly names: ReadonlyMap<NodeId, string>
-  /** The storage ids of the members, including evicted ones, that were admitted after the cluster was bootstrapped. They are in order of admission. */
+  /**
+   * The storage ids of the members, including evicted ones, that were admitted after the cluster was
+   * bootstrapped. They are in order of admission.
+   */
   readonly storageIds: ReadonlyMap<NodeId, number>
   /** The names of the former members that may rejoin under their id, oldest first. */
   readonly evicted: ReadonlyMap<NodeId, string>
-  /** All other former members. Absence from `confState` is not enough, since a node may have been added after this index. */
+  /**
+   * All other former members. Absence from `confState` is not enough, since a node may have been added after
+   * this index.
+   */
   readonly removed: ReadonlySet<NodeId>
   /** The names that may never connect or be added again. */
   readonly revoked: ReadonlySet<string>
@@ -209,7 +221,10 @@ export function revokedBy({ change }: ConfChangeEntry): readonly string[] {
   return decodeContext(change?.context ?? null).revoked ?? []
 }
 
-/** A vacancy ends when a member with that name is promoted, or is taken out for any reason other than another replacement. */
+/**
+ * A vacancy ends when a member with that name is promoted, or is taken out for any reason other than another
+ * replacement.
+ */
 function vacanciesAfter(
   { confState, names, vacancies: before }: Membership,
   changes: readonly ConfChangeSingle[],
@@ -235,7 +250,10 @@ function rejoiningAfter(
   return new Map([...unaffected(before.rejoining, changes, context), ...replaced].slice(-maxRejoining))
 }
 
-/** An eviction ends when the id is added or removed, or when another node takes the name, or the name is revoked. */
+/**
+ * An eviction ends when the id is added or removed, or when another node takes the name, or the name is
+ * revoked.
+ */
 function evictedAfter(
   before: Membership,
   changes: readonly ConfChangeSingle[],

@@ -1,6 +1,6 @@
 /**
- * The encoding of command results. Every result passes through it, so a first attempt and a retry that is answered from
- * the cache are indistinguishable.
+ * The encoding of command results. Every result passes through it, so a first attempt and a retry that is
+ * answered from the cache are indistinguishable.
  */
 
 import { ByteReader, decodeText, encodeText, putVarint } from '../../codec/bytes.ts'
@@ -21,12 +21,18 @@ export interface EncodedResult {
 }
 
 const kinds = ['value', 'codecFailure', 'rejection'] as const
-/** A cached result starts with a varint, which has the kind in these low bits, and the version minus 1 in the others. */
+/**
+ * A cached result starts with a varint, which has the kind in these low bits, and the version minus 1 in the
+ * others.
+ */
 const kindBits = 2
 const rejectionCodec =
   /* @__PURE__ */ jsonCodec<readonly [reason: string, message: string, details?: unknown]>()
 
-/** A codec failure is not fatal: the state is correct, and a node that stopped would stop again at each restart. */
+/**
+ * A codec failure is not fatal: the state is correct, and a node that stopped would stop again at each
+ * restart.
+ */
 export function encodeValue(value: unknown, codec: Codec<unknown>): EncodedResult {
   let problem: string
   try {
@@ -79,8 +85,9 @@ export function decodeResult(
 }
 
 /**
- * Returns a copy of a result in the form in which it is cached. It includes the revision of the command. A retry that
- * reported its own revision could give its caller a higher fencing token than that of a later holder.
+ * Returns a copy of a result in the form in which it is cached. It includes the revision of the command. A
+ * retry that reported its own revision could give its caller a higher fencing token than that of a later
+ * holder.
  */
 export function packResult({ kind, bytes, version = 1 }: EncodedResult, revision: Revision): Uint8Array {
   const tag = ((version - 1) << kindBits) | kinds.indexOf(kind)

@@ -7,12 +7,18 @@ import { defaultLimits, type Limits } from '../api/internals.ts'
 import type { RequestId, SessionId } from './envelope.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
 
-/** Spreads the ids of consecutive revisions evenly over their range. It is odd, so no two revisions give the same id. */
+/**
+ * Spreads the ids of consecutive revisions evenly over their range. It is odd, so no two revisions give the
+ * same id.
+ */
 const idStride = 0x9_e377_9b97_f4a7n
 
 interface SessionState {
   readonly id: SessionId
-  /** No two sessions have the same value, so a node that loads the records evicts in the same order as the others. */
+  /**
+   * No two sessions have the same value, so a node that loads the records evicts in the same order as the
+   * others.
+   */
   lastUsed: Revision
   acknowledged: number
   /** The elapsed time after which the session is closed. */
@@ -72,10 +78,10 @@ export class SessionTable {
   /**
    * Opens a session at `revision`, and evicts the least recently used one if there are too many.
    *
-   * The revision alone would not do as an id. A cluster that is created again, or restored under a wrong clock, repeats its
-   * revisions. A client of the old cluster would then share a session with a new one, and get that client's cached results
-   * for commands that were never applied. A random number alone would not do either, because a second copy of the entry
-   * could reopen a session that has been closed.
+   * The revision alone would not do as an id. A cluster that is created again, or restored under a wrong
+   * clock, repeats its revisions. A client of the old cluster would then share a session with a new one, and
+   * get that client's cached results for commands that were never applied. A random number alone would not do
+   * either, because a second copy of the entry could reopen a session that has been closed.
    * @param nonce - is drawn for each session, so that a client cannot derive another's id from its own
    */
   open(revision: Revision, nonce: number, elapsed: number): SessionId {
@@ -109,7 +115,9 @@ export class SessionTable {
     this.#changes?.set(`session/${id}`, null)
   }
 
-  /** Returns whether a lookup would return `'new'`. It changes nothing, so one replica may call it by itself. */
+  /**
+   * Returns whether a lookup would return `'new'`. It changes nothing, so one replica may call it by itself.
+   */
   isNew({ session: id, sequence, acknowledged }: RequestId): boolean {
     const session = this.#sessions.get(id)
     if (session === undefined) return false
@@ -117,8 +125,8 @@ export class SessionTable {
   }
 
   /**
-   * Processes the request id of the command at `revision`. Returns the cached result, `'new'` if the command must be executed,
-   * or `'session-expired'` if the session is not open or has discarded the result.
+   * Processes the request id of the command at `revision`. Returns the cached result, `'new'` if the command
+   * must be executed, or `'session-expired'` if the session is not open or has discarded the result.
    */
   lookUp(
     { session: id, sequence, acknowledged }: RequestId,
@@ -150,7 +158,10 @@ export class SessionTable {
     this.#touch(session)
   }
 
-  /** @param ids - the session, the sequence number, and the revision, by which all nodes discard in the same order */
+  /**
+   * @param ids - the session, the sequence number, and the revision, by which all nodes discard in the same
+   * order
+   */
   #addResult(ids: readonly number[], bytes: Uint8Array): CachedResult {
     const [id = 0, sequence = 0] = ids
     const result = { key: `result/${ids.join('/')}`, bytes }

@@ -1,4 +1,7 @@
-/** The encoding of snapshot data: a header with the records of the system state, then the state machine's bytes. */
+/**
+ * The encoding of snapshot data: a header with the records of the system state, then the state machine's
+ * bytes.
+ */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { ChunkReader } from '../../common/chunks.ts'
@@ -12,7 +15,10 @@ import { SystemState } from './system-state.ts'
 /** The letters `qs`, which the format version follows. */
 const magic = [0x71, 0x73]
 const formatVersion = 4
-/** The records are divided into frames of about this size, so that no step of writing or reading them takes long. */
+/**
+ * The records are divided into frames of about this size, so that no step of writing or reading them takes
+ * long.
+ */
 const frameBytes = 64 * 1024
 
 /** Returns the chunks of a header, which has the state at the time of the call. */

@@ -1,4 +1,6 @@
-/** The file system interface. Calls are data, so that a simulator can delay them, fail them or interrupt them. */
+/**
+ * The file system interface. Calls are data, so that a simulator can delay them, fail them or interrupt them.
+ */
 
 /** A file descriptor. */
 export type FileHandle = number
@@ -42,9 +44,15 @@ export type FileCall =
   /** Makes earlier creations, renames and removals in an open directory durable. */
   | { readonly op: 'syncDirectory'; readonly file: FileHandle }
 
-/** The file system used by the WAL and the snapshot store. Implement it to inject faults or to replace the lock. */
+/**
+ * The file system used by the WAL and the snapshot store. Implement it to inject faults or to replace the
+ * lock.
+ */
 export interface FileSystem {
-  /** Executes a call synchronously and returns its result. The WAL uses it only to open, read and close segments. */
+  /**
+   * Executes a call synchronously and returns its result. The WAL uses it only to open, read and close
+   * segments.
+   */
   callSync(call: FileCall): unknown
   /** Executes a call asynchronously. Invokes `done` exactly once, and never before returning. */
   call(call: FileCall, done: (error: unknown, result: unknown) => void): void

@@ -46,7 +46,9 @@ interface WorkerMarker {
 /** The calling thread as a holder. */
 export interface OwnHolder {
   readonly holder: Holder
-  /** The names of the socket and the marker file, if any. Without them, others would consider the holder dead. */
+  /**
+   * The names of the socket and the marker file, if any. Without them, others would consider the holder dead.
+   */
   readonly files: readonly string[]
   /** Closes and deletes the files. */
   close(): void
@@ -104,14 +106,18 @@ export function stateOf(holder: Holder, directory: string, env: Environment): Ho
   return isKernelGone(holder, env) ? 'dead' : 'unknown'
 }
 
-/** Given that the holder ran under another kernel, returns whether that kernel can no longer be using the directory. */
+/**
+ * Given that the holder ran under another kernel, returns whether that kernel can no longer be using the
+ * directory.
+ */
 function isKernelGone(holder: Holder, env: Environment): boolean {
   if (holder.bootId === null || env.bootId === null) return false
   // A local volume is mounted by one kernel at a time, so a process of another boot cannot be using it.
   if (holder.isLocalDisk && env.isLocalDisk) return true
-  // On a shared volume, require both the machine id and the host name to match. Containers on two machines have the same
-  // machine id if it comes from their image, and a container that is rescheduled to another machine keeps its host name.
-  // Either match alone would mistake a live holder on another machine for this machine before a reboot.
+  // On a shared volume, require both the machine id and the host name to match. Containers on two machines
+  // have the same machine id if it comes from their image, and a container that is rescheduled to another
+  // machine keeps its host name. Either match alone would mistake a live holder on another machine for this
+  // machine before a reboot.
   return env.machineId !== null && holder.machineId === env.machineId && holder.host === env.host
 }
 
@@ -126,9 +132,10 @@ function processState({ pid, startTime, worker, token }: Holder, directory: stri
   const isVisible = startTime !== null && current !== null
   if (isVisible && startTime !== current) return 'dead'
   if (worker === null) return isVisible ? 'alive' : 'pid-in-use'
-  // The process outlives a worker that is terminated, throws or calls `process.exit`. The socket cannot decide this case,
-  // because Node closes a worker's sockets first and only then waits for its file system calls. A successor could recover
-  // the log while the worker's last write or rename is still in flight. The thread and its descriptors outlast those calls.
+  // The process outlives a worker that is terminated, throws or calls `process.exit`. The socket cannot
+  // decide this case, because Node closes a worker's sockets first and only then waits for its file system
+  // calls. A successor could recover the log while the worker's last write or rename is still in flight. The
+  // thread and its descriptors outlast those calls.
   if ('threadId' in worker) {
     if (!isVisible) return 'unknown'
     return hasThreadExited(pid, worker) ? 'dead' : 'alive'

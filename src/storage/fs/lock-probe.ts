@@ -1,13 +1,17 @@
 /**
- * The Unix socket by which a lock holder shows that it is alive to processes in other containers, which cannot look up its
- * PID. The kernel accepts connections even while the holder's event loop is blocked, and refuses them after it has exited.
+ * The Unix socket by which a lock holder shows that it is alive to processes in other containers, which
+ * cannot look up its PID. The kernel accepts connections even while the holder's event loop is blocked, and
+ * refuses them after it has exited.
  */
 
 import fs from 'node:fs'
 import { createServer } from 'node:net'
 import { Worker } from 'node:worker_threads'
 
-/** Listens on the probe socket. Returns a function that closes it, or `null` if the file system does not support sockets. */
+/**
+ * Listens on the probe socket. Returns a function that closes it, or `null` if the file system does not
+ * support sockets.
+ */
 export function listenForProbes(directory: string, name: string): (() => void) | null {
   const directoryFd = fs.openSync(directory, 'r')
   const server = createServer((socket) => socket.destroy()).unref()

@@ -1,6 +1,6 @@
 /**
- * An exclusive directory lock. Node has no flock, so a file `LOCK.<n>` identifies the holder. A lock is taken over, by
- * creating `LOCK.<n+1>`, only if its holder is provably dead.
+ * An exclusive directory lock. Node has no flock, so a file `LOCK.<n>` identifies the holder. A lock is taken
+ * over, by creating `LOCK.<n+1>`, only if its holder is provably dead.
  */
 
 import fs from 'node:fs'
@@ -47,11 +47,12 @@ export function lockDirectory(
 
   try {
     publish(directory, path, own.holder)
-    // Creating the file does not settle a race. A finds a stale LOCK.1 and pauses, B takes over and releases, and C finds no
-    // lock. A then creates LOCK.2 and C creates LOCK.1. Each checks again after creating its file, so at least one gives up.
+    // Creating the file does not settle a race. A finds a stale LOCK.1 and pauses, B takes over and releases,
+    // and C finds no lock. A then creates LOCK.2 and C creates LOCK.1. Each checks again after creating its
+    // file, so at least one gives up.
     for (const other of listLocks(directory)) if (other !== number) throwIfHeld(directory, other, env)
-    // A holder that has come and gone since the first check may have deleted this attempt's files as leftovers. The next
-    // opener would then find no lock, or a holder that seems dead.
+    // A holder that has come and gone since the first check may have deleted this attempt's files as
+    // leftovers. The next opener would then find no lock, or a holder that seems dead.
     if (!lock.isHeld() || !own.files.every((name) => fs.existsSync(`${directory}/${name}`)))
       throw contentionError(path)
     for (const old of stale) fs.rmSync(lockPath(directory, old), { force: true })
@@ -83,8 +84,9 @@ function listLocks(directory: string): number[] {
 }
 
 /**
- * Creates the lock file atomically and durably. If the file were created first and written afterwards, a crash in
- * between would leave it empty. It would name no holder that can be proved dead, and block every later open.
+ * Creates the lock file atomically and durably. If the file were created first and written afterwards, a
+ * crash in between would leave it empty. It would name no holder that can be proved dead, and block every
+ * later open.
  */
 function publish(directory: string, path: string, holder: Holder): void {
   const tempPath = `${directory}/LOCK-${holder.token}.tmp`
@@ -134,7 +136,10 @@ function writeDurably(path: string, holder: Holder): void {
   }
 }
 
-/** Deletes the temporary files, sockets and markers of other attempts. A concurrent attempt to lock then fails. */
+/**
+ * Deletes the temporary files, sockets and markers of other attempts. A concurrent attempt to lock then
+ * fails.
+ */
 function removeLeftovers(directory: string, token: string): void {
   for (const name of fs.readdirSync(directory))
     if (name.startsWith('LOCK-') && !name.includes(token)) fs.rmSync(`${directory}/${name}`, { force: true })

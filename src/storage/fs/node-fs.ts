@@ -16,7 +16,8 @@ const flags = { create: 'w+', read: 'r', write: O_RDWR, dsync: useDsync ? O_RDWR
 const emulatedDsync = new Set<FileHandle>()
 const fileMode = 0o600
 const directoryMode = 0o700
-// Windows cannot sync a directory. A power loss can undo a rename there, so it is supported only for development.
+// Windows cannot sync a directory. A power loss can undo a rename there, so it is supported only for
+// development.
 const canSyncDirectory = process.platform !== 'win32'
 
 function callSync(call: FileCall): unknown {
@@ -67,7 +68,10 @@ function trackMode(file: FileHandle, mode: OpenMode): FileHandle {
   return file
 }
 
-/** Creates a directory and its parents, and returns the first one created. Node's recursive mkdir hangs under /proc. */
+/**
+ * Creates a directory and its parents, and returns the first one created. Node's recursive mkdir hangs under
+ * /proc.
+ */
 function makeDirectory(path: string): string | undefined {
   if (isDirectory(path)) return undefined
   const parent = dirname(path)

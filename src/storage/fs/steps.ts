@@ -1,7 +1,7 @@
 /**
- * Storage code is written as generators that yield file system calls, so that a test can interrupt it between any two.
- * This file has the common sequences of calls and two runners: `runAsync` for all writes, and `runSync` for the reads
- * that the core makes synchronously, for closing segments and for the command line.
+ * Storage code is written as generators that yield file system calls, so that a test can interrupt it between
+ * any two. This file has the common sequences of calls and two runners: `runAsync` for all writes, and
+ * `runSync` for the reads that the core makes synchronously, for closing segments and for the command line.
  */
 
 import { dirname, resolve as resolvePath } from 'node:path'
@@ -69,15 +69,16 @@ export function* makeDirectory(path: string): FileSteps {
 }
 
 /**
- * Syncs the directories above the parent of `path`. An earlier attempt may have created them, and failed before it synced
- * them. A power loss would then lose everything that is stored there later.
+ * Syncs the directories above the parent of `path`. An earlier attempt may have created them, and failed
+ * before it synced them. A power loss would then lose everything that is stored there later.
  */
 export function* syncAncestors(path: string): FileSteps {
   for (let current = dirname(resolvePath(path)); current !== dirname(current); current = dirname(current)) {
     try {
       yield* syncDirectory(dirname(current))
     } catch (error) {
-      // This process cannot have created an entry in a directory that it may not open, or that cannot be synced.
+      // This process cannot have created an entry in a directory that it may not open, or that cannot be
+      // synced.
       if (errorCode(error) === 'EIO' || errorCode(error) === 'ENOSPC' || isOutOfDescriptors(error))
         throw error
       return
@@ -90,8 +91,8 @@ export function* openFile(path: string, mode: OpenMode): FileSteps<FileHandle> {
 }
 
 /**
- * Makes a cleanup call and ignores its failure. A failed close is not retried: Linux releases the descriptor anyway, so
- * a second close could hit a file that another thread has opened since.
+ * Makes a cleanup call and ignores its failure. A failed close is not retried: Linux releases the descriptor
+ * anyway, so a second close could hit a file that another thread has opened since.
  */
 export function* ignoreFailure(call: FileCall): FileSteps {
   try {
@@ -125,7 +126,10 @@ export function* syncDirectory(path: string): FileSteps {
   })
 }
 
-/** Writes `bytes`, continuing after short writes until at least `required` bytes are written. Returns the number written. */
+/**
+ * Writes `bytes`, continuing after short writes until at least `required` bytes are written. Returns the
+ * number written.
+ */
 export function* writeAll(
   file: FileHandle,
   bytes: Uint8Array,
@@ -143,16 +147,19 @@ export function* writeAll(
 }
 
 /**
- * Background writes sync after this many bytes, so that WAL writes never wait behind a large flush. Each write and each sync
- * takes a turn of the event loop. With smaller steps, a busy node's log would grow by many times the size of a snapshot while
- * that is written.
+ * Background writes sync after this many bytes, so that WAL writes never wait behind a large flush. Each
+ * write and each sync takes a turn of the event loop. With smaller steps, a busy node's log would grow by
+ * many times the size of a snapshot while that is written.
  */
 export const bytesPerSync: number = 2 ** 20
 
 /** Each step takes a turn of the event loop, and must free more than a busy node writes in one. */
 const bytesPerTruncate = 8 * 2 ** 20
 
-/** Deletes a file if it exists, and frees its space in steps. Freeing a large file at once can stall the disk for 100 ms. */
+/**
+ * Deletes a file if it exists, and frees its space in steps. Freeing a large file at once can stall the disk
+ * for 100 ms.
+ */
 export function* removeIncrementally(directory: string, name: string): FileSteps {
   const path = `${directory}/${name}`
   try {
@@ -175,8 +182,8 @@ function* unlinkAndTruncate(directory: string, path: string, size: number): File
   const file = yield* openFile(path, 'write')
   try {
     yield { op: 'remove', path }
-    // The unlink must be durable first. Otherwise a power loss can keep a truncation and undo the unlink. The manifest
-    // may still list the segment, and recovery would report the short file as corrupt.
+    // The unlink must be durable first. Otherwise a power loss can keep a truncation and undo the unlink. The
+    // manifest may still list the segment, and recovery would report the short file as corrupt.
     yield* syncDirectory(directory)
     // Do not truncate a file that a hard-link backup shares.
     if (((yield { op: 'links', file }) as number) > 0) return
@@ -189,15 +196,16 @@ function* unlinkAndTruncate(directory: string, path: string, size: number): File
 
 /**
  * Creates or replaces a file atomically and durably.
- * @throws WalError `ERR_WAL_FAILED` if it is unknown which contents are durable. After a transient error the file is unchanged
+ * @throws WalError `ERR_WAL_FAILED` if it is unknown which contents are durable. After a transient error the
+ * file is unchanged
  */
 export function* writeFileAtomic(directory: string, name: string, bytes: Uint8Array): FileSteps {
   const path = `${directory}/${name}`
   const tempPath = `${path}.tmp`
   const outcomeUnknown = (error: unknown): WalError =>
     new WalError('ERR_WAL_FAILED', `Replacing a file failed: ${describeCause(error)}`, { file: path }, error)
-  // Open the directory first. If it were opened after the rename and that failed with EMFILE, the rename could not be
-  // synced, and a passing shortage of descriptors would fail the log.
+  // Open the directory first. If it were opened after the rename and that failed with EMFILE, the rename
+  // could not be synced, and a passing shortage of descriptors would fail the log.
   const parent = yield* openFile(directory, 'read')
   let step: 'write' | 'rename' | 'sync' = 'write'
   try {
@@ -233,9 +241,9 @@ export function* discardFile(file: FileHandle, path: string): FileSteps {
 }
 
 /**
- * Wraps a file system so that it creates, renames and removes files only while `lock` is held. Suppose that an operator
- * moves the directory and starts another node at the old path. The open descriptors of the first node follow the move,
- * but its next rotation would replace the manifest of the second.
+ * Wraps a file system so that it creates, renames and removes files only while `lock` is held. Suppose that
+ * an operator moves the directory and starts another node at the old path. The open descriptors of the first
+ * node follow the move, but its next rotation would replace the manifest of the second.
  */
 export function withLockCheck(fileSystem: FileSystem, directory: string, lock: DirectoryLock): FileSystem {
   const check = (call: FileCall): void => {

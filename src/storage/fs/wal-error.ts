@@ -33,9 +33,10 @@ const fixes: Readonly<Record<WalErrorCode, string>> = {
  * - `ERR_WAL_ID_MISMATCH`: the directory belongs to another cluster or node.
  * - `ERR_UNSUPPORTED_FORMAT`: the format version is not supported.
  * - `ERR_WAL_LOCKED`: the directory is already open, in this process or another.
- * - `ERR_WAL_FULL`: the disk is full and the call had no effect. The WAL can still write hard states to reserved space.
- * - `ERR_WAL_FAILED`: an I/O error occurred. After a failed write to the log, every later one fails with the same error.
- *   A failed open or snapshot store call may be retried.
+ * - `ERR_WAL_FULL`: the disk is full and the call had no effect. The WAL can still write hard states to
+ *   reserved space.
+ * - `ERR_WAL_FAILED`: an I/O error occurred. After a failed write to the log, every later one fails with the
+ *   same error. A failed open or snapshot store call may be retried.
  * - `ERR_WAL_CLOSED`: the storage is closed.
  */
 export class WalError extends RaftError {
@@ -81,8 +82,8 @@ export function errorCode(error: unknown): unknown {
 }
 
 /**
- * Returns whether a call on a file that the log does not depend on may be tried again: the error comes from the operating
- * system, rather than from a lost lock, a change with an unknown outcome or a bug.
+ * Returns whether a call on a file that the log does not depend on may be tried again: the error comes from
+ * the operating system, rather than from a lost lock, a change with an unknown outcome or a bug.
  */
 export function isTransient(error: unknown): boolean {
   return typeof errorCode(error) === 'string' && !(error instanceof RaftError)
@@ -92,14 +93,20 @@ export function isOutOfDescriptors(error: unknown): boolean {
   return errorCode(error) === 'EMFILE' || errorCode(error) === 'ENFILE'
 }
 
-/** Maps ENOSPC and EDQUOT to the recoverable `ERR_WAL_FULL`. Use it only for space that the log does not refer to yet. */
+/**
+ * Maps ENOSPC and EDQUOT to the recoverable `ERR_WAL_FULL`. Use it only for space that the log does not refer
+ * to yet.
+ */
 export function mapNoSpace(error: unknown, file: string): unknown {
   const code = errorCode(error)
   if (code !== 'ENOSPC' && code !== 'EDQUOT') return error
   return new WalError('ERR_WAL_FULL', 'The disk is full', { file }, error)
 }
 
-/** Converts the error of an operation that lost no data and may be tried again. `operation` starts the message. */
+/**
+ * Converts the error of an operation that lost no data and may be tried again. `operation` starts the
+ * message.
+ */
 export function toWalError(operation: string, error: unknown, file: string): WalError {
   const mapped = mapNoSpace(error, file)
   if (mapped instanceof WalError) return mapped

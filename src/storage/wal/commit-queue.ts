@@ -15,7 +15,10 @@ import { newRecordBuffer, type PendingRecord } from './segment-writer.ts'
 import type { QueuedChange, StoredLog } from './stored-log.ts'
 import type { Segment } from './wal-index.ts'
 
-/** A group stops accepting changes at this size, because recovery reads a whole record at once. A larger change gets its own. */
+/**
+ * A group stops accepting changes at this size, because recovery reads a whole record at once. A larger
+ * change gets its own.
+ */
 const maxGroupBytes = 4 * 2 ** 20
 /** A new buffer is sized like the previous record plus this margin. */
 const bufferMargin = 512
@@ -90,14 +93,16 @@ export class WriteGroup implements PendingRecord {
     if (index.statePlacement?.segment !== index.active) this.prepareForNewSegment()
   }
 
-  /** Adds the state of the log if the record changes it, so that the segment does not depend on earlier ones. */
+  /**
+   * Adds the state of the log if the record changes it, so that the segment does not depend on earlier ones.
+   */
   prepareForNewSegment(): void {
     const { index, compacted } = this.#log
     const state = this.#changedState ?? (this.hasCompaction ? index.state : null)
     if (state === null || this.#hasState) return
     this.#hasState = true
-    // Include the compactions made since the change was queued. This record may drop the segments that they freed, and
-    // a state without them would make recovery look for the entries in those segments.
+    // Include the compactions made since the change was queued. This record may drop the segments that they
+    // freed, and a state without them would make recovery look for the entries in those segments.
     this.#write({ type: 'state', state: stateAfter(state, { type: 'compact', upTo: compacted }) })
   }
 

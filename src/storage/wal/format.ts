@@ -13,8 +13,8 @@
  *     28  u32  checksum: CRC-32 of bytes 0 to 27, seeded with the segment header's checksum
  *     32       payload, then 1 to 8 padding bytes (0xA5)
  *
- * The mask ensures that a record has a nonzero byte in every sector it touches. Unwritten parts of a segment are zeros, so a
- * zero sector within a record indicates a torn write rather than corruption.
+ * The mask ensures that a record has a nonzero byte in every sector it touches. Unwritten parts of a segment
+ * are zeros, so a zero sector within a record indicates a torn write rather than corruption.
  */
 
 import { crc32 } from 'node:zlib'
@@ -133,7 +133,10 @@ export function applyMask(payload: Uint8Array, mask: number): void {
   for (; i < length; i++) view.setUint8(i, view.getUint8(i) ^ (mask >>> (8 * (i & 3))))
 }
 
-/** Returns whether the part of `[from, to)` in some sector is all zero. `offset` is the file offset of `bytes[0]`. */
+/**
+ * Returns whether the part of `[from, to)` in some sector is all zero. `offset` is the file offset of
+ * `bytes[0]`.
+ */
 export function hasZeroSector(bytes: Uint8Array, from: number, to: number, offset: number): boolean {
   let start = from
   while (start < to) {
@@ -163,7 +166,10 @@ export function endOfContent(bytes: Uint8Array): number {
   return end
 }
 
-/** Returns the header at `start`, or `null` if it is damaged or was written for another file offset or segment. */
+/**
+ * Returns the header at `start`, or `null` if it is damaged or was written for another file offset or
+ * segment.
+ */
 export function readRecordHeader(
   view: DataView,
   start: number,
@@ -184,7 +190,9 @@ export function readRecordHeader(
   }
 }
 
-/** Unmasks the payload of the record at `offset` in place and returns it, or returns `null` if it is damaged. */
+/**
+ * Unmasks the payload of the record at `offset` in place and returns it, or returns `null` if it is damaged.
+ */
 export function readPayload(bytes: Uint8Array, offset: number, header: RecordHeader): Uint8Array | null {
   const start = offset + recordHeaderSize
   if (offset + recordSize(header.length) > bytes.length) return null
@@ -206,7 +214,9 @@ export interface WalIdentity {
   readonly cluster: string
   /** The member name, or the node id in decimal. */
   readonly node: string
-  /** 16 random hex digits chosen at creation. They distinguish the WALs of one node before and after a wipe. */
+  /**
+   * 16 random hex digits chosen at creation. They distinguish the WALs of one node before and after a wipe.
+   */
   readonly walId: string
 }
 
@@ -262,7 +272,10 @@ export function decodeSegmentHeader(bytes: Uint8Array, file: string): SegmentHea
   }))
 }
 
-/** Writes the magic and the version. These and the final checksum must keep their positions in every format version. */
+/**
+ * Writes the magic and the version. These and the final checksum must keep their positions in every format
+ * version.
+ */
 function beginHeader(writer: ByteWriter, magic: string): void {
   writer.raw(new TextEncoder().encode(magic))
   writer.raw(Uint8Array.of(formatVersion, 0, 0, 0))
@@ -338,8 +351,9 @@ export interface ListedSegment {
 }
 
 /**
- * Lists the segments, so that recovery detects a missing one and ignores a deleted one that reappears after a crash.
- * It is rewritten only when a segment is added. Segments that were deleted since are named in the newest segment.
+ * Lists the segments, so that recovery detects a missing one and ignores a deleted one that reappears after a
+ * crash. It is rewritten only when a segment is added. Segments that were deleted since are named in the
+ * newest segment.
  */
 export interface Manifest {
   readonly identity: WalIdentity
@@ -369,7 +383,8 @@ function encodeManifest({ identity, segments }: Manifest): Uint8Array {
 
 /** @throws WalError if the manifest is damaged or its version is unsupported */
 export function decodeManifest(bytes: Uint8Array, file: string): Manifest {
-  // Version 2 could store the manifest twice. If that counted as damage, a repair would replace the directory.
+  // Version 2 could store the manifest twice. If that counted as damage, a repair would replace the
+  // directory.
   const firstHalf = bytes.subarray(0, bytes.length >> 1)
   return readHeader(isIntact(firstHalf, manifestMagic) ? firstHalf : bytes, manifestMagic, file, (reader) => {
     const identity = readIdentity(reader)

@@ -30,7 +30,9 @@ export class GroupCommitter {
   /** The number of changes that have neither completed nor been rejected. */
   #waiting = 0
   #flushing: Promise<void> | null = null
-  /** Set if a compaction is not durable. It depends only on a durable snapshot, so the next record holds it. */
+  /**
+   * Set if a compaction is not durable. It depends only on a durable snapshot, so the next record holds it.
+   */
   #hasCompaction = false
   /** Set if not even the reserve has room for a record that drops segments. */
   #isDropBlocked = false
@@ -113,7 +115,10 @@ export class GroupCommitter {
     if (this.#failure !== null) throw this.#failure
   }
 
-  /** Queues a change. Returns false if it has completed, because it needs no fsync and follows no waiting change. */
+  /**
+   * Queues a change. Returns false if it has completed, because it needs no fsync and follows no waiting
+   * change.
+   */
   #add(change: Change): boolean {
     const { pending } = this.#context.log
     const isNext = pending.visibleCount === pending.changes.length
@@ -183,8 +188,8 @@ export class GroupCommitter {
     const { log } = this.#context
     const { index } = log
     if (record !== null) for (const placed of group.placed) index.apply(record, placed)
-    // Apply again the compactions that were made while the record was in flight. A `state` operation in the record was
-    // encoded before them, so applying it has just moved the compaction point of the index back.
+    // Apply again the compactions that were made while the record was in flight. A `state` operation in the
+    // record was encoded before them, so applying it has just moved the compaction point of the index back.
     if (this.#hasCompaction) index.compact(log.compacted)
     for (const segment of group.dropped) {
       index.removeSegment(segment)
@@ -222,7 +227,9 @@ export class GroupCommitter {
     this.#removing = null
   }
 
-  /** Frees space or rejects some changes, so that each attempt to write the rest is more likely to succeed. */
+  /**
+   * Frees space or rejects some changes, so that each attempt to write the rest is more likely to succeed.
+   */
   async #handleFullDisk(group: WriteGroup, error: unknown, wasRemoving: boolean): Promise<void> {
     const hasDropped = await this.#dropAlone()
     await this.#removing
@@ -249,8 +256,8 @@ export class GroupCommitter {
   }
 
   /**
-   * Rebuilds the queue after `group` ran out of space. Rejects the first waiting change that `shouldReject` selects, and
-   * the later ones, which depend on it.
+   * Rebuilds the queue after `group` ran out of space. Rejects the first waiting change that `shouldReject`
+   * selects, and the later ones, which depend on it.
    */
   #requeue(group: WriteGroup, error: unknown, shouldReject: (change: Change) => boolean): void {
     const changes = [...group.changes, ...this.#queue.drain()]

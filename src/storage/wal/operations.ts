@@ -21,7 +21,10 @@ import type {
   Term,
 } from '../../core/types.ts'
 
-/** Thrown for a payload that passes its checksum but cannot be decoded or replayed. Recovery adds the location. */
+/**
+ * Thrown for a payload that passes its checksum but cannot be decoded or replayed. Recovery adds the
+ * location.
+ */
 export class MalformedError extends Error {
   override readonly name = 'MalformedError'
 }
@@ -37,7 +40,10 @@ export interface EntryRun {
 }
 
 export type WalOperation =
-  /** Replaces the state of the log, except its snapshot, so that the state does not depend on earlier segments. */
+  /**
+   * Replaces the state of the log, except its snapshot, so that the state does not depend on earlier
+   * segments.
+   */
   | { readonly type: 'state'; readonly state: LogState }
   | { readonly type: 'hardState'; readonly hardState: HardState }
   | EntryRun
@@ -56,7 +62,9 @@ export interface PlacedOperation {
   readonly operation: WalOperation
   readonly offset: number
   readonly length: ByteCount
-  /** The CRC-32 of an encoded {@link EntryRun}, which is read back without the rest of its record. Otherwise 0. */
+  /**
+   * The CRC-32 of an encoded {@link EntryRun}, which is read back without the rest of its record. Otherwise 0.
+   */
   readonly checksum: number
 }
 
@@ -156,7 +164,10 @@ export function readOperations(payload: Uint8Array): PlacedOperation[] {
   return operations
 }
 
-/** Decodes the entries in `[lo, hi)` of an encoded {@link EntryRun}, and adds them to `entries`. Their data are views of `bytes`. */
+/**
+ * Decodes the entries in `[lo, hi)` of an encoded {@link EntryRun}, and adds them to `entries`. Their data
+ * are views of `bytes`.
+ */
 export function decodeEntries(entries: Entry[], bytes: Uint8Array, lo: LogIndex, hi: LogIndex): void {
   const reader = new ByteReader(bytes, MalformedError)
   reader.raw(2)
@@ -397,7 +408,9 @@ export const emptyState: LogState = {
   metadata: null,
 }
 
-/** Returns the entries from `firstIndex` on. A delayed write may include entries that were compacted since. */
+/**
+ * Returns the entries from `firstIndex` on. A delayed write may include entries that were compacted since.
+ */
 export function liveEntries(entries: readonly Entry[], firstIndex: LogIndex): readonly Entry[] {
   const skipped = firstIndex - (entries[0]?.index ?? 0)
   return skipped > 0 ? entries.slice(skipped) : entries

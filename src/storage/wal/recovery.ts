@@ -1,6 +1,7 @@
 /**
- * Rebuilds a WAL from its files, without modifying them. Recovery fails if durable data is damaged or missing. The only data
- * it drops is a torn final record. It builds an index of the entries and does not keep their data.
+ * Rebuilds a WAL from its files, without modifying them. Recovery fails if durable data is damaged or
+ * missing. The only data it drops is a torn final record. It builds an index of the entries and does not keep
+ * their data.
  */
 
 import { ByteWriter } from '../../codec/bytes.ts'
@@ -44,7 +45,10 @@ export interface RecoveryOptions {
 export interface TornTail {
   readonly file: string
   readonly offset: number
-  /** `torn` if a sector was never written. `ambiguous` if it could also be corruption; requires `tornTail: 'lenient'`. */
+  /**
+   * `torn` if a sector was never written. `ambiguous` if it could also be corruption; requires
+   * `tornTail: 'lenient'`.
+   */
   readonly kind: 'torn' | 'ambiguous'
 }
 
@@ -52,9 +56,9 @@ export interface Recovered {
   readonly manifest: Manifest
   readonly index: WalIndex
   /**
-   * The final record, which `open` writes again. After a failed fsync, Linux keeps the data readable in the page cache
-   * but does not write it later. The restarted node would acknowledge entries that it read from there, and lose them in
-   * a power loss.
+   * The final record, which `open` writes again. After a failed fsync, Linux keeps the data readable in the
+   * page cache but does not write it later. The restarted node would acknowledge entries that it read from
+   * there, and lose them in a power loss.
    */
   readonly rewritten: {
     readonly position: ChainPosition
@@ -132,8 +136,8 @@ class Recovery {
   result(names: ReadonlySet<string>): Recovered {
     const { directory } = this.#options
     const [manifest, index, dropped] = [this.#manifest, this.#index, this.#dropped]
-    // Report the newest missing segment. It may hold the drop operations of older ones, which then only seem to be
-    // missing.
+    // Report the newest missing segment. It may hold the drop operations of older ones, which then only seem
+    // to be missing.
     const missing = manifest.segments.findLast(
       ({ sequence }) => !index.segments.has(sequence) && !dropped.has(sequence),
     )
@@ -246,8 +250,8 @@ function* checkSegment(file: string, manifest: Manifest, listed: ListedSegment):
 
 /**
  * Throws if the manifest was replaced by an older copy. Recovery would otherwise delete the newer segments as
- * leftovers, and with them acknowledged entries and votes. An unlisted segment that is older or was never used is
- * harmless: a crash interrupted its deletion or creation.
+ * leftovers, and with them acknowledged entries and votes. An unlisted segment that is older or was never
+ * used is harmless: a crash interrupted its deletion or creation.
  */
 function* checkOrphanSegments(directory: string, manifest: Manifest, names: ReadonlySet<string>): FileSteps {
   const newest = manifest.segments.at(-1)?.sequence ?? 0
@@ -280,7 +284,10 @@ function* isInUse(file: string, { identity }: Manifest): FileSteps<boolean> {
   }
 }
 
-/** Selects the data to rewrite at open. Merges small trailing segments, so that a crash loop does not add a file per restart. */
+/**
+ * Selects the data to rewrite at open. Merges small trailing segments, so that a crash loop does not add a
+ * file per restart.
+ */
 class TailRewriter {
   /** The records of the trailing segments that fit within the limit. */
   readonly #segments: ValidRecord[][] = []
@@ -304,7 +311,9 @@ class TailRewriter {
       for (const { payload } of this.#segments.shift() ?? []) this.#bytes -= payload.length
   }
 
-  /** Returns the records to rewrite as one. A segment with a torn tail is not merged, so it can be inspected. */
+  /**
+   * Returns the records to rewrite as one. A segment with a torn tail is not merged, so it can be inspected.
+   */
   records(isTorn: boolean): readonly ValidRecord[] {
     const records = isTorn ? [] : this.#segments.flat()
     return records.length > 0 || this.#last === null ? records : [this.#last]

@@ -1,6 +1,7 @@
 /**
- * Reads entries from the segments of an open WAL. A failed read stops the node, so reads must not depend on a free
- * descriptor. Segments therefore stay open, and beyond a limit a read closes one segment before it opens another.
+ * Reads entries from the segments of an open WAL. A failed read stops the node, so reads must not depend on a
+ * free descriptor. Segments therefore stay open, and beyond a limit a read closes one segment before it opens
+ * another.
  */
 
 import { crc32 } from 'node:zlib'
@@ -107,7 +108,10 @@ export class SegmentReader {
   }
 }
 
-/** Reports a missing or unreadable file as `ERR_WAL_CORRUPT`. Other errors, such as EMFILE or EACCES, do not indicate damage. */
+/**
+ * Reports a missing or unreadable file as `ERR_WAL_CORRUPT`. Other errors, such as EMFILE or EACCES, do not
+ * indicate damage.
+ */
 export function* wrapReadError<Result>(file: string, read: FileSteps<Result>): FileSteps<Result> {
   try {
     return yield* read

@@ -44,8 +44,8 @@ export interface ValidRecord {
  *
  * - `clean`: only zeros.
  * - `torn`: a final record with an unwritten sector.
- * - `ambiguous`: a damaged final record with all sectors written. Either a write was torn within a sector, or durable data
- *   was corrupted.
+ * - `ambiguous`: a damaged final record with all sectors written. Either a write was torn within a sector, or
+ *   durable data was corrupted.
  * - `corrupt`: a truncated file, a misplaced record, or a damaged one that later data proves was durable.
  * - `growing`: a valid record that was not there when it was first read.
  */
@@ -145,7 +145,10 @@ export class SegmentScanner {
     return hasZeroSector(this.#window, this.offset - base, recordEnd - base, base)
   }
 
-  /** Searches for a later header. It proves that this record was durable, because records are written one at a time. */
+  /**
+   * Searches for a later header. It proves that this record was durable, because records are written one at a
+   * time.
+   */
   #hasLaterRecord(end: number): boolean {
     for (let offset = this.offset + 8; offset + recordHeaderSize <= end; offset += 8)
       if (this.#headerAt(offset) !== null) return true

@@ -1,12 +1,14 @@
 /**
- * Appends records and rotates segments. Recovery relies on two rules to distinguish a torn write from corruption:
- * a record is written only after the previous one is durable, and all bytes after the last record read as zeros.
+ * Appends records and rotates segments. Recovery relies on two rules to distinguish a torn write from
+ * corruption: a record is written only after the previous one is durable, and all bytes after the last record
+ * read as zeros.
  *
- * Segments are sparse files. Syncing is slower when a write allocates blocks, so a small record that reaches the end of the
- * allocated part also writes zeros for the records after it. A large record does not, or each byte would be written twice.
+ * Segments are sparse files. Syncing is slower when a write allocates blocks, so a small record that reaches
+ * the end of the allocated part also writes zeros for the records after it. A large record does not, or each
+ * byte would be written twice.
  *
- * A failure is fatal only if it concerns the active segment or leaves the manifest in an unknown state. Any other is
- * reported as a warning, and the operation is tried again later.
+ * A failure is fatal only if it concerns the active segment or leaves the manifest in an unknown state. Any
+ * other is reported as a warning, and the operation is tried again later.
  */
 
 import { ByteWriter } from '../../codec/bytes.ts'
@@ -86,7 +88,10 @@ export class SegmentWriter {
   /** The space kept allocated after the last record, so that a node with a full disk can vote and compact. */
   readonly #reserve: number
   readonly #maxZerosAhead: number
-  /** The zeros to write after the reserve: the size of the small records since the last large one, up to the maximum. */
+  /**
+   * The zeros to write after the reserve: the size of the small records since the last large one, up to the
+   * maximum.
+   */
   #zerosAhead: number
   /** The position of the next record. */
   #next: ChainPosition
@@ -131,9 +136,9 @@ export class SegmentWriter {
 
     const begin = (): FileSteps<RecordLocation> =>
       this.#createSegment(rewritten.payload, kept, firstSegmentSize)
-    // Delete these only after the rewrite. The record that dropped them may be readable only from the page cache,
-    // because its sync failed. If they were deleted first, a power loss could lose that record, and the log would lack
-    // segments that it still needs.
+    // Delete these only after the rewrite. The record that dropped them may be readable only from the page
+    // cache, because its sync failed. If they were deleted first, a power loss could lose that record, and
+    // the log would lack segments that it still needs.
     const dropped = leftovers.filter((name) => !unfinished.includes(name))
     let record: RecordLocation
     try {
@@ -160,9 +165,9 @@ export class SegmentWriter {
     const length = pending.bytes.length
     const isLarge = length >= this.#maxZerosAhead / 4
     this.#zerosAhead = isLarge ? 0 : Math.min(this.#maxZerosAhead, this.#zerosAhead + length)
-    // Room for one more header always remains. A segment that has grown is larger than its header says, so the size
-    // does not reveal a truncation. Without the margin, a file that was cut at the end of a record would look like a
-    // full segment, and the later records would be lost silently.
+    // Room for one more header always remains. A segment that has grown is larger than its header says, so
+    // the size does not reveal a truncation. Without the margin, a file that was cut at the end of a record
+    // would look like a full segment, and the later records would be lost silently.
     const margin = pending.mayUseReserve ? recordHeaderSize : this.#reserve
     const { segment, size } = this.#activeSegment()
     const end = (): number => segment.size + recordSize(pending.bytes.length - recordHeaderSize) + margin
@@ -192,7 +197,10 @@ export class SegmentWriter {
     return this.#advance(record)
   }
 
-  /** Writes a finished record and the zeros after it. On a nearly full disk, the zeros may end at `minAllocated`. */
+  /**
+   * Writes a finished record and the zeros after it. On a nearly full disk, the zeros may end at
+   * `minAllocated`.
+   */
   *#writeWithZeros(bytes: ByteWriter, target: ActiveSegment, minAllocated: number): FileSteps {
     const { file, size } = target
     const offset = target.segment.size
@@ -207,7 +215,10 @@ export class SegmentWriter {
     return record
   }
 
-  /** Writes the record to a new segment, or else extends the active segment beyond `minSize` and returns `null`. */
+  /**
+   * Writes the record to a new segment, or else extends the active segment beyond `minSize` and returns
+   * `null`.
+   */
   *#rotateOrGrow(payload: Uint8Array, minSize: number): FileSteps<RecordLocation | null> {
     yield* this.remove([])
     try {
@@ -227,8 +238,9 @@ export class SegmentWriter {
     const active = this.#activeSegment()
     try {
       yield { op: 'truncate', file: active.file, size }
-      // The new size must be durable before a record uses it. Otherwise a power loss can keep the start of that record
-      // and lose the extension. Recovery would find a record that ends beyond the file, and report a truncated segment.
+      // The new size must be durable before a record uses it. Otherwise a power loss can keep the start of
+      // that record and lose the extension. Recovery would find a record that ends beyond the file, and
+      // report a truncated segment.
       yield { op: 'sync', file: active.file }
     } catch (error) {
       throw mapNoSpace(error, this.#layout.directory)
@@ -239,9 +251,9 @@ export class SegmentWriter {
   /** Deletes unreferenced segments, including those that could not be deleted earlier. */
   *remove(names: readonly string[]): FileSteps {
     for (const name of [...this.#undeleted.splice(0), ...names]) {
-      // A name may be in use again. Suppose that a crash left an unlisted segment, and deleting it at open failed. A
-      // later rotation gives the same name to a new segment, and retrying the deletion would remove acknowledged
-      // records.
+      // A name may be in use again. Suppose that a crash left an unlisted segment, and deleting it at open
+      // failed. A later rotation gives the same name to a new segment, and retrying the deletion would remove
+      // acknowledged records.
       if (this.#active !== null && this.#index.segments.has(parseSequence(name) ?? 0)) continue
       yield* this.#reader.release(`${this.#layout.directory}/${name}`)
       try {
@@ -339,7 +351,8 @@ export class SegmentWriter {
       yield* writeManifest(directory, { identity: this.#identity, segments: [...sealed, segment] })
     } catch (error) {
       yield* ignoreFailure({ op: 'close', file })
-      // After a transient error the manifest is unchanged. Recovery ignores the segment if it cannot be deleted.
+      // After a transient error the manifest is unchanged. Recovery ignores the segment if it cannot be
+      // deleted.
       if (isTransient(error))
         for (const leftover of [tempPath, path]) yield* ignoreFailure({ op: 'remove', path: leftover })
       throw error
@@ -365,9 +378,9 @@ export function newRecordBuffer(capacity = 1024): ByteWriter {
 }
 
 /**
- * Restores the zeros after a write of `length` bytes ran out of space. Otherwise a shorter record could be written at
- * the same offset, and recovery would take the rest of the rejected one for damage. A crash during the erasure leaves a
- * torn record.
+ * Restores the zeros after a write of `length` bytes ran out of space. Otherwise a shorter record could be
+ * written at the same offset, and recovery would take the rest of the rejected one for damage. A crash during
+ * the erasure leaves a torn record.
  */
 function* erase({ file, segment }: ActiveSegment, length: number): FileSteps {
   const offset = segment.size

@@ -1,9 +1,9 @@
 /**
- * What the segments contain: the durable state of the log, where its live data is, and how much of each segment is live.
- * Recovery and the writer update it with the same operations.
+ * What the segments contain: the durable state of the log, where its live data is, and how much of each
+ * segment is live. Recovery and the writer update it with the same operations.
  *
- * Any segment without live data can be deleted, so replay must not depend on the operations in it. The latest write of each
- * entry and snapshot counts, and the state is complete in the latest segment that changed it.
+ * Any segment without live data can be deleted, so replay must not depend on the operations in it. The latest
+ * write of each entry and snapshot counts, and the state is complete in the latest segment that changed it.
  */
 
 import { invariant } from '../../core/errors.ts'
@@ -116,7 +116,9 @@ export class WalIndex {
     }
   }
 
-  /** Applies a compaction ahead of its record, so that the same record can drop the segments that it frees. */
+  /**
+   * Applies a compaction ahead of its record, so that the same record can drop the segments that it frees.
+   */
   compact(upTo: EntryId): void {
     this.state = stateAfter(this.state, { type: 'compact', upTo })
     this.extents.dropBefore(this.state.compacted.index + 1)

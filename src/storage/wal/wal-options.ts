@@ -14,25 +14,29 @@ export interface WalOptions {
   readonly directory: string
   /** The cluster name, 1 to 200 bytes of UTF-8. Must match an existing log. */
   readonly cluster: string
-  /** The node id, or a member name of 1 to 200 bytes of UTF-8. It is stored as text and must match an existing log. */
+  /**
+   * The node id, or a member name of 1 to 200 bytes of UTF-8. It is stored as text and must match an existing
+   * log.
+   */
   readonly node: NodeId | string
   /**
-   * The size of a segment file in bytes, from 4 KiB to 1 GiB. Compaction frees whole segments. To keep startup fast,
-   * the first segment after opening has at most 1 MiB, and each later one is four times larger, up to this size.
+   * The size of a segment file in bytes, from 4 KiB to 1 GiB. Compaction frees whole segments. To keep
+   * startup fast, the first segment after opening has at most 1 MiB, and each later one is four times larger,
+   * up to this size.
    * @defaultValue 64 MiB
    */
   readonly segmentSize?: ByteCount | undefined
   /**
-   * The memory for cached entries in bytes, including about 256 bytes of overhead per entry. Half holds
-   * the newest entries, and half those last read from disk. Entries that are not written yet and the result of the latest
-   * read are always kept.
+   * The memory for cached entries in bytes, including about 256 bytes of overhead per entry. Half holds the
+   * newest entries, and half those last read from disk. Entries that are not written yet and the result of
+   * the latest read are always kept.
    * @defaultValue 32 MiB
    */
   readonly cacheSize?: ByteCount | undefined
   /**
-   * How to treat a damaged final record that could be either a torn write or corruption. `strict` fails to open.
-   * `lenient` drops the record. If it was durable, the node forgets acknowledged entries or a vote, and the cluster
-   * may lose committed entries.
+   * How to treat a damaged final record that could be either a torn write or corruption. `strict` fails to
+   * open. `lenient` drops the record. If it was durable, the node forgets acknowledged entries or a vote, and
+   * the cluster may lose committed entries.
    * @defaultValue `'strict'`
    */
   readonly tornTail?: 'strict' | 'lenient' | undefined
@@ -49,8 +53,8 @@ export interface WalOptions {
    */
   readonly fileSystem?: FileSystem | undefined
   /**
-   * Returns a number in `[0, 1)`, for the id of the WAL and the names of snapshot files. With this option and `fileSystem`,
-   * the storage is deterministic.
+   * Returns a number in `[0, 1)`, for the id of the WAL and the names of snapshot files. With this option and
+   * `fileSystem`, the storage is deterministic.
    * @defaultValue a cryptographically secure generator
    * @internal
    */

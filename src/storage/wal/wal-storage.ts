@@ -24,15 +24,17 @@ import { resolveWalOptions, type WalOptions } from './wal-options.ts'
 import { openWal, type Wal } from './wal.ts'
 
 /**
- * A write-ahead log on disk (docs/reference/storage-format.md). Writes are asynchronous, and concurrent ones share one fsync.
- * It keeps an index and a bounded cache in memory, and reads other entries from disk synchronously.
+ * A write-ahead log on disk (docs/reference/storage-format.md). Writes are asynchronous, and concurrent ones
+ * share one fsync. It keeps an index and a bounded cache in memory, and reads other entries from disk
+ * synchronously.
  *
- * After a failed write the state of the disk is unknown, so every later write fails with the same `ERR_WAL_FAILED`.
- * `ERR_WAL_FULL` is recoverable: the call had no effect. Running out of file descriptors does not affect reads or writes.
+ * After a failed write the state of the disk is unknown, so every later write fails with the same
+ * `ERR_WAL_FAILED`. `ERR_WAL_FULL` is recoverable: the call had no effect. Running out of file descriptors
+ * does not affect reads or writes.
  *
- * `Snapshot.data` is stored in the log and limited to 64 MiB. `RaftNode` has no such limit: it stores a reference to a file
- * in {@link WalStorage.snapshotStore}, and transfers the file. `RawNode` would send only the reference, so the application
- * would have to transfer the file before the follower steps the MsgSnap.
+ * `Snapshot.data` is stored in the log and limited to 64 MiB. `RaftNode` has no such limit: it stores a
+ * reference to a file in {@link WalStorage.snapshotStore}, and transfers the file. `RawNode` would send only
+ * the reference, so the application would have to transfer the file before the follower steps the MsgSnap.
  *
  * @example
  * ```ts
@@ -55,7 +57,10 @@ export class WalStorage implements AsyncStorage {
   #closing: Promise<void> | null = null
   /** The incomplete final record that was dropped at open, or `null`. */
   readonly torn: TornTail | null
-  /** Stores snapshot data in the subdirectory `snapshots`. It shares the log's lock and is closed with the log. */
+  /**
+   * Stores snapshot data in the subdirectory `snapshots`. It shares the log's lock and is closed with the
+   * log.
+   */
   readonly snapshotStore: SnapshotStore
 
   private constructor(wal: Wal) {
@@ -71,7 +76,8 @@ export class WalStorage implements AsyncStorage {
   /**
    * Opens a log, creating it if necessary.
    * @throws OptionsError if an option is invalid
-   * @throws WalError if the log is damaged, locked or inaccessible, belongs to another node, or has an unsupported format
+   * @throws WalError if the log is damaged, locked or inaccessible, belongs to another node, or has an
+   * unsupported format
    */
   static async open(options: WalOptions): Promise<WalStorage> {
     const resolved = resolveWalOptions(options)
@@ -109,7 +115,8 @@ export class WalStorage implements AsyncStorage {
   }
 
   /**
-   * Returns the leading entries of `[lo, hi)` that fit in `maxSize` bytes, but at least one. Blocks to read those that are not cached.
+   * Returns the leading entries of `[lo, hi)` that fit in `maxSize` bytes, but at least one. Blocks to read
+   * those that are not cached.
    * @throws WalError if they are damaged or unreadable, or the storage is closed
    */
   entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' | 'unavailable' {
@@ -135,8 +142,8 @@ export class WalStorage implements AsyncStorage {
 
   /**
    * Stores a snapshot of the local state machine. See {@link AsyncStorage.writeSnapshot}.
-   * @throws UsageError if `index` is not in the log or not after the last snapshot, `confState` is invalid, or `data`
-   * exceeds 64 MiB
+   * @throws UsageError if `index` is not in the log or not after the last snapshot, `confState` is invalid,
+   * or `data` exceeds 64 MiB
    * @throws WalError if the write fails
    */
   async writeSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Promise<Snapshot> {
@@ -172,8 +179,8 @@ export class WalStorage implements AsyncStorage {
   }
 
   /**
-   * Discards the entries up to and including `index`. The compaction is persisted with the next write, or in the
-   * background if it frees a segment. A crash before then restores the entries.
+   * Discards the entries up to and including `index`. The compaction is persisted with the next write, or in
+   * the background if it frees a segment. A crash before then restores the entries.
    * @throws UsageError if `index` is already compacted or not covered by a durable snapshot
    * @throws WalError if the log has failed or is closed
    */
@@ -183,9 +190,9 @@ export class WalStorage implements AsyncStorage {
   }
 
   /**
-   * Flushes pending writes, closes the snapshot store and releases the directory lock. Reads keep working, except of
-   * entries that are not cached.
-   * Rejects with a WalError if the flush fails. After an earlier failure it only releases resources.
+   * Flushes pending writes, closes the snapshot store and releases the directory lock. Reads keep working,
+   * except of entries that are not cached. Rejects with a WalError if the flush fails. After an earlier
+   * failure it only releases resources.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close()

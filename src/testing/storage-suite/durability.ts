@@ -199,7 +199,8 @@ const crashCases: readonly StorageCase[] = [
     async run(fixture) {
       let storage = await fixture.open()
       await fill(storage)
-      // The first snapshot has no compaction after it, which might sync it. The second is ahead of the commit index.
+      // The first snapshot has no compaction after it, which might sync it. The second is ahead of the commit
+      // index.
       for (const index of [7, 8]) {
         const snapshot = await storage.writeSnapshot(index, joint, patternBytes(5000))
         if (index === 8) storage.compact(7)

@@ -27,7 +27,10 @@ export interface StorageHooks<S extends Storage | AsyncStorage> {
   readonly destroy?: ((storage: S) => void | PromiseLike<void>) | undefined
 }
 
-/** Calls the user's hooks and tracks the open storages of one test. The tests see each storage as an `AsyncStorage`. */
+/**
+ * Calls the user's hooks and tracks the open storages of one test. The tests see each storage as an
+ * `AsyncStorage`.
+ */
 export class StorageFixture {
   readonly #hooks: StorageHooks<Storage | AsyncStorage>
   /** The storages that the hooks returned, by the object that the tests use. */

@@ -22,8 +22,8 @@ export interface StorageSuiteOptions<
   readonly test: TestFunction
   /**
    * Reasons for skipping tests, keyed by test name or by the name of an omitted hook: `reopen`, `crash` or
-   * `crashDuring`. A reason for `reopen` also covers omitted crash hooks, and a reason for `crash` covers an omitted
-   * `crashDuring`. The tests of an absent `snapshotStore` are skipped without an entry.
+   * `crashDuring`. A reason for `reopen` also covers omitted crash hooks, and a reason for `crash` covers an
+   * omitted `crashDuring`. The tests of an absent `snapshotStore` are skipped without an entry.
    */
   readonly skip?: Readonly<Record<string, string>> | undefined
   /**
@@ -47,8 +47,9 @@ const cases: readonly StorageCase[] = [
 ]
 
 /**
- * Registers tests of the `Storage` or `AsyncStorage` contract. They cannot make a write fail, or verify that a sync
- * reaches the physical disk. Without the crash hooks, they cannot see a missing transaction, sync or `await`.
+ * Registers tests of the `Storage` or `AsyncStorage` contract. They cannot make a write fail, or verify that
+ * a sync reaches the physical disk. Without the crash hooks, they cannot see a missing transaction, sync or
+ * `await`.
  *
  * @example
  * ```ts

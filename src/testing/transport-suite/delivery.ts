@@ -22,7 +22,8 @@ const payloadCases: readonly TransportCase[] = [
   pairCase('delivers a 1 MiB MsgApp intact', async (fixture, node1, node2) => {
     await fixture.deliver(node1, node2, [appendMessage(1, 2, 1, node1.payload(2 ** 20)), heartbeat(1, 2, 1)])
   }),
-  // An entry of a machine may be four times as large as its command. If it cannot be sent, it blocks all later ones.
+  // An entry of a machine may be four times as large as its command. If it cannot be sent, it blocks all
+  // later ones.
   pairCase(
     'delivers a 4.1 MiB MsgApp, or declares a lower maxMessageBytes',
     async (fixture, node1, node2) => {

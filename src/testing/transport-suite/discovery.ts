@@ -1,4 +1,7 @@
-/** Tests of the parts of `ClusterTransport` that named nodes require: `discover`, `advertisedAddress` and `setPeer`. */
+/**
+ * Tests of the parts of `ClusterTransport` that named nodes require: `discover`, `advertisedAddress` and
+ * `setPeer`.
+ */
 
 import type { ClusterTransport } from '../../transport/cluster-transport.ts'
 import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'

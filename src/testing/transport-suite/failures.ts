@@ -29,7 +29,10 @@ function overload(fixture: TransportFixture, node1: Peer): number {
   return count
 }
 
-/** Checks that only node 2, which is down, is reported. A transport may report nothing until its queue is full. */
+/**
+ * Checks that only node 2, which is down, is reported. A transport may report nothing until its queue is
+ * full.
+ */
 async function expectUnreachable(fixture: TransportFixture, node1: Peer): Promise<void> {
   const isReported = (): boolean => node1.unreachables.includes(2)
   const send = (): void => node1.send([heartbeat(1, 2, 2)])
@@ -39,7 +42,10 @@ async function expectUnreachable(fixture: TransportFixture, node1: Peer): Promis
   assertEqual('the unreachable peers', [...new Set(node1.unreachables)], [2])
 }
 
-/** Checks the reports of `count` snapshots for node 2, which is down. A transport may queue some until it starts. */
+/**
+ * Checks the reports of `count` snapshots for node 2, which is down. A transport may queue some until it
+ * starts.
+ */
 async function expectSnapshotFailures(fixture: TransportFixture, node1: Peer, count: number): Promise<void> {
   const areAllReported = await fixture.occurs(() => node1.snapshots.length >= count)
   for (const report of node1.snapshots) assertEqual('the report', report, { peer: 2, outcome: 'failure' })

@@ -176,7 +176,10 @@ export class TransportFixture {
     this.check()
   }
 
-  /** Waits up to half the timeout for an event that the contract does not require. Returns whether it occurred. */
+  /**
+   * Waits up to half the timeout for an event that the contract does not require. Returns whether it
+   * occurred.
+   */
   async occurs(condition: () => boolean, retry: () => void = () => {}): Promise<boolean> {
     const pause = 4
     for (let elapsed = 0; elapsed < this.timeouts.timeoutMs / 2 && !condition(); elapsed += pause) {
@@ -186,7 +189,10 @@ export class TransportFixture {
     return condition()
   }
 
-  /** Returns a function that waits for `promise` to settle. The promise cannot be awaited directly, because time may be simulated. */
+  /**
+   * Returns a function that waits for `promise` to settle. The promise cannot be awaited directly, because
+   * time may be simulated.
+   */
   watch(description: string, promise: Promise<Uint8Array>): () => Promise<Outcome> {
     const outcomes: Outcome[] = []
     promise.then(

@@ -69,8 +69,8 @@ function trackListeners(signal: AbortSignal): ReadonlySet<unknown> {
   const add = signal.addEventListener.bind(signal)
   const remove = signal.removeEventListener.bind(signal)
   signal.addEventListener = (...args: Parameters<typeof add>): void => {
-    // The runtime removes a listener that has its own signal. The `fetch` of Node.js removes its listener during
-    // garbage collection, which a test cannot wait for.
+    // The runtime removes a listener that has its own signal. The `fetch` of Node.js removes its listener
+    // during garbage collection, which a test cannot wait for.
     const hasOwnSignal = typeof args[2] === 'object' && 'signal' in args[2]
     const isFromFetch = new Error('stack trace').stack?.includes('undici') === true
     if (!hasOwnSignal && !isFromFetch) listeners.add(args[1])

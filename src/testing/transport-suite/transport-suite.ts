@@ -11,7 +11,8 @@ export interface TransportSuiteOptions extends TransportHooks {
   /** Your test runner's `test` or `it` function. */
   readonly test: TestFunction
   /**
-   * Reasons for skipping tests, keyed by test name. The tests of absent optional members are skipped without an entry.
+   * Reasons for skipping tests, keyed by test name. The tests of absent optional members are skipped without
+   * an entry.
    */
   readonly skip?: Readonly<Record<string, string>> | undefined
   /**

@@ -22,7 +22,10 @@ export class AddressBook {
   readonly #advertised = new Map<NodeId, PeerAddress>()
   /** The source of each peer's latest connection to this node. */
   readonly #observed = new Map<NodeId, Source>()
-  /** The sources that other members have observed. They are never passed on, or an outdated one could circulate forever. */
+  /**
+   * The sources that other members have observed. They are never passed on, or an outdated one could
+   * circulate forever.
+   */
   readonly #reported = new Map<NodeId, Source>()
   readonly #names = new Map<NodeId, string>()
   /** The peers that have left the cluster. Their addresses and names still apply. */
@@ -55,9 +58,9 @@ export class AddressBook {
   }
 
   /**
-   * Failed dials rotate through these, because the membership comes from the local log. If the leader moved while this node
-   * was down, the log has its old address. This node could not respond to the leader, and so would never receive the
-   * entry with the new address.
+   * Failed dials rotate through these, because the membership comes from the local log. If the leader moved
+   * while this node was down, the log has its old address. This node could not respond to the leader, and so
+   * would never receive the entry with the new address.
    */
   #candidates(id: NodeId): readonly PeerAddress[] {
     const recorded = this.#fromMembership.get(id)
@@ -150,7 +153,10 @@ export class AddressBook {
     if (isNew) this.#prefer(source)
   }
 
-  /** Records a source that another member has observed. For the same process, this node's own observation comes first. */
+  /**
+   * Records a source that another member has observed. For the same process, this node's own observation
+   * comes first.
+   */
   setReported(source: Source): void {
     const { id } = source
     const observed = this.#observed.get(id)

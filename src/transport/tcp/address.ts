@@ -140,8 +140,9 @@ export function lookupAll(host: string): Promise<readonly string[]> {
 }
 
 /**
- * Returns the addresses of a name that has several, such as that of a service, or else the endpoint itself. A connection to
- * the name would reach only one process, which may be an empty replacement that knows nothing about the cluster.
+ * Returns the addresses of a name that has several, such as that of a service, or else the endpoint itself. A
+ * connection to the name would reach only one process, which may be an empty replacement that knows nothing
+ * about the cluster.
  */
 export async function addressesOf(endpoint: string): Promise<readonly string[]> {
   const { host, port } = parseAddress(endpoint)

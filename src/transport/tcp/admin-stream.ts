@@ -1,8 +1,10 @@
 /**
- * Both ends of an `admin` connection, which carries one request of the `quorate` command (docs/reference/transport.md).
+ * Both ends of an `admin` connection, which carries one request of the `quorate` command
+ * (docs/reference/transport.md).
  *
- * The dialer sends a `request` frame. The listener sends any number of `data` frames, then a `response` frame, and a `pong`
- * at each ping interval in between. The dialer cancels the request by closing the connection.
+ * The dialer sends a `request` frame. The listener sends any number of `data` frames, then a `response`
+ * frame, and a `pong` at each ping interval in between. The dialer cancels the request by closing the
+ * connection.
  */
 
 import { once } from 'node:events'
@@ -20,7 +22,10 @@ export const maxAdminConnections = 16
 const maxRequestBytes = 4096
 const maxResponseBytes = 64 * 2 ** 20
 
-/** A dialer that reads nothing for this long is disconnected, so that it does not keep a staged backup forever. */
+/**
+ * A dialer that reads nothing for this long is disconnected, so that it does not keep a staged backup
+ * forever.
+ */
 const readTimeoutMs = 60_000
 
 /**

@@ -19,7 +19,10 @@ interface Watched {
   warnAt: number
 }
 
-/** Open connections outlive a certificate, so without a warning its expiry shows only at the next restart or network failure. */
+/**
+ * Open connections outlive a certificate, so without a warning its expiry shows only at the next restart or
+ * network failure.
+ */
 export class ExpiryMonitor {
   readonly #log: Log
   #watched: readonly Watched[] | null = null
@@ -33,7 +36,8 @@ export class ExpiryMonitor {
     this.#watched = chainOf(tls).map((certificate, position) => {
       const expiresAt = Date.parse(certificate.validTo)
       const lifetimeMs = expiresAt - Date.parse(certificate.validFrom)
-      // Automatic renewal usually leaves a third of the lifetime. Until one has been seen, an operator may need some days.
+      // Automatic renewal usually leaves a third of the lifetime. Until one has been seen, an operator may
+      // need some days.
       const noticeMs = Math.max(Math.min(lifetimeMs / 5, 30 * dayMs), isRenewed ? 0 : 7 * dayMs)
       const label =
         position === 0
@@ -61,7 +65,10 @@ export class ExpiryMonitor {
   }
 }
 
-/** Returns the certificate and its issuers. Other CAs, such as an old one that remains after a rotation, do not matter. */
+/**
+ * Returns the certificate and its issuers. Other CAs, such as an old one that remains after a rotation, do
+ * not matter.
+ */
 export function chainOf({ ca, cert }: TcpTlsOptions): readonly X509Certificate[] {
   const [own, ...others] = [cert, ca]
     .flat()

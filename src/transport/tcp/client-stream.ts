@@ -1,6 +1,6 @@
 /**
- * Both ends of a `client` connection (docs/reference/transport.md). Each `data` frame carries one message of a client or of its
- * member, as UTF-8.
+ * Both ends of a `client` connection (docs/reference/transport.md). Each `data` frame carries one message of
+ * a client or of its member, as UTF-8.
  */
 
 import type { Socket } from 'node:net'
@@ -20,15 +20,21 @@ export const maxClientConnections = 1024
 const maxClientBytes = 64 * 2 ** 20
 /** The limit for those of all clients, together with their held results and their watchers. */
 const maxTotalBytes = 256 * 2 ** 20
-/** If held results could reach the limit, the next message would close a connection, and lose all of its results. */
+/**
+ * If held results could reach the limit, the next message would close a connection, and lose all of its
+ * results.
+ */
 const maxTotalBytesToHold = 192 * 2 ** 20
 
-/** A client notices a silent member after two seconds, which leaves it time to renew its leases on another. */
+/**
+ * A client notices a silent member after two seconds, which leaves it time to renew its leases on another.
+ */
 const pingIntervalMs = 500
 
 /**
- * Node.js reads up to 2 MiB from a socket at a time, and handling that many small frames would delay the heartbeats. The
- * limit is not a number of `data` events, because under TLS each record is an event, and may have a single request.
+ * Node.js reads up to 2 MiB from a socket at a time, and handling that many small frames would delay the
+ * heartbeats. The limit is not a number of `data` events, because under TLS each record is an event, and may
+ * have a single request.
  */
 const maxBytesPerTurn = 64 * 1024
 

@@ -18,7 +18,8 @@ export interface ConnectionOptions {
   readonly limits: FrameLimits
   /**
    * The frame to send periodically. The dialer sends pings. The listener sends unsolicited pongs, because the
-   * pings may be queued behind a large frame. With `null`, the owner sends frames of its own at that interval.
+   * pings may be queued behind a large frame. With `null`, the owner sends frames of its own at that
+   * interval.
    */
   readonly keepalive: typeof FrameType.ping | typeof FrameType.pong | null
   readonly pingIntervalMs: number
@@ -35,15 +36,16 @@ const maxPongBacklogBytes = 64 * 1024
 const maxIdleIntervals = 4
 
 /**
- * An incomplete frame must grow by this much within `frameTimeoutMs`. If any byte counted as progress, a peer could hold
- * the memory of a large frame for months. It is the size of a TLS record, of which no part is readable before the end.
+ * An incomplete frame must grow by this much within `frameTimeoutMs`. If any byte counted as progress, a peer
+ * could hold the memory of a large frame for months. It is the size of a TLS record, of which no part is
+ * readable before the end.
  */
 const minProgressBytes = 16 * 1024
 
 /**
- * A socket after its handshake, with framing, write coalescing, keepalives and timeouts. Timeouts count timer ticks
- * instead of elapsed time. After a long pause of this process, timers run before the input that arrived meanwhile is
- * read, so elapsed time would close every healthy connection.
+ * A socket after its handshake, with framing, write coalescing, keepalives and timeouts. Timeouts count timer
+ * ticks instead of elapsed time. After a long pause of this process, timers run before the input that arrived
+ * meanwhile is read, so elapsed time would close every healthy connection.
  */
 export class Connection {
   readonly #socket: Socket

@@ -29,9 +29,15 @@ export const FrameType = {
   description: 6,
   /** A part of a download on an admin stream, or a message on a client stream. */
   data: 8,
-  /** The source addresses that the listener has observed, as JSON. Sent by it at the start of a control stream. */
+  /**
+   * The source addresses that the listener has observed, as JSON. Sent by it at the start of a control
+   * stream.
+   */
   sources: 9,
-  /** u32 size of the ordinary results since the previous one. Sent by the listener of a client stream, and echoed. */
+  /**
+   * u32 size of the ordinary results since the previous one. Sent by the listener of a client stream, and
+   * echoed.
+   */
   receipt: 10,
   /** The dialer's cluster id in UTF-8. Sent by it once, if it had none when it dialed. */
   clusterId: 11,

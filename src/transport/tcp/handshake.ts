@@ -8,8 +8,8 @@
  *
  * The bodies in version 1 are:
  *
- *     hello     stream:u8 from:u64 to:u64 instanceId:u64 port:u16 host:text cluster:text name:text toName:text
- *               and optionally a JSON object, whose unknown fields are ignored
+ *     hello     stream:u8 from:u64 to:u64 instanceId:u64 port:u16 host:text cluster:text name:text
+ *               toName:text and optionally a JSON object, whose unknown fields are ignored
  *     accepted  from:u64 instanceId:u64 cluster:text name:text
  *     rejected  the reason in UTF-8
  *
@@ -50,9 +50,9 @@ const headerSize = 8
 
 /**
  * Each stream type has its own connection, so that heartbeats never queue behind bulk data. A `discovery`
- * connection carries one frame from the listener, and an `admin` connection one request of an operator. Their `from` and
- * `to` are 0. An `invitation` is a discovery whose handler is told the dialer's address. A `client` connection carries the
- * requests of a process that is not a member.
+ * connection carries one frame from the listener, and an `admin` connection one request of an operator. Their
+ * `from` and `to` are 0. An `invitation` is a discovery whose handler is told the dialer's address. A
+ * `client` connection carries the requests of a process that is not a member.
  */
 export type StreamType = 'control' | 'bulk' | 'snapshot' | 'discovery' | 'admin' | 'invitation' | 'client'
 const streamTypes: readonly StreamType[] = [
@@ -387,8 +387,8 @@ export function validateClusterId(
 
 /** Checks that the dialer has reached the node that it meant to, and that this is another node. */
 function validateRoute({ instanceId, self, name }: TransportContext, hello: Hello): Rejection | null {
-  // This is routine while a wiped member returns under a new id. Its old id stays in the configuration with the same
-  // address until it is replaced, so the members keep dialing that id, and so may this node itself.
+  // This is routine while a wiped member returns under a new id. Its old id stays in the configuration with
+  // the same address until it is replaced, so the members keep dialing that id, and so may this node itself.
   if (hello.to !== self && hello.toName === name)
     return {
       status: 'replaced',
@@ -413,7 +413,8 @@ function validateRoute({ instanceId, self, name }: TransportContext, hello: Hell
 
 /**
  * Returns an error unless the peer's certificate covers the name that it claims, and the name is not revoked
- * and may use the id. A peer with an unknown id may be joining, so it is accepted under any name that it can prove.
+ * and may use the id. A peer with an unknown id may be joining, so it is accepted under any name that it can
+ * prove.
  */
 export function validateIdentity(
   context: TransportContext,
@@ -436,7 +437,10 @@ export function validateIdentity(
   )
 }
 
-/** Returns a rejection unless the dialer's certificate, if certificates are in use, has the role or is a member's, and is not revoked. */
+/**
+ * Returns a rejection unless the dialer's certificate, if certificates are in use, has the role or is a
+ * member's, and is not revoked.
+ */
 function validateCaller(
   { options, registry }: TransportContext,
   role: Role,

@@ -1,15 +1,22 @@
 /**
- * The results that wait for a slow client. In the socket's queue, they would delay the renewals of its leases. If those of
- * commands were discarded, the cluster might no longer have them when the client asks again.
+ * The results that wait for a slow client. In the socket's queue, they would delay the renewals of its
+ * leases. If those of commands were discarded, the cluster might no longer have them when the client asks
+ * again.
  */
 
 import type { Connection } from './connection.ts'
 import { FrameType } from './framing.ts'
 
 const maxHeldBytes = 64 * 2 ** 20
-/** Results wait while the socket's queue has this size. It exceeds the window of events, so that those cannot starve them. */
+/**
+ * Results wait while the socket's queue has this size. It exceeds the window of events, so that those cannot
+ * starve them.
+ */
 const maxQueuedBytes = 2 ** 19
-/** The buffers of operating systems and proxies can take 10 MB. On a slow link, a renewal would wait behind that for seconds. */
+/**
+ * The buffers of operating systems and proxies can take 10 MB. On a slow link, a renewal would wait behind
+ * that for seconds.
+ */
 const maxBytesInFlight = 2 ** 20
 const bytesPerReceipt = 2 ** 18
 
@@ -38,7 +45,9 @@ export class HeldResults {
     return true
   }
 
-  /** Records a receipt that the client has echoed. A false one cannot lift the limit of the socket's queue. */
+  /**
+   * Records a receipt that the client has echoed. A false one cannot lift the limit of the socket's queue.
+   */
   acknowledge(receipt: Buffer): void {
     if (receipt.length === 4) this.#bytesInFlight -= receipt.readUInt32LE()
   }

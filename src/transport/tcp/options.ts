@@ -10,7 +10,10 @@ import { checkTls, type Credentials, deriveKeys, type TcpTlsOptions } from './tl
 export interface TcpCodec {
   /** Encodes a message. The transport takes ownership of the returned bytes. */
   encode(message: TransportMessage): Uint8Array
-  /** Encodes a message as parts, which may share the payloads of its entries. If present, it is used in place of `encode`. */
+  /**
+   * Encodes a message as parts, which may share the payloads of its entries. If present, it is used in place
+   * of `encode`.
+   */
   encodeParts?(message: TransportMessage): readonly Uint8Array[]
   /** Decodes a message, or throws if it is malformed. The result may keep views of `bytes`. */
   decode(bytes: Uint8Array): TransportMessage
@@ -49,7 +52,8 @@ export interface TcpOptions {
   readonly tls?: TcpTlsOptions | undefined
   /**
    * A random string of at least 16 characters that all nodes share, as an alternative to `tls`. It enables
-   * TLS 1.3 with a pre-shared key. A node that has the secret can claim any name. Not available on Bun and Deno.
+   * TLS 1.3 with a pre-shared key. A node that has the secret can claim any name. Not available on Bun and
+   * Deno.
    *
    * A list of up to four secrets allows a rotation: two nodes can connect if they have any secret in common.
    */
@@ -62,13 +66,15 @@ export interface TcpOptions {
   readonly insecure?: boolean | undefined
   /**
    * The address at which peers reach this node. A named node that listens on all interfaces requires it.
-   * @defaultValue with `name`, the listening address. Otherwise the source address of the connection and the listening port
+   * @defaultValue with `name`, the listening address. Otherwise the source address of the connection and the
+   * listening port
    */
   readonly advertise?: PeerAddress | undefined
   /**
-   * Receives errors that need an operator's attention: missing addresses, rejected handshakes, invalid or incomplete frames,
-   * undecodable messages and handler exceptions. A peer that is simply down is not reported. `peer` is `null`
-   * if it has not been identified. Each minute, an error is reported at most once, and at most 64 per peer.
+   * Receives errors that need an operator's attention: missing addresses, rejected handshakes, invalid or
+   * incomplete frames, undecodable messages and handler exceptions. A peer that is simply down is not
+   * reported. `peer` is `null` if it has not been identified. Each minute, an error is reported at most once,
+   * and at most 64 per peer.
    * @defaultValue `process.emitWarning`, which prints to stderr
    */
   readonly onError?: ((error: TransportError, peer: NodeId | null) => void) | undefined
@@ -96,7 +102,8 @@ export interface TcpOptions {
    */
   readonly connectTimeoutMs?: number | undefined
   /**
-   * Timeout for receiving the next 16 KiB of a frame that has started. The default allows links down to 30 kbit/s.
+   * Timeout for receiving the next 16 KiB of a frame that has started. The default allows links down to 30
+   * kbit/s.
    * @defaultValue 5000
    */
   readonly frameTimeoutMs?: number | undefined

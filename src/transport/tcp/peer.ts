@@ -11,8 +11,8 @@ import { Stream } from './stream.ts'
 const maxControlBytes = 64 * 1024
 
 /**
- * All outbound traffic to one peer. Heartbeats, votes and urgent requests use the control stream, entries and other
- * requests use the bulk stream, and MsgSnap uses the snapshot stream.
+ * All outbound traffic to one peer. Heartbeats, votes and urgent requests use the control stream, entries and
+ * other requests use the bulk stream, and MsgSnap uses the snapshot stream.
  */
 export class Peer {
   readonly id: NodeId
@@ -41,8 +41,8 @@ export class Peer {
   }
 
   /**
-   * Keeps two streams connected even when idle, so that a restarted peer is found sooner. After a failover, the handshake for
-   * the new leader's entries would also wait behind those of the clients.
+   * Keeps two streams connected even when idle, so that a restarted peer is found sooner. After a failover,
+   * the handshake for the new leader's entries would also wait behind those of the clients.
    */
   keepConnected(): void {
     this.#isReleased = false
@@ -65,8 +65,9 @@ export class Peer {
   /**
    * Skips any backoff, since the peer is evidently up.
    *
-   * A connection to another process of the peer stays open, because the new process may be a copy. That does not apply to a
-   * fallback address. This node may have reached a copy there while the member was restarting, and would never return.
+   * A connection to another process of the peer stays open, because the new process may be a copy. That does
+   * not apply to a fallback address. This node may have reached a copy there while the member was restarting,
+   * and would never return.
    */
   onInboundConnection(instanceId: number): void {
     const { addresses } = this.#context
@@ -162,9 +163,9 @@ export class Peer {
         () => 'finish' as const,
         () => 'failure' as const,
       )
-    // Report only the outcome of the latest term. This node may have lost the leadership, regained it and sent a new
-    // snapshot while the old one was in flight. It would take the old outcome for that of the new snapshot, and resume
-    // replication too early.
+    // Report only the outcome of the latest term. This node may have lost the leadership, regained it and
+    // sent a new snapshot while the old one was in flight. It would take the old outcome for that of the new
+    // snapshot, and resume replication too early.
     if (message.term === this.#snapshotTerm) this.#context.snapshotSent(this.id, outcome)
   }
 

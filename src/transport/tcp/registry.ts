@@ -4,7 +4,9 @@ import type { AddressBook } from './address-book.ts'
 import type { Connection } from './connection.ts'
 import { connectionError, revokedError } from './errors.ts'
 
-/** The limit for all strangers together, in both directions. A node that joins uses two or three connections. */
+/**
+ * The limit for all strangers together, in both directions. A node that joins uses two or three connections.
+ */
 const maxStrangerConnections = 128
 
 interface Registration {
@@ -16,11 +18,15 @@ interface Registration {
 }
 
 /**
- * The open connections in both directions. It closes those of revoked names, and bounds those of strangers: peers whose
- * ids are not configured, or have been released. A limit per id would not do, because a stranger can claim any number of ids.
+ * The open connections in both directions. It closes those of revoked names, and bounds those of strangers:
+ * peers whose ids are not configured, or have been released. A limit per id would not do, because a stranger
+ * can claim any number of ids.
  */
 export class ConnectionRegistry {
-  /** The limit for the incomplete frames and unread responses of all strangers, and separately for their requests. */
+  /**
+   * The limit for the incomplete frames and unread responses of all strangers, and separately for their
+   * requests.
+   */
   readonly maxStrangerBytes: number
   readonly #addresses: AddressBook
   readonly #all = new Set<Registration>()
@@ -77,7 +83,10 @@ export class ConnectionRegistry {
     }
   }
 
-  /** Closes the connection that holds the most, so that the small frames of a node that joins still get through. */
+  /**
+   * Closes the connection that holds the most, so that the small frames of a node that joins still get
+   * through.
+   */
   #limitBytes(): void {
     let total = 0
     let largest: { readonly stranger: Registration; readonly bytes: number } | null = null

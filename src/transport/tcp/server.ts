@@ -98,9 +98,9 @@ export class Listener {
         reject(new TransportError('ERR_TRANSPORT_LISTEN', problem, listenFix(cause), { cause }))
       }
       this.#server.once('error', fail)
-      // Without `exclusive`, the workers of node:cluster share one socket for each port, even port 0. Every node would
-      // start, and the connections meant for one of them would be distributed among all.
-      // Without a host, Node.js listens on `::`, or on `0.0.0.0` if the system has no IPv6.
+      // Without `exclusive`, the workers of node:cluster share one socket for each port, even port 0. Every
+      // node would start, and the connections meant for one of them would be distributed among all. Without a
+      // host, Node.js listens on `::`, or on `0.0.0.0` if the system has no IPv6.
       this.#server.listen({ port, host: host === '::' ? undefined : host, exclusive: true }, () => {
         this.#server.off('error', fail)
         // Accept errors such as EMFILE are not fatal: the dialer retries.
@@ -165,8 +165,9 @@ export class Listener {
   }
 
   /**
-   * Starts one handshake per turn of the event loop, because a hundred of them would delay the heartbeats. It skips the
-   * connections that have ended meanwhile. A client tries several members, and closes all connections but one.
+   * Starts one handshake per turn of the event loop, because a hundred of them would delay the heartbeats. It
+   * skips the connections that have ended meanwhile. A client tries several members, and closes all
+   * connections but one.
    */
   async #queueHandshake(tlsServer: TlsServer, socket: Socket, first: Buffer): Promise<void> {
     // Only a socket that is being read notices its end.
@@ -187,8 +188,8 @@ export class Listener {
     const key = keyOf(socket)
     socket.once('close', () => {
       this.#sockets.delete(socket)
-      // The `close` event can arrive after a new connection from the same remote port. Removing that connection's entry
-      // would make `#readHello` drop it.
+      // The `close` event can arrive after a new connection from the same remote port. Removing that
+      // connection's entry would make `#readHello` drop it.
       if (this.#pendingHandshakes.get(key)?.socket === socket) this.#removePending(key)
     })
     // Without a listener, an immediate reset would crash the process.
@@ -412,8 +413,8 @@ interface InboundConnection {
 const maxInstances = 3
 
 /**
- * The accepted connections: one per process and stream type. If several processes claim one id, the node decides which of
- * them is the member. The transport cannot tell a restart from a copy.
+ * The accepted connections: one per process and stream type. If several processes claim one id, the node
+ * decides which of them is the member. The transport cannot tell a restart from a copy.
  */
 export class InboundConnections {
   readonly #context: TransportContext
@@ -430,7 +431,8 @@ export class InboundConnections {
   add(hello: Hello, socket: Socket, head: Buffer): void {
     const { from: peer, name, stream, instanceId } = hello
     const rivals = [...this.#connections].filter((other) => other.peer === peer && other.stream === stream)
-    // At the limit, the latest process makes room, so that copies cannot disconnect the one that was there first.
+    // At the limit, the latest process makes room, so that copies cannot disconnect the one that was there
+    // first.
     const replaced = rivals.find((other) => other.instanceId === instanceId) ?? rivals[maxInstances - 1]
     if (replaced !== undefined) this.#remove(replaced)
 
@@ -480,8 +482,8 @@ export class InboundConnections {
   }
 
   /**
-   * Tells a peer where the other connected processes are. Once is enough: of any two, the one that connects later learns the
-   * source of the other, which observes its source in turn when it is dialed.
+   * Tells a peer where the other connected processes are. Once is enough: of any two, the one that connects
+   * later learns the source of the other, which observes its source in turn when it is dialed.
    */
   #sendSources({ peer, connection }: InboundConnection): void {
     const connected = new Set(Array.from(this.#connections, ({ instanceId }) => instanceId))
@@ -515,7 +517,9 @@ export class InboundConnections {
   }
 }
 
-/** The requests that the handler is processing, by peer or for all strangers. They outlive their connections. */
+/**
+ * The requests that the handler is processing, by peer or for all strangers. They outlive their connections.
+ */
 type ActiveRequests = Map<NodeId | 'strangers', { count: number; bytes: number }>
 
 /** Per peer. Further requests are rejected without calling the handler. */

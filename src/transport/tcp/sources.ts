@@ -1,9 +1,10 @@
 /**
  * The rule for source addresses, for members and clients (docs/reference/transport.md#source-addresses).
  *
- * After a member has moved, a DNS cache may return its former IP address for a while. The source of its connections is then the
- * only way to find it. It is just a guess, because it may belong to a proxy, or by now to another process. If that process were
- * believed, a member would warn about correct addresses, or take another cluster with the same credentials for its own.
+ * After a member has moved, a DNS cache may return its former IP address for a while. The source of its
+ * connections is then the only way to find it. It is just a guess, because it may belong to a proxy, or by
+ * now to another process. If that process were believed, a member would warn about correct addresses, or take
+ * another cluster with the same credentials for its own.
  */
 
 import { isIP } from 'node:net'
@@ -25,7 +26,10 @@ export const isSource = (address: PeerAddress): address is Source => 'incarnatio
 /** That many fit into a frame. */
 const maxReportedSources = 256
 
-/** Returns whether a member with this address may be looked for at a source. Only a host name can resolve to a former address. */
+/**
+ * Returns whether a member with this address may be looked for at a source. Only a host name can resolve to a
+ * former address.
+ */
 export function needsSource(recorded: PeerAddress | undefined): boolean {
   return recorded !== undefined && isIP(recorded.host) === 0
 }
@@ -37,7 +41,10 @@ export function isUsable(source: Source): boolean {
   return isValid && isIP(host) !== 0 && !isLoopback(host) && !isWildcard(host)
 }
 
-/** The id of the cluster also identifies a member that has restarted. Without it, only the process that was observed will do. */
+/**
+ * The id of the cluster also identifies a member that has restarted. Without it, only the process that was
+ * observed will do.
+ */
 export function isExpected(expected: MemberProcess, actual: MemberProcess): boolean {
   if (expected.id !== actual.id) return false
   if (expected.clusterId === null || actual.clusterId === null)
@@ -45,7 +52,10 @@ export function isExpected(expected: MemberProcess, actual: MemberProcess): bool
   return expected.clusterId === actual.clusterId
 }
 
-/** Turns a failure at a source into a routine one. A revocation is kept, because only the expected member reports one. */
+/**
+ * Turns a failure at a source into a routine one. A revocation is kept, because only the expected member
+ * reports one.
+ */
 export function asUnreachable(label: string, error: TransportError): TransportError {
   if (!error.isPermanent || error.isRevocation === true) return error
   return connectionError(`Cannot connect to ${label}: its source address has failed`, 'Retry later')

@@ -30,7 +30,8 @@ import { PeerStats, type TcpPeerStatus } from './status.ts'
 import { checkTls, type TcpTlsOptions } from './tls.ts'
 
 /**
- * A {@link Transport} and {@link ClusterTransport} over TCP with optional authentication by mutual TLS or a shared secret.
+ * A {@link Transport} and {@link ClusterTransport} over TCP with optional authentication by mutual TLS or a
+ * shared secret.
  *
  * Every node dials every other node and sends messages only on its outbound connections: one for heartbeats
  * and votes, one for entries and requests, and one for snapshots. See docs/reference/transport.md.
@@ -78,8 +79,8 @@ export class TcpTransport implements Transport, ClusterTransport {
   }
 
   /**
-   * The address at which peers reach this node, as `host:port`: the `advertise` option, or else the bound address.
-   * `null` if that is not known yet or stands for all interfaces.
+   * The address at which peers reach this node, as `host:port`: the `advertise` option, or else the bound
+   * address. `null` if that is not known yet or stands for all interfaces.
    */
   get advertisedAddress(): string | null {
     const address = this.#context.options.advertise ?? this.address
@@ -87,7 +88,8 @@ export class TcpTransport implements Transport, ClusterTransport {
   }
 
   /**
-   * Starts listening and dials the known peers. If it is running under another id, it reconnects under this one.
+   * Starts listening and dials the known peers. If it is running under another id, it reconnects under this
+   * one.
    * @throws TransportError (`ERR_TRANSPORT_LISTEN`) if the address cannot be bound; `start` may be retried
    * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `self` is not a node id or the transport was already
    * started with it
@@ -137,7 +139,8 @@ export class TcpTransport implements Transport, ClusterTransport {
   }
 
   /**
-   * Sends a request, at most once, and resolves with the response. An urgent one uses the connection for heartbeats.
+   * Sends a request, at most once, and resolves with the response. An urgent one uses the connection for
+   * heartbeats.
    * @throws TransportError (`ERR_TRANSPORT_REQUEST_FAILED`) if the peer is unreachable, its handler fails or
    * the request times out; see `mayHaveArrived`
    * @throws the abort reason of `signal`
@@ -168,7 +171,8 @@ export class TcpTransport implements Transport, ClusterTransport {
   }
 
   /**
-   * Asks the node at `address` (`host:port`) to describe its cluster, over a new connection. Works before `start`.
+   * Asks the node at `address` (`host:port`) to describe its cluster, over a new connection. Works before
+   * `start`.
    * @throws TransportError if the node is unreachable or the handshake fails; see `isPermanent`
    * @throws OptionsError, with `isPermanent: true`, if the address is invalid
    * @throws the abort reason of `signal`
@@ -182,8 +186,9 @@ export class TcpTransport implements Transport, ClusterTransport {
   }
 
   /**
-   * Returns one address for each A and AAAA record of the host in `address`, or `address` itself if there is only one.
-   * Certificates identify members rather than hosts, so they are verified in the same way at each address.
+   * Returns one address for each A and AAAA record of the host in `address`, or `address` itself if there is
+   * only one. Certificates identify members rather than hosts, so they are verified in the same way at each
+   * address.
    * @throws the error of `dns.lookup`, if the host has never been resolved
    * @experimental
    */
@@ -244,7 +249,10 @@ export class TcpTransport implements Transport, ClusterTransport {
     this.#peers.delete(id)
   }
 
-  /** Stops reconnecting to node `id`, except when there is a message to send. It shares the limits of unknown peers from now on. */
+  /**
+   * Stops reconnecting to node `id`, except when there is a message to send. It shares the limits of unknown
+   * peers from now on.
+   */
   releasePeer(id: NodeId): void {
     this.#context.addresses.release(id)
     this.#context.registry.update(id)
@@ -279,7 +287,9 @@ export class TcpTransport implements Transport, ClusterTransport {
     this.#context.credentials = { ...tls }
   }
 
-  /** @internal Sets the function that serves the `quorate` command. Without one, its connections are refused. */
+  /**
+   * @internal Sets the function that serves the `quorate` command. Without one, its connections are refused.
+   */
   setAdminHandler(handler: AdminHandler | null): void {
     this.#context.adminHandler = handler
   }

@@ -10,7 +10,10 @@ import { ExpiryMonitor, type Log } from './certificate-expiry.ts'
 import { checkUsages } from './certificate-usage.ts'
 import { checkTls, type TcpTlsOptions, validateCertificateName } from './tls.ts'
 
-/** The credentials for mutual TLS, each as the path of a PEM file or as PEM text. See docs/reference/transport.md for how to create them. */
+/**
+ * The credentials for mutual TLS, each as the path of a PEM file or as PEM text. See
+ * docs/reference/transport.md for how to create them.
+ */
 export interface TlsFiles {
   /** The trusted CA certificates. Use a CA dedicated to this cluster. */
   readonly ca: string
@@ -19,9 +22,9 @@ export interface TlsFiles {
   /** The private key of `cert`. */
   readonly key: string
   /**
-   * How often to check the files for changes, in milliseconds. New credentials apply to new connections. Files that are
-   * malformed, or have the wrong key, name or usage, cause a warning, and the previous ones stay in use. A certificate that has
-   * expired or is from another CA is loaded.
+   * How often to check the files for changes, in milliseconds. New credentials apply to new connections.
+   * Files that are malformed, or have the wrong key, name or usage, cause a warning, and the previous ones
+   * stay in use. A certificate that has expired or is from another CA is loaded.
    * @defaultValue 5000
    */
   readonly reloadIntervalMs?: number | undefined
@@ -89,8 +92,9 @@ export class TlsLoader {
   }
 
   /**
-   * Passes changed credentials to `install` until `signal` aborts, and warns before they expire. It compares contents,
-   * because file system events and modification times miss a swapped symbolic link, which is how Kubernetes updates a mounted secret.
+   * Passes changed credentials to `install` until `signal` aborts, and warns before they expire. It compares
+   * contents, because file system events and modification times miss a swapped symbolic link, which is how
+   * Kubernetes updates a mounted secret.
    */
   async watch(install: (tls: TcpTlsOptions) => void, log: Log, signal: AbortSignal): Promise<void> {
     let failures = 0

@@ -32,10 +32,16 @@ interface PresharedKey {
   readonly id: string
 }
 
-/** Certificates, or the keys derived from the `secret` option. A dialer offers the first key, and a listener accepts any. */
+/**
+ * Certificates, or the keys derived from the `secret` option. A dialer offers the first key, and a listener
+ * accepts any.
+ */
 export type Credentials = TcpTlsOptions | { readonly keys: readonly [PresharedKey, ...PresharedKey[]] }
 
-/** A dialer's PSK identity is this word, the id of the key that it offers, and the ids of those that it will try next. */
+/**
+ * A dialer's PSK identity is this word, the id of the key that it offers, and the ids of those that it will
+ * try next.
+ */
 const identityPrefix = 'quorate'
 
 /** The ids must fit in a PSK identity, which OpenSSL limits to 128 bytes. */
@@ -48,7 +54,8 @@ export const sameCredentialsFix = 'Pass the same `secret` on all nodes, or `tls`
 
 /**
  * Derives the pre-shared keys. A recorded handshake allows offline guessing, which scrypt makes expensive.
- * @throws OptionsError if a secret is too short or has several lines, or the runtime lacks pre-shared keys; the error does not contain it
+ * @throws OptionsError if a secret is too short or has several lines, or the runtime lacks pre-shared keys;
+ * the error does not contain it
  */
 export function deriveKeys(option: unknown): Credentials {
   // These runtimes ignore `pskCallback`, so every handshake would fail with a misleading error.
@@ -82,7 +89,10 @@ export function deriveKeys(option: unknown): Credentials {
   return { keys: keys as [PresharedKey] }
 }
 
-/** Returns the credentials to try after a listener has refused these, or `null`. Node offers only one key per handshake. */
+/**
+ * Returns the credentials to try after a listener has refused these, or `null`. Node offers only one key per
+ * handshake.
+ */
 export function nextCredentials(credentials: Credentials | null): Credentials | null {
   const [, next, ...rest] = credentials !== null && 'keys' in credentials ? credentials.keys : []
   return next === undefined ? null : { keys: [next, ...rest] }
@@ -139,8 +149,8 @@ function dialerContext(credentials: Credentials): SecureContext {
 }
 
 export function dialerOptions(credentials: Credentials): ConnectionOptions {
-  // Certificates identify members, not hosts, so SNI and the host name check are disabled. The handshake checks
-  // the name once the peer has stated it.
+  // Certificates identify members, not hosts, so SNI and the host name check are disabled. The handshake
+  // checks the name once the peer has stated it.
   const common = { servername: '', rejectUnauthorized: true, secureContext: dialerContext(credentials) }
   if (!('keys' in credentials)) return { ...common, checkServerIdentity: () => undefined }
   const { keys } = credentials
@@ -148,22 +158,24 @@ export function dialerOptions(credentials: Credentials): ConnectionOptions {
   return {
     ...common,
     pskCallback: () => ({ psk: keys[0].psk, identity }),
-    // An impostor can ignore the key and present a certificate. If that were trusted, the
-    // handshake would succeed without the secret. Node calls this function only if the server presented a certificate.
+    // An impostor can ignore the key and present a certificate. If that were trusted, the handshake would
+    // succeed without the secret. Node calls this function only if the server presented a certificate.
     checkServerIdentity: () => new Error('The peer did not use the pre-shared key'),
   }
 }
 
 /**
  * @param onUnexpectedKey - Called if a dialer offers a pre-shared key to a listener that uses certificates.
- * @param onRetryExpected - Called if the handshake is about to fail, but the dialer has another key that will be accepted.
+ * @param onRetryExpected - Called if the handshake is about to fail, but the dialer has another key that will
+ * be accepted.
  */
 export function listenerOptions(
   credentials: Credentials,
   onUnexpectedKey: (socket: Socket) => void,
   onRetryExpected: (socket: Socket) => void,
 ): TlsOptions {
-  // Without a certificate of its own, the listener cannot complete a handshake with a dialer that lacks the key.
+  // Without a certificate of its own, the listener cannot complete a handshake with a dialer that lacks the
+  // key.
   if ('keys' in credentials)
     return {
       ...pskOptions,
@@ -172,7 +184,8 @@ export function listenerOptions(
         const [, offered, ...others] = identity.split(' ')
         const key = keys.find(({ id }) => id === offered)
         if (key === undefined && keys.some(({ id }) => others.includes(id))) onRetryExpected(socket)
-        // With a wrong key, both sides learn that the secrets differ. Without any, the error would be a missing certificate.
+        // With a wrong key, both sides learn that the secrets differ. Without any, the error would be a
+        // missing certificate.
         return (key ?? keys[0]).psk
       },
     }
@@ -227,7 +240,9 @@ export function certificateName(cluster: string, name: string | number): string 
   return `quorate://${cluster}/${name}`
 }
 
-/** Returns the subject alternative names of the peer's certificate, or `null` unless certificates are in use. */
+/**
+ * Returns the subject alternative names of the peer's certificate, or `null` unless certificates are in use.
+ */
 export function peerAltNames(credentials: Credentials | null, socket: Socket): string | null {
   if (credentials === null || 'keys' in credentials) return null
   return socket instanceof TLSSocket ? (socket.getPeerCertificate().subjectaltname ?? '') : ''
@@ -235,8 +250,8 @@ export function peerAltNames(credentials: Credentials | null, socket: Socket): s
 
 /** Returns an error unless the dialer presented an unexpired certificate signed by the cluster's CA. */
 export function validateCertificateChain(socket: TLSSocket, host: string): TransportError | null {
-  // `authorized` is not enough. A client without a certificate can complete a handshake, keep the session ticket and
-  // resume the session. Node reports the resumed connection as authorized.
+  // `authorized` is not enough. A client without a certificate can complete a handshake, keep the session
+  // ticket and resume the session. Node reports the resumed connection as authorized.
   const hasCertificate = 'raw' in socket.getPeerCertificate()
   if (socket.authorized && hasCertificate) return null
   const problem = hasCertificate
@@ -273,15 +288,24 @@ export function certificateNames(altNames: string, cluster: string): string[] {
   return namesAfter(altNames, certificateName(cluster, ''))
 }
 
-/** What a process that is not a member may do: operate the cluster, or use its machines. Neither includes the other. */
+/**
+ * What a process that is not a member may do: operate the cluster, or use its machines. Neither includes the
+ * other.
+ */
 export type Role = 'admin' | 'client'
 
-/** Returns the URI in the certificate of an operator or a client. Its scheme differs from that of a member, so it cannot be used for Raft. */
+/**
+ * Returns the URI in the certificate of an operator or a client. Its scheme differs from that of a member, so
+ * it cannot be used for Raft.
+ */
 export function roleUri(role: Role, cluster: string, name: string): string {
   return `quorate-${role}://${cluster}/${name}`
 }
 
-/** Returns the names under which a certificate has a role. A member has the power of both anyway, through Raft. */
+/**
+ * Returns the names under which a certificate has a role. A member has the power of both anyway, through
+ * Raft.
+ */
 export function callerNames(altNames: string, cluster: string, role: Role): string[] {
   return [...namesAfter(altNames, roleUri(role, cluster, '')), ...certificateNames(altNames, cluster)]
 }

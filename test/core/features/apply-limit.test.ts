@@ -1,4 +1,6 @@
-/** `maxCommittedSizePerReady` limits the size of the committed entries that are delivered but not yet applied. */
+/**
+ * `maxCommittedSizePerReady` limits the size of the committed entries that are delivered but not yet applied.
+ */
 
 import { entrySize } from 'quorate'
 import { expect, test } from 'vitest'

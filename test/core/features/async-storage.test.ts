@@ -142,7 +142,8 @@ test('a storage response for an entry that was replaced in the same term does no
   c.stalled(1).add('appends')
   c.step(msgApp([2, 1, 1], { entries: entriesOf([1, 1], 2) }))
   c.stabilize(1)
-  // The second write only persists the new term, but its response names the last unstable entry: index 3, term 1.
+  // The second write only persists the new term, but its response names the last unstable entry: index 3,
+  // term 1.
   c.step(msgHeartbeat([3, 1, 3]))
   c.stabilize(1)
   c.step(msgApp([3, 1, 3], { prevLogIndex: 2, entries: entriesOf([3], 3), commit: 3 }))

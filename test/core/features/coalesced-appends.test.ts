@@ -1,4 +1,7 @@
-/** With `coalesceAppends` a leader defers appends until the next Ready and combines them into as few messages as possible. */
+/**
+ * With `coalesceAppends` a leader defers appends until the next Ready and combines them into as few messages
+ * as possible.
+ */
 
 import { expect, test } from 'vitest'
 import { withDeviations } from '../../../src/core/deviations.ts'

@@ -30,8 +30,8 @@ function electsLeader(c: Cluster, ...ids: readonly number[]): boolean {
 }
 
 /**
- * Entry 3 removes the crashed node 4 from {1,2,3,4}. Node 2 has entry 3 and knows that it is committed. Node 3 also has
- * entry 4, but does not know that entry 3 is committed. Then the leader crashes.
+ * Entry 3 removes the crashed node 4 from {1,2,3,4}. Node 2 has entry 3 and knows that it is committed. Node
+ * 3 also has entry 4, but does not know that entry 3 is committed. Then the leader crashes.
  */
 function partiallyAppliedRemoval(options: ClusterOptions): Cluster {
   const c = new Cluster({ voters: 4, random: seededRandom(1), ...oneEntryPerMessage, ...options })

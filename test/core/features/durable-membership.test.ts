@@ -19,7 +19,8 @@ function powerCycle(c: Cluster, id: number): void {
   c.restart(id)
 }
 
-// Without a sync of the commit index, the remaining voters would restart in the old configuration and lack a quorum.
+// Without a sync of the commit index, the remaining voters would restart in the old configuration and lack a
+// quorum.
 describe('an applied configuration survives power loss, so removed servers can be stopped (thesis §4.4)', () => {
   test('the remaining voter is elected after one of two is removed', () => {
     const c = newCluster(2)

@@ -4,7 +4,9 @@ import { msgAppResp } from '../../support/messages.ts'
 
 const hundredBytes = 'x'.repeat(100)
 
-/** Returns a cluster whose leader, node 1, sends one entry per message and gets no acknowledgments from node 2. */
+/**
+ * Returns a cluster whose leader, node 1, sends one entry per message and gets no acknowledgments from node 2.
+ */
 function electedCluster(maxInflightBytes: number, options = {}): Cluster {
   const c = new Cluster({ maxSizePerMsg: 0, maxInflightBytes, ...options })
   c.elect(1)

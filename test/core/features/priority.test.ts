@@ -48,8 +48,8 @@ test('with equal logs, the lowest-priority node loses even if it campaigns first
   expect([1, 2, 3].map(c.role)).toEqual(['follower', 'leader', 'follower'])
 })
 
-// Node 1 has the longer log and the higher priority; node 2 has the higher last term. If priority applied to unequal logs,
-// each would reject the other forever.
+// Node 1 has the longer log and the higher priority; node 2 has the higher last term. If priority applied to
+// unequal logs, each would reject the other forever.
 test('priorities cannot deadlock an election between two of three nodes', () => {
   const c = new Cluster({ perNode: (id) => ({ priority: id === 1 ? 1 : 0, random: () => id / 4 }) })
   c.elect(1)

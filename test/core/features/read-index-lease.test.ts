@@ -180,7 +180,8 @@ test('a single voter reads immediately, but needs heartbeats once a second voter
   expect(c.reads(1)).toEqual(['alone@2'])
 })
 
-// A message with a higher term (here a delayed pre-vote rejection) clears `leader`, so the lease cannot depend on that field.
+// A message with a higher term (here a delayed pre-vote rejection) clears `leader`, so the lease cannot
+// depend on that field.
 test('a follower honors a lease that it confirmed, even after seeing a higher term', () => {
   const c = new Cluster(leaseOptions)
   c.elect(1)

@@ -1,6 +1,6 @@
 /**
- * Until a leader applies a removal, it can count the removed voter toward the quorum for later entries. The removed voter
- * must therefore keep comparing its whole log when it votes.
+ * Until a leader applies a removal, it can count the removed voter toward the quorum for later entries. The
+ * removed voter must therefore keep comparing its whole log when it votes.
  */
 
 import { expect, test } from 'vitest'
@@ -84,7 +84,8 @@ test('a removed voter with the longest log does not block an election', () => {
     c.tick(3)
     c.stabilize(2, 3, 4)
   }
-  // The rejection from node 4 carried the commit index, so node 3 applied the removal and won with node 2's vote.
+  // The rejection from node 4 carried the commit index, so node 3 applied the removal and won with node 2's
+  // vote.
   expect(c.status(3)).toMatchObject({ role: 'leader', confState: { voters: [1, 2, 3] } })
   expect(c.role(4)).toBe('follower')
 })

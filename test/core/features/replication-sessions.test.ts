@@ -1,4 +1,7 @@
-/** A replication session identifies one Progress, so a leader can ignore responses sent before a follower was re-added. */
+/**
+ * A replication session identifies one Progress, so a leader can ignore responses sent before a follower was
+ * re-added.
+ */
 
 import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
@@ -7,7 +10,10 @@ import { msgApp, msgAppResp } from '../../support/messages.ts'
 
 const sessionOf = (c: Cluster, peer: number) => c.progress(1, peer)?.session ?? 0
 
-/** Removes node 3 and re-adds it, empty and unreachable, within one term. Returns the cluster and the old session. */
+/**
+ * Removes node 3 and re-adds it, empty and unreachable, within one term. Returns the cluster and the old
+ * session.
+ */
 function clusterWithReaddedNode(): { c: Cluster; oldSession: number } {
   const c = new Cluster()
   c.elect(1)
@@ -123,7 +129,8 @@ test('removing and re-adding a member in one change starts a new session unless 
   expect(c.progress(1, 4)).toMatchObject({ match: 0 })
 })
 
-// The response to a stale append has match 0. The current leader must not read it as an empty log and send a snapshot.
+// The response to a stale append has match 0. The current leader must not read it as an empty log and send a
+// snapshot.
 test('the response to an append from a previous term does not change progress', () => {
   // Node 2 voted for node 1 in term 2, but none of its responses arrived.
   const c = new Cluster()

@@ -94,7 +94,8 @@ test.each([true, false])(
     c.stabilize()
     expect(c.role(1)).toBe('follower')
 
-    // Node 1 has the longer log and rejects node 2. The rejection commits the removal on node 2, which then wins alone.
+    // Node 1 has the longer log and rejects node 2. The rejection commits the removal on node 2, which then
+    // wins alone.
     expect(c.status(1).lastIndex).toBeGreaterThan(c.status(2).lastIndex)
     c.heal()
     stopDropping()

@@ -5,8 +5,8 @@ import { Cluster } from '../../support/cluster.ts'
 import { entriesOf } from '../../support/entries.ts'
 import { msgApp, msgVote } from '../../support/messages.ts'
 
-// Bug (hashicorp/raft#661): term and vote are written separately. A crash in between pairs the new term with the old
-// vote, so node 1 votes for both node 3 and node 2 in term 2.
+// Bug (hashicorp/raft#661): term and vote are written separately. A crash in between pairs the new term with
+// the old vote, so node 1 votes for both node 3 and node 2 in term 2.
 test('term and vote are persisted atomically', () => {
   const c = new Cluster()
   c.step(msgVote([2, 1, 1]))
@@ -23,8 +23,8 @@ test('term and vote are persisted atomically', () => {
   expect(c.sentOf('MsgVoteResp', (m) => m.term === 2)).toMatchObject([{ to: 2, reject: true }])
 })
 
-// Bug (etcd#14370): the leader counts its own unpersisted entry, so one acknowledgment commits it. Both nodes crash, and node 1, which
-// lost the entry, is elected by node 3.
+// Bug (etcd#14370): the leader counts its own unpersisted entry, so one acknowledgment commits it. Both nodes
+// crash, and node 1, which lost the entry, is elected by node 3.
 test('a leader does not count its own unpersisted entry toward the quorum', () => {
   const c = new Cluster({ asyncStorageWrites: true })
   c.elect(1)
@@ -60,8 +60,9 @@ test('a single voter does not commit an entry before persisting it', () => {
   expect(c.applied(1)).toEqual(['paid'])
 })
 
-// Bug (ABA): the response to the first of three writes marks entry 2 of term 1 stable because the log contains it again. The
-// second write then replaces it on disk with an entry of term 2, which gets applied before the third write restores it.
+// Bug (ABA): the response to the first of three writes marks entry 2 of term 1 stable because the log
+// contains it again. The second write then replaces it on disk with an entry of term 2, which gets applied
+// before the third write restores it.
 test('a stale storage response does not mark a rewritten entry stable', () => {
   const c = new Cluster({ asyncStorageWrites: true })
   c.stalled(1).add('appends')

@@ -7,7 +7,8 @@ import { confChange, entriesOf } from '../../support/entries.ts'
 import { storageOf } from '../../support/mem-storage.ts'
 import { msgApp, msgVote } from '../../support/messages.ts'
 
-// Bug (etcd#2461): the vote is cleared on every role change instead of every term change, so node 1 votes twice in term 1.
+// Bug (etcd#2461): the vote is cleared on every role change instead of every term change, so node 1 votes
+// twice in term 1.
 test('a candidate that steps down within its term keeps its vote', () => {
   const c = new Cluster({ voters: 5 })
   c.node(1).campaign()
@@ -25,7 +26,8 @@ test('a candidate that steps down within its term keeps its vote', () => {
   expect(c.sentOf('MsgVoteResp')).toMatchObject([{ to: 3, reject: true }])
 })
 
-// Bug (openraft#1722): logs with equal last terms are compared by node id instead of length, so node 3 wins and truncates a committed entry.
+// Bug (openraft#1722): logs with equal last terms are compared by node id instead of length, so node 3 wins
+// and truncates a committed entry.
 test('a higher node id does not let a shorter log win', () => {
   const c = new Cluster()
   c.elect(1)
@@ -44,7 +46,8 @@ test('a higher node id does not let a shorter log win', () => {
   expect(c.applied(3)).toEqual(['acknowledged'])
 })
 
-// Bug (canonical/raft#196): starting a pre-vote clears the vote, so node 1 votes for both node 2 and node 3 in term 5.
+// Bug (canonical/raft#196): starting a pre-vote clears the vote, so node 1 votes for both node 2 and node 3
+// in term 5.
 test('a pre-candidate keeps its vote in the current term', () => {
   const c = new Cluster({ preVote: true })
   c.step(msgVote([2, 1, 5]))
@@ -62,8 +65,8 @@ test('a pre-candidate keeps its vote in the current term', () => {
   ])
 })
 
-// Bug (canonical/raft#196): pre-votes count as votes because they carry the same term. Nodes 4 and 5 grant node 1 a pre-vote and then vote for
-// node 2, so term 1 can have two leaders.
+// Bug (canonical/raft#196): pre-votes count as votes because they carry the same term. Nodes 4 and 5 grant
+// node 1 a pre-vote and then vote for node 2, so term 1 can have two leaders.
 test('a delayed pre-vote is not counted as a vote', () => {
   const c = new Cluster({ preVote: true, voters: 5 })
   const delayed = c.hold((m) => m.type === 'MsgPreVoteResp' && m.from >= 4 && m.to === 1)
@@ -84,8 +87,8 @@ test('a delayed pre-vote is not counted as a vote', () => {
   expect(c.role(1)).toBe('candidate')
 })
 
-// Bug (etcd#8243, etcd#8501): a pre-vote request with a stale term is dropped. Node 2 (longer log, term 1) never learns of term 5, and node 3
-// (shorter log, term 5) is always rejected.
+// Bug (etcd#8243, etcd#8501): a pre-vote request with a stale term is dropped. Node 2 (longer log, term 1)
+// never learns of term 5, and node 3 (shorter log, term 5) is always rejected.
 test('a stale pre-vote request is rejected explicitly, so the election does not deadlock', () => {
   const voters = [1, 2, 3]
   const storages = new Map([
@@ -102,8 +105,8 @@ test('a stale pre-vote request is rejected explicitly, so the election does not 
   expect(c.terms(3).slice(0, 3)).toEqual([1, 1, 1])
 })
 
-// Bug (openraft#1796): a pre-vote response never increases the term. The joint configuration of {1,2} and {1,3} needs every vote. Only
-// node 1 can win, but it keeps requesting term 3 while node 3 is in term 7.
+// Bug (openraft#1796): a pre-vote response never increases the term. The joint configuration of {1,2} and
+// {1,3} needs every vote. Only node 1 can win, but it keeps requesting term 3 while node 3 is in term 7.
 test('a pre-candidate adopts the higher term in a rejection', () => {
   const terms = [[2, 2, 2], [2], [2]]
   const storages = new Map(
@@ -133,8 +136,8 @@ test('a pre-candidate adopts the higher term in a rejection', () => {
   expect(c.term(1)).toBe(8)
 })
 
-// Bug (openraft#2080): a leader without a quorum keeps sending heartbeats. Node 1 reaches only node 2, which therefore ignores vote
-// requests, so the connected majority {2,3,4} cannot elect a leader.
+// Bug (openraft#2080): a leader without a quorum keeps sending heartbeats. Node 1 reaches only node 2, which
+// therefore ignores vote requests, so the connected majority {2,3,4} cannot elect a leader.
 test('a partially connected leader without a quorum does not block elections', () => {
   const timing = { electionTick: 10, perNode: (id: number) => ({ random: () => id / 5 }) }
   const c = new Cluster({ voters: 4, preVote: true, checkQuorum: true, ...timing })
@@ -150,8 +153,8 @@ test('a partially connected leader without a quorum does not block elections', (
   expect([2, 3, 4].map(c.applied)).toEqual([['x'], ['x'], ['x']])
 })
 
-// Bug (etcd#8334): a pre-candidate keeps its old leader. Node 2 cannot win, but each attempt resets its timer and renews the crashed
-// leader's lease, so it ignores node 3, which could win.
+// Bug (etcd#8334): a pre-candidate keeps its old leader. Node 2 cannot win, but each attempt resets its timer
+// and renews the crashed leader's lease, so it ignores node 3, which could win.
 test('a pre-candidate forgets its leader and responds to other candidates', () => {
   const c = new Cluster({
     preVote: true,
@@ -178,7 +181,8 @@ test('a pre-candidate forgets its leader and responds to other candidates', () =
   expect(c.applied(2)).toEqual(['x'])
 })
 
-// Bug (etcd#10998): learners never vote. Node 2 needs the vote of node 3, which can learn of its promotion only from a leader.
+// Bug (etcd#10998): learners never vote. Node 2 needs the vote of node 3, which can learn of its promotion
+// only from a leader.
 test('a learner that has not applied its promotion still votes', () => {
   const c = new Cluster({ voters: 2, learners: [3], preVote: true })
   c.elect(1)

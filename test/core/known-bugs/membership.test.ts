@@ -4,8 +4,9 @@ import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { confChange, confChangeV2 } from '../../support/entries.ts'
 
-// Bug (etcd#11284): a node campaigns with committed changes unapplied. Nodes 2 and 3 are a majority of their configuration {1,2,3},
-// while nodes 1, 4 and 5 are a majority of {1,2,3,4,5}, so two leaders can commit different entries at one index.
+// Bug (etcd#11284): a node campaigns with committed changes unapplied. Nodes 2 and 3 are a majority of their
+// configuration {1,2,3}, while nodes 1, 4 and 5 are a majority of {1,2,3,4,5}, so two leaders can commit
+// different entries at one index.
 test('servers two configurations behind cannot elect a second leader', () => {
   const c = new Cluster({ voters: 3, learners: [4, 5], asyncStorageWrites: true })
   c.elect(1)
@@ -36,8 +37,9 @@ test('servers two configurations behind cannot elect a second leader', () => {
   ])
 })
 
-// Bug (variant of etcd#11284): the commit index is not persisted with later entries. Nodes 2 and 3 restart with both changes in their logs, do not
-// know that the first is committed, and campaign in the old configuration.
+// Bug (variant of etcd#11284): the commit index is not persisted with later entries. Nodes 2 and 3 restart
+// with both changes in their logs, do not know that the first is committed, and campaign in the old
+// configuration.
 test('servers two configurations behind do not campaign after a restart', () => {
   const c = new Cluster({ voters: 3, learners: [4, 5] })
   c.elect(1)
@@ -60,8 +62,9 @@ test('servers two configurations behind do not campaign after a restart', () => 
   }
 })
 
-// Bug (openraft#1808): an old or uncommitted configuration survives a snapshot. Node 3 missed the move from {1,2,3} to {1,3,4,5} and has
-// an uncommitted change at a higher index. It is elected by a removed server while the others keep committing.
+// Bug (openraft#1808): an old or uncommitted configuration survives a snapshot. Node 3 missed the move from
+// {1,2,3} to {1,3,4,5} and has an uncommitted change at a higher index. It is elected by a removed server
+// while the others keep committing.
 test('a snapshot replaces old and uncommitted configurations across a restart', () => {
   const c = new Cluster({ voters: 3, learners: [4, 5] })
   c.elect(3)
@@ -113,8 +116,8 @@ test('a server that installed a snapshot cannot be elected by its old configurat
   expect(c.role(3)).toBe('candidate')
 })
 
-// Bug (etcd#12136): auto-leave is proposed only once, by the leader that entered the joint configuration. If that proposal is lost, the
-// cluster needs both majorities forever.
+// Bug (etcd#12136): auto-leave is proposed only once, by the leader that entered the joint configuration. If
+// that proposal is lost, the cluster needs both majorities forever.
 test('a new leader leaves the joint configuration that its predecessor entered', () => {
   const c = new Cluster({ voters: 3, learners: [4] })
   c.elect(1)

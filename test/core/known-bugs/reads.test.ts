@@ -3,8 +3,9 @@
 import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 
-// Bug (etcd#20418): heartbeat responses are matched by the client's read context. The client retries with the same context after a new
-// leader has committed a write, and delayed responses to the first attempt confirm the retry on the deposed leader.
+// Bug (etcd#20418): heartbeat responses are matched by the client's read context. The client retries with the
+// same context after a new leader has committed a write, and delayed responses to the first attempt confirm
+// the retry on the deposed leader.
 test('delayed heartbeat responses do not confirm a retried read with the same context', () => {
   const c = new Cluster()
   c.elect(1)

@@ -4,8 +4,8 @@ import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { commands, confChange } from '../../support/entries.ts'
 
-// Bug (logcabin#44): any entry on a majority counts as committed. Node 1 applies "old" after replicating it in a later term. Node 5,
-// whose last entry has a higher term, is then elected and overwrites it (figure 8).
+// Bug (logcabin#44): any entry on a majority counts as committed. Node 1 applies "old" after replicating it
+// in a later term. Node 5, whose last entry has a higher term, is then elected and overwrites it (figure 8).
 test('an entry from a previous term is not committed by counting replicas', () => {
   const c = new Cluster({ voters: 5, maxSizePerMsg: 0 })
   c.elect(1)
@@ -41,8 +41,8 @@ test('an entry from a previous term is not committed by counting replicas', () =
   expect(acknowledged).toBe(false)
 })
 
-// Bug (openraft commit 9540c904): a follower always truncates after prevLogIndex. A duplicate of an earlier append deletes acknowledged entries, which
-// are lost when the leader crashes.
+// Bug (openraft commit 9540c904): a follower always truncates after prevLogIndex. A duplicate of an earlier
+// append deletes acknowledged entries, which are lost when the leader crashes.
 test('a duplicate append does not truncate acknowledged entries', () => {
   const c = new Cluster()
   c.elect(1)
@@ -66,7 +66,8 @@ test('a duplicate append does not truncate acknowledged entries', () => {
   expect(c.log(2)).toEqual(['a', 'b'])
 })
 
-// Bug (scylla#9552): a follower rejects an append whose previous entry it has compacted, so the leader never finds a matching index.
+// Bug (scylla#9552): a follower rejects an append whose previous entry it has compacted, so the leader never
+// finds a matching index.
 test('replication resumes after a follower compacts entries whose acknowledgments were lost', () => {
   const c = new Cluster()
   c.elect(1)
@@ -87,8 +88,9 @@ test('replication resumes after a follower compacts entries whose acknowledgment
   expect(progress()).toMatchObject({ state: 'StateReplicate', match: 6 })
 })
 
-// Bug (raft-rs#571): responses are matched only by term. Node 3 is removed and re-added with an empty disk in one term, and an old
-// acknowledgment sets its match too high. The leader then ignores its rejections or sends a commit index past its log.
+// Bug (raft-rs#571): responses are matched only by term. Node 3 is removed and re-added with an empty disk in
+// one term, and an old acknowledgment sets its match too high. The leader then ignores its rejections or
+// sends a commit index past its log.
 test('an acknowledgment from before a removal does not set the match of a re-added server', () => {
   const c = new Cluster({ voters: 3 })
   c.elect(1)
@@ -114,7 +116,8 @@ test('an acknowledgment from before a removal does not set the match of a re-add
   expect(c.applied(3)).toEqual(['a', 'b', 'c'])
 })
 
-// Bug (etcd#14633): a full window blocks appends until an acknowledgment arrives. If the whole window is lost, none ever does.
+// Bug (etcd#14633): a full window blocks appends until an acknowledgment arrives. If the whole window is
+// lost, none ever does.
 test('replication resumes after every message in a full window is lost', () => {
   const c = new Cluster({ maxInflightMsgs: 4 })
   c.elect(1)

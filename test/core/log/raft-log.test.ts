@@ -271,7 +271,9 @@ describe('hasUnappliedConfChange', () => {
 })
 
 describe('the configuration change barrier', () => {
-  /** Returns a fully stable log with a change at index 9 and a command at 10. No commit index is persisted. */
+  /**
+   * Returns a fully stable log with a change at index 9 and a command at 10. No commit index is persisted.
+   */
   function logWithConfChange() {
     const storage = exampleStorage()
     const raftLog = new RaftLog(storage, Infinity)

@@ -6,7 +6,10 @@ import type { Cluster } from '../../support/cluster.ts'
 import type { Server } from '../../support/server.ts'
 import type { ModelConfig } from './config.ts'
 
-/** Server and message selectors are taken modulo the number available. A server selector above 9 picks the leader. */
+/**
+ * Server and message selectors are taken modulo the number available. A server selector above 9 picks the
+ * leader.
+ */
 export type Command =
   | { readonly type: 'tick'; readonly server: number; readonly times: number }
   | { readonly type: 'tickAll' | 'run'; readonly times: number }
@@ -113,7 +116,10 @@ export function perform(cluster: Cluster, config: ModelConfig, command: Command,
   while (cluster.inFlight.length > maxInFlight) cluster.lose(cluster.inFlight.shift()!)
 }
 
-/** Restarts a server if it is down. A durable state machine resumes if the stored log covers its applied index. */
+/**
+ * Restarts a server if it is down. A durable state machine resumes if the stored log covers its applied
+ * index.
+ */
 export function restart(
   cluster: Cluster,
   config: ModelConfig,
@@ -224,7 +230,10 @@ function performOnServer(
   }
 }
 
-/** Snapshots the state machine if possible, and compacts all but `trailing` of the entries that the snapshot covers. */
+/**
+ * Snapshots the state machine if possible, and compacts all but `trailing` of the entries that the snapshot
+ * covers.
+ */
 function compact(server: Server, trailing: number): void {
   const { storage, appliedIndex } = server
   if (appliedIndex > (storage.hardState()?.commit ?? 0) || appliedIndex <= storage.confState().index) return

@@ -1,6 +1,7 @@
 /**
- * Runs random commands on random clusters, checking safety after every call and liveness once the faults end. A failure
- * prints its seed and a shrunk command list. Set QUORATE_SEED to replay it, or QUORATE_RUNS to change the number of runs.
+ * Runs random commands on random clusters, checking safety after every call and liveness once the faults end.
+ * A failure prints its seed and a shrunk command list. Set QUORATE_SEED to replay it, or QUORATE_RUNS to
+ * change the number of runs.
  */
 
 import fc from 'fast-check'

@@ -109,7 +109,10 @@ test('a read reflects every entry committed before it was requested (§8)', () =
 const changeWithAddress = (type: ConfChangeType, nodeId: NodeId, address: string) =>
   ({ version: 1, type, nodeId, context: bytes(address) }) as const
 
-/** Grows a cluster to three servers. Each builds an address directory from the contexts of the changes that it applies. */
+/**
+ * Grows a cluster to three servers. Each builds an address directory from the contexts of the changes that it
+ * applies.
+ */
 function clusterWithDirectories(): { c: Cluster; directories: Map<NodeId, Map<NodeId, string>> } {
   const c = new Cluster({ voters: 1, storages: new Map([[1, new MemStorage()]]) })
   const directories = new Map<NodeId, Map<NodeId, string>>()

@@ -1,4 +1,7 @@
-/** Checks the five safety properties on persisted logs, under crashes, partitions, and duplicated and reordered messages. */
+/**
+ * Checks the five safety properties on persisted logs, under crashes, partitions, and duplicated and
+ * reordered messages.
+ */
 
 import { type Entry, seededRandom } from 'quorate'
 import { beforeAll, describe, expect, test } from 'vitest'

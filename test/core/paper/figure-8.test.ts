@@ -7,8 +7,8 @@ import { msgApp } from '../../support/messages.ts'
 const voters = [1, 2, 3, 4, 5]
 let c: Cluster
 
-// The state at the start of (c). S1 led term 2 and replicated entry 2 to S2. S5 won term 3 with votes from S3 and S4 and
-// did not replicate its own entry 2. S1 has restarted and has seen term 3.
+// The state at the start of (c). S1 led term 2 and replicated entry 2 to S2. S5 won term 3 with votes from S3
+// and S4 and did not replicate its own entry 2. S1 has restarted and has seen term 3.
 beforeEach(() => {
   const termsOfEntry2 = [2, 2, null, null, 3]
   const term = [3, 2, 3, 3, 3]

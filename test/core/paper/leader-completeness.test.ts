@@ -1,4 +1,7 @@
-/** Checks the numbered steps of the Leader Completeness proof (figure 9), and State Machine Safety, which follows from it. */
+/**
+ * Checks the numbered steps of the Leader Completeness proof (figure 9), and State Machine Safety, which
+ * follows from it.
+ */
 
 import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'

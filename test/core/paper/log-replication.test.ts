@@ -293,7 +293,10 @@ test('a deposed leader discards its uncommitted entries after the partition heal
 
 const servers = [1, 2, 3, 4, 5]
 
-/** Generates divergent logs: in each term a random leader appends entries and replicates some to at most one follower. */
+/**
+ * Generates divergent logs: in each term a random leader appends entries and replicates some to at most one
+ * follower.
+ */
 function randomLogs(seed: number): number[][] {
   const random = seededRandom(seed)
   const logs: number[][] = servers.map(() => [])
@@ -315,7 +318,9 @@ function clusterWithLogs(logs: readonly (readonly number[])[], options: ClusterO
   return new Cluster({ voters: ids, storages, ...options })
 }
 
-/** Elects the server with the most up-to-date log, calling `check` after each delivery. Returns the leader. */
+/**
+ * Elects the server with the most up-to-date log, calling `check` after each delivery. Returns the leader.
+ */
 function converge(c: Cluster, check: (leader: number) => void): number {
   const logRank = (id: number) => (c.terms(id).at(-1) ?? 0) * 100 + c.terms(id).length
   const leader = [...servers].sort((a, b) => logRank(b) - logRank(a))[0]!

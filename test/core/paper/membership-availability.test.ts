@@ -1,4 +1,7 @@
-/** Availability during membership changes: catching up new servers, removing the leader, and disruptive servers. */
+/**
+ * Availability during membership changes: catching up new servers, removing the leader, and disruptive
+ * servers.
+ */
 
 import { describe, expect, test } from 'vitest'
 import { Cluster, type ClusterOptions } from '../../support/cluster.ts'
@@ -320,7 +323,10 @@ describe('a series of changes with one proposal per tick (thesis §4.2.4)', () =
     confChange('RemoveNode', 4),
   ]
 
-  /** Returns the proposals not applied within their tick, and the leaders seen. Removed servers are cut off and time out. */
+  /**
+   * Returns the proposals not applied within their tick, and the leaders seen. Removed servers are cut off
+   * and time out.
+   */
   function run(options: ClusterOptions) {
     const c = electedCluster({ voters: 3, learners: [4, 5], ...options })
     const late: string[] = []

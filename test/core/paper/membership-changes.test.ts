@@ -1,4 +1,7 @@
-/** Single-server changes. Unlike in the thesis, a change takes effect when it is applied, not when it is appended. */
+/**
+ * Single-server changes. Unlike in the thesis, a change takes effect when it is applied, not when it is
+ * appended.
+ */
 
 import { MemStorage } from 'quorate'
 import { describe, expect, test } from 'vitest'
@@ -139,7 +142,8 @@ test('a pending entry commits when a removal shrinks the quorum (thesis §4.1)',
   c.deliver((m) => m.to === 1)
   expect(c.status(1)).toMatchObject({ lastIndex: 4, commit: 2 })
 
-  // Node 3 acknowledges only the change. Entry 4 is on two servers, which is a majority once the change is applied.
+  // Node 3 acknowledges only the change. Entry 4 is on two servers, which is a majority once the change is
+  // applied.
   c.step(msgAppResp([3, 1, 1], 3))
   expect(c.status(1).commit).toBe(3)
   c.process(1)

@@ -1,4 +1,7 @@
-/** The timing requirement of §5.6, measured in ticks: broadcast time << election timeout << mean time between failures. */
+/**
+ * The timing requirement of §5.6, measured in ticks: broadcast time << election timeout << mean time between
+ * failures.
+ */
 
 import { MemStorage, OptionsError, RawNode, seededRandom } from 'quorate'
 import { expect, test } from 'vitest'

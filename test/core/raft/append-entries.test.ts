@@ -172,7 +172,8 @@ describe('for arbitrary divergent logs', () => {
           if (response.reject) {
             expect(logAfter).toEqual([1, ...log])
             expect(raft.log.committed).toBe(commitBefore)
-            // The hint is a local entry between the end of the shared prefix and prevLogIndex, with term <= prevLogTerm.
+            // The hint is a local entry between the end of the shared prefix and prevLogIndex, with term <=
+            // prevLogTerm.
             const { index, term } = response.hint
             expect(logAfter[index - 1]).toBe(term)
             expect([index <= prev, term <= leader[prev - 1]!]).toEqual([true, true])

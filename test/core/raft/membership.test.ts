@@ -141,8 +141,8 @@ describe('a snapshot that supersedes a pending configuration change', () => {
     expect(testNode.confState).toEqual(confState({ voters: [1, 2] }))
   })
 
-  // Otherwise the application could store the future configuration in an older snapshot of its own, and replay the
-  // changes in between on top of it after a restart.
+  // Otherwise the application could store the future configuration in an older snapshot of its own, and
+  // replay the changes in between on top of it after a restart.
   test('does not affect the reported configuration until it is installed', () => {
     const { testNode, ready } = followerWithSupersededChange()
     testNode.storage.append(ready)

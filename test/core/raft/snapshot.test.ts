@@ -81,8 +81,8 @@ describe('a snapshot', () => {
   })
 })
 
-// A follower that installed a snapshot without voters would treat the next added voter as the whole cluster, and could
-// elect itself.
+// A follower that installed a snapshot without voters would treat the next added voter as the whole cluster,
+// and could elect itself.
 test('a stored snapshot without voters is a fatal storage error', () => {
   const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
   const testNode = new TestNode({ storage }).elect().acknowledge(2)

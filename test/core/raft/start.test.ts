@@ -14,7 +14,10 @@ const addNodeEntry = (nodeId: number, index: number) =>
     change: { version: 1, type: 'AddNode', nodeId, context: null },
   }) as const
 
-/** Returns a storage with a snapshot at index 3 (term 1), and by default entries 4 to 8 (term 2) and commit index 6. */
+/**
+ * Returns a storage with a snapshot at index 3 (term 1), and by default entries 4 to 8 (term 2) and commit
+ * index 6.
+ */
 function createStorage(
   hardState: HardState | null = { term: 2, vote: 3, commit: 6 },
   terms: readonly number[] = [2, 2, 2, 2, 2],

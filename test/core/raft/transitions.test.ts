@@ -12,7 +12,10 @@ import {
 import { bytes, entriesOf, text } from '../../support/entries.ts'
 import { raftFixture, leaderFixture, drainOutbox } from '../../support/raft-fixture.ts'
 
-/** Returns a follower in term 4 that voted for node 3. Its timers are running, and its next election timeout is 15. */
+/**
+ * Returns a follower in term 4 that voted for node 3. Its timers are running, and its next election timeout
+ * is 15.
+ */
 function followerWithVote() {
   let randomValue = 0
   const fixture = raftFixture({ log: entriesOf([4, 4], 2), electionTick: 10, random: () => randomValue })

@@ -1,4 +1,7 @@
-/** The releases of the application that the model runs. It has two machines, whose migrations interleave and share a version. */
+/**
+ * The releases of the application that the model runs. It has two machines, whose migrations interleave and
+ * share a version.
+ */
 
 import assert from 'node:assert/strict'
 import {
@@ -28,10 +31,16 @@ export interface Release {
   readonly isFaulty: boolean
 }
 
-/** The migration to version N appends the digit N to each amount, so a row shows which migrations it has had, and how often. */
+/**
+ * The migration to version N appends the digit N to each amount, so a row shows which migrations it has had,
+ * and how often.
+ */
 export const migrationVersions: Readonly<Record<Name, readonly number[]>> = { bank: [2, 4], shop: [3, 4] }
 
-/** Returns the version of the machine's latest migration up to `version`, which is all that a handler can rely on. */
+/**
+ * Returns the version of the machine's latest migration up to `version`, which is all that a handler can rely
+ * on.
+ */
 export function shapeAt(name: Name, version: number): number {
   return Math.max(1, ...migrationVersions[name].filter((one) => one <= version))
 }
@@ -42,7 +51,10 @@ export function addedFields(name: Name, { version, isFaulty }: Release): Record<
   return Object.fromEntries(versions.map((one) => [`added${one}`, isFaulty ? 'faulty' : 'correct']))
 }
 
-/** The first table takes more than one step of a migration, and the second has keys on both sides of the cursor. */
+/**
+ * The first table takes more than one step of a migration, and the second has keys on both sides of the
+ * cursor.
+ */
 export const initialKeys: Readonly<Record<TableName, string>> = { accounts: 'bcdefg', cards: 'ag' }
 export const faultyKey = 'h'
 
@@ -106,7 +118,10 @@ export function machinesOf(
         ...addedFields(name, release),
       }),
       commands: {
-        /** Changes a row, and sets or clears its timer. An amount of 0 deletes the row, and a negative one is rejected. */
+        /**
+         * Changes a row, and sets or clears its timer. An amount of 0 deletes the row, and a negative one is
+         * rejected.
+         */
         change(
           context: CommandContext<State>,
           tableName: TableName,

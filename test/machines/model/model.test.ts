@@ -1,9 +1,11 @@
 /**
- * Runs random sequences of commands, timers, migrations, leader changes, releases and rollbacks against the reference.
+ * Runs random sequences of commands, timers, migrations, leader changes, releases and rollbacks against the
+ * reference.
  *
- * A handler sees only arguments and rows that its release declares. Unless a migration has completed, the previous release
- * serves all data. A release that has neither served nor completed a migration leaves no field behind. A
- * correction has the numbers, names and shapes of the faulty migrations, and may add further ones.
+ * A handler sees only arguments and rows that its release declares. Unless a migration has completed, the
+ * previous release serves all data. A release that has neither served nor completed a migration leaves no
+ * field behind. A correction has the numbers, names and shapes of the faulty migrations, and may add further
+ * ones.
  */
 
 import fc from 'fast-check'

@@ -1,4 +1,7 @@
-/** The specification of one machine of the application, as plain data that each committed entry changes at once. */
+/**
+ * The specification of one machine of the application, as plain data that each committed entry changes at
+ * once.
+ */
 
 import assert from 'node:assert/strict'
 import { RefusedError } from 'quorate/machines'
@@ -80,7 +83,10 @@ export class Reference {
     return !release.isCompatible && this.#pending(release.version) !== undefined
   }
 
-  /** Returns whether commands and timers run. After a failure, that depends on whether the leader is about to try again. */
+  /**
+   * Returns whether commands and timers run. After a failure, that depends on whether the leader is about to
+   * try again.
+   */
   runs(moment: Moment): 'yes' | 'no' | 'maybe' {
     if (this.isPaused(moment) || this.#isConverting) return 'no'
     if (!this.#isDue(moment)) return 'yes'
@@ -124,7 +130,10 @@ export class Reference {
     }
   }
 
-  /** A migration takes effect at its last step. The leader chooses the number of steps, so `outcome` is an input. */
+  /**
+   * A migration takes effect at its last step. The leader chooses the number of steps, so `outcome` is an
+   * input.
+   */
   migrate(outcome: unknown, moment: Moment): void {
     const { release, version, completed } = moment
     if (outcome === 'initialized') {

@@ -1,6 +1,7 @@
 /**
- * A leader without a network, which evaluates entries against its draft and applies them later. Their outcomes and the applied
- * data are compared with those of the reference, which runs the committed entries one after the other.
+ * A leader without a network, which evaluates entries against its draft and applies them later. Their
+ * outcomes and the applied data are compared with those of the reference, which runs the committed entries
+ * one after the other.
  */
 
 import assert from 'node:assert/strict'
@@ -164,8 +165,8 @@ export class System {
   }
 
   /**
-   * Replaces the leader with a process that has its snapshot. A release that lacks a completed migration stands for a member
-   * that was rolled back just before the completion.
+   * Replaces the leader with a process that has its snapshot. A release that lacks a completed migration
+   * stands for a member that was rolled back just before the completion.
    */
   async deploy(release: Release): Promise<void> {
     const former = this.#leader
@@ -177,7 +178,10 @@ export class System {
     this.changeLeader()
   }
 
-  /** Reverts the version like a leader whose oldest member runs `reported`. The entries in flight precede that. */
+  /**
+   * Reverts the version like a leader whose oldest member runs `reported`. The entries in flight precede
+   * that.
+   */
   revert(reported: number): void {
     const confirmed = this.#leader['quorate:effects'].upgrade().confirmedVersion(this.#term)
     this.commit()

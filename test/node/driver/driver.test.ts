@@ -4,7 +4,10 @@ import { withInternals } from '../../../src/node/api/internals.ts'
 import { clusterTest, type NodeCluster } from '../../support/node-cluster.ts'
 import { fill, holdInRestore, outcomeOf, range, SlowMachine, track } from '../helpers.ts'
 
-/** Runs `work`, and returns the longest time in milliseconds for which a node's event loop was blocked meanwhile. */
+/**
+ * Runs `work`, and returns the longest time in milliseconds for which a node's event loop was blocked
+ * meanwhile.
+ */
 async function longestBlock(cluster: NodeCluster, id: NodeId, work: Promise<unknown>): Promise<number> {
   const { clock } = cluster.host(id)
   const tracked = track(work)

@@ -63,7 +63,9 @@ clusterTest('the current clone of a sole voter is shut out, although it leads', 
   expect(shutOut(cluster, [1, 2, clone])).toEqual([clone])
 })
 
-/** Starts a clone of the leader, node 1, and then stops intercepting requests. The leader must keep its term. */
+/**
+ * Starts a clone of the leader, node 1, and then stops intercepting requests. The leader must keep its term.
+ */
 async function expectLeaderToOutlastClone(cluster: NodeCluster): Promise<void> {
   const leader = cluster.node(1)
   const { term } = leader.status()

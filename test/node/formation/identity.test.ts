@@ -27,7 +27,10 @@ function mismatchedPeers(cluster: NodeCluster, id: NodeId): string[] {
   ].toSorted()
 }
 
-/** Starts a node, cuts its power before its `step`th disk call, and restarts it. Returns false if it was running by then. */
+/**
+ * Starts a node, cuts its power before its `step`th disk call, and restarts it. Returns false if it was
+ * running by then.
+ */
 async function crashWhileStarting(cluster: NodeCluster, id: NodeId, step: number): Promise<boolean> {
   const host = cluster.host(id)
   let calls = 0

@@ -71,7 +71,8 @@ clusterTest(
   'a wiped initial member that starts before its peers rejoins once they are up',
   async (cluster) => {
     await bootstrapNamed(cluster)
-    // The second time, its initial id has been removed. The last time, so have those of its peers, which get no hello.
+    // The second time, its initial id has been removed. The last time, so have those of its peers, which get
+    // no hello.
     for (const wiped of [3, 3, 2, 1]) {
       const others = [1, 2, 3].filter((host) => host !== wiped)
       for (const host of others) cluster.crash(host)

@@ -354,7 +354,10 @@ describe('transferLeadership', () => {
 })
 
 describe('after a change has timed out with its entry appended', () => {
-  /** Leaves the demotion of node 3 uncommitted on node 1, behind other entries. Heartbeats still confirm reads. */
+  /**
+   * Leaves the demotion of node 3 uncommitted on node 1, behind other entries. Heartbeats still confirm
+   * reads.
+   */
   async function timeOutDemotion(cluster: NodeCluster) {
     const leader = await cluster.bootstrap(3, { autopilot: false })
     cluster.filter = ({ type }) => type !== 'MsgApp'

@@ -8,7 +8,9 @@ export type Kind = Partial<MemberFacts>
 
 export const voter: Kind = { isVoter: true }
 
-/** All members get the same shape, which makes the exhaustive tests several times faster than spreading would. */
+/**
+ * All members get the same shape, which makes the exhaustive tests several times faster than spreading would.
+ */
 export function memberOf(kind: Kind, id: number, isVoter = kind.isVoter ?? false): MemberFacts {
   return {
     id,
@@ -23,7 +25,10 @@ export function memberOf(kind: Kind, id: number, isVoter = kind.isVoter ?? false
   }
 }
 
-/** The leader is in zone a, so b and c are interchangeable, and only the clusters in which b is at least as large are needed. */
+/**
+ * The leader is in zone a, so b and c are interchangeable, and only the clusters in which b is at least as
+ * large are needed.
+ */
 function isMirrored(members: readonly MemberFacts[]): boolean {
   return members.filter(({ zone }) => zone === 'b').length < members.filter(({ zone }) => zone === 'c').length
 }
@@ -41,7 +46,10 @@ const works = ({ state, departure }: MemberFacts) => state === 'serving' && depa
 const toleranceOf = (voters: readonly MemberFacts[], isUp: (member: MemberFacts) => boolean) =>
   voters.filter(isUp).length - (Math.floor(voters.length / 2) + 1)
 
-/** Follows the plan until nothing changes, checks each step, and returns the first violation or the final facts. */
+/**
+ * Follows the plan until nothing changes, checks each step, and returns the first violation or the final
+ * facts.
+ */
 function settle(start: ClusterFacts): ClusterFacts | string {
   let facts = start
   const hasDeparture = votersOf(start).some(({ departure }) => departure !== null)

@@ -22,7 +22,10 @@ function lose(isReported: boolean): Promise<never> {
   return isReported ? Promise.reject(new Error('connection reset')) : new Promise(() => {})
 }
 
-/** Loses the message, request or response at `position` among those from now on. Returns a description once it is lost. */
+/**
+ * Loses the message, request or response at `position` among those from now on. Returns a description once it
+ * is lost.
+ */
 function loseOne(cluster: NodeCluster, position: number, isReported: boolean): () => string | null {
   let [count, lost] = [0, null as string | null]
   const passes = (what: string, from: NodeId, to: NodeId): boolean => {
@@ -43,7 +46,9 @@ function loseOne(cluster: NodeCluster, position: number, isReported: boolean): (
   return () => lost
 }
 
-/** Holds the next request of a type, and reports it as failed. Returns a function that delivers it after all. */
+/**
+ * Holds the next request of a type, and reports it as failed. Returns a function that delivers it after all.
+ */
 function delayRequest(cluster: NodeCluster, type: RpcRequest['type']): () => Promise<unknown> {
   const { transport } = cluster.host(2)
   const request = transport.request.bind(transport)

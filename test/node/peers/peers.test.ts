@@ -174,7 +174,9 @@ describe('forged input', () => {
 })
 
 describe('a removed node', () => {
-  /** Removes node 4 while it is in a situation, and expects it to learn of that without affecting the others. */
+  /**
+   * Removes node 4 while it is in a situation, and expects it to learn of that without affecting the others.
+   */
   async function learnsOfRemoval(cluster: NodeCluster, role: 'voter' | 'learner', situation: string) {
     const leader = await cluster.bootstrap(3)
     const { id } = await cluster.join(4, role)

@@ -104,7 +104,10 @@ function withOneValueReplaced(json: unknown): fc.Arbitrary<unknown> {
   return fc.oneof(junk, ...children.map((arbitrary) => ({ arbitrary, weight: 3 })))
 }
 
-/** Returns arbitrary bytes, and the valid encoding: unchanged, or with a replaced value, a replaced byte or a missing end. */
+/**
+ * Returns arbitrary bytes, and the valid encoding: unchanged, or with a replaced value, a replaced byte or a
+ * missing end.
+ */
 function mutations(json: unknown, encode: (json: unknown) => Uint8Array): fc.Arbitrary<Uint8Array> {
   const valid = encode(json)
   const offset = fc.nat(valid.length - 1)
@@ -125,7 +128,10 @@ const seed = Number(process.env['FUZZ_SEED'] ?? 1)
 describe('fuzzing', () => {
   const entry = commandEntry('{"a":1}')
 
-  /** Bootstraps a cluster of the voters 1 to 3 and the removed node 4, and returns a valid request of each type. */
+  /**
+   * Bootstraps a cluster of the voters 1 to 3 and the removed node 4, and returns a valid request of each
+   * type.
+   */
   async function prepare(cluster: NodeCluster): Promise<RpcRequest[]> {
     const hellos = recordRequests(cluster, 'hello')
     const leader = await cluster.bootstrap(4)
@@ -165,8 +171,9 @@ describe('fuzzing', () => {
   }
 
   /**
-   * Whether a request is a well-formed instruction that a node has to obey unless its sender is known to be removed: a
-   * notice of removal, a later snapshot, or the last possible term. A lagging node cannot verify that the sender is a member.
+   * Whether a request is a well-formed instruction that a node has to obey unless its sender is known to be
+   * removed: a notice of removal, a later snapshot, or the last possible term. A lagging node cannot verify
+   * that the sender is a member.
    */
   function isAuthoritative(bytes: Uint8Array): boolean {
     try {

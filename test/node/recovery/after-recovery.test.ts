@@ -17,7 +17,10 @@ function ready(cluster: NodeCluster): Promise<void> {
   return cluster.until(() => cluster.ids.every((host) => cluster.node(host).health() === 'ready'))
 }
 
-/** Node 4 joins the initial members 1 to 3, which then lose their disks. Node 4 is recovered or restored, and started. */
+/**
+ * Node 4 joins the initial members 1 to 3, which then lose their disks. Node 4 is recovered or restored, and
+ * started.
+ */
 async function survive(cluster: NodeCluster, how: string, initial: NodeOptions, survivor: NodeOptions) {
   cluster.network.setRecords('app', Object.values(members))
   await Promise.all([1, 2, 3].map((host) => start(cluster, host, initial)))

@@ -33,7 +33,10 @@ async function rebuild(cluster: NodeCluster, backup: Uint8Array | null, wallOffs
   return cluster.start(1)
 }
 
-/** Returns a function that proposes two commands, and expects a higher revision and term than in its previous call. */
+/**
+ * Returns a function that proposes two commands, and expects a higher revision and term than in its previous
+ * call.
+ */
 function increasing(): (node: TestNode) => Promise<void> {
   let last = { revision: 0, term: 0 }
   return async (node) => {

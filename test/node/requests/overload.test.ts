@@ -136,7 +136,10 @@ for (const [title, applyMs, handOver] of [
     await cluster.node(3).propose(0, { priority: 'high' })
   })
 
-/** Each phase is a number of commands and the time that each takes to apply. The limit is the window that they leave behind. */
+/**
+ * Each phase is a number of commands and the time that each takes to apply. The limit is the window that they
+ * leave behind.
+ */
 for (const [history, phases, maxSubmitted] of [
   ['a burst of cheap commands', [[9000, 0]], 1024],
   ['an overload of a database', [[3000, 1]], 128],
@@ -231,7 +234,10 @@ clusterTest(
   },
 )
 
-/** With a round trip of 10 ms, these limits allow about 3 commands per millisecond, so 3,000 need half of the timeout. */
+/**
+ * With a round trip of 10 ms, these limits allow about 3 commands per millisecond, so 3,000 need half of the
+ * timeout.
+ */
 const smallWindow = withInternals({ limits: { maxBacklogMs: 200, minWindow: 2, maxWindow: 32 } })
 
 /** Proposes 3,000 commands in parts, while the messages of one moment are held up as by a retransmission. */

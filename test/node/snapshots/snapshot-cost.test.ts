@@ -34,7 +34,8 @@ clusterTest('small chunks are joined before they are stored, sent or backed up',
   expect(backup).toHaveLength(4)
 })
 
-// Each call takes a turn of the event loop, in which a busy node adds up to about 1 MiB to the log that it cannot compact yet.
+// Each call takes a turn of the event loop, in which a busy node adds up to about 1 MiB to the log that it
+// cannot compact yet.
 clusterTest('the file store takes one write and one sync for each MiB', async (cluster) => {
   await cluster.bootstrap(1)
   const { disk, storage } = cluster.host(1)

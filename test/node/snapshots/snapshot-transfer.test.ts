@@ -3,7 +3,9 @@ import { expect } from 'vitest'
 import { clusterTest, type NodeCluster } from '../../support/node-cluster.ts'
 import { fill, forgeRequest, holdInRestore, leaveBehind, range, recordRequests } from '../helpers.ts'
 
-/** Starts node 3 behind a snapshot of 100 kB, and resolves during the transfer, which takes about a second. */
+/**
+ * Starts node 3 behind a snapshot of 100 kB, and resolves during the transfer, which takes about a second.
+ */
 async function startTransfer(cluster: NodeCluster) {
   await cluster.bootstrap(3, { snapshots: { trailingEntries: 0, maxRate: 100_000 } })
   await leaveBehind(cluster, 3, 10, 10_000)
@@ -215,7 +217,9 @@ for (const damage of ['corrupt', 'missing'])
     expect(await cluster.converged()).toEqual(range(20))
   })
 
-/** Sends node 3 a snapshot of 100 parts with a window of five. Returns the time and the most parts in flight. */
+/**
+ * Sends node 3 a snapshot of 100 parts with a window of five. Returns the time and the most parts in flight.
+ */
 async function transferWith(cluster: NodeCluster, delayMs: (part: number) => number) {
   const partBytes = 2 ** 16
   cluster.maxMessageBytes = 2 * partBytes

@@ -3,7 +3,10 @@ import { deferred } from '../../../src/common/async.ts'
 import { clusterTest, ListMachine, type NodeCluster } from '../../support/node-cluster.ts'
 import { fill, leaveBehind, outcomeOf, range, track } from '../helpers.ts'
 
-/** Proposes commands one at a time, slowly enough for each snapshot to complete. Returns the number of snapshots. */
+/**
+ * Proposes commands one at a time, slowly enough for each snapshot to complete. Returns the number of
+ * snapshots.
+ */
 async function write(cluster: NodeCluster, count: number, size = 1): Promise<number> {
   for (const _ of range(count)) await Promise.all([fill(cluster.node(1), 1, size), cluster.sleep(3)])
   return cluster.host(1).eventsOf('snapshotTaken').length

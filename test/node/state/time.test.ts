@@ -15,7 +15,9 @@ class TimeMachine extends ListMachine {
 
 const machine = (): TimeMachine => new TimeMachine()
 
-/** Proposes a command, and returns its time as differences from the true time. Each member starts at about 0. */
+/**
+ * Proposes a command, and returns its time as differences from the true time. Each member starts at about 0.
+ */
 async function errors({ time }: NodeCluster, node: TestNode): Promise<ClusterTime> {
   const { timestamp, elapsed } = (await node.propose('a')).result as ClusterTime
   return { timestamp: timestamp - wallEpoch - time.now, elapsed: elapsed - time.now }
@@ -93,7 +95,8 @@ describe('the timestamp', () => {
 
   for (const [title, offsets, expected, toleranceMs] of [
     ['is current', [0, 0, 0], 0, 50],
-    // A leader with a wrong clock knows the time only within the duration of a report, which includes its retries.
+    // A leader with a wrong clock knows the time only within the duration of a report, which includes its
+    // retries.
     ['ignores a wrong clock', [year, 0, 0], 0, 300],
     ['continues from the last command without an agreement', [year, 0], -60_000, 500],
   ] as const)

@@ -126,7 +126,10 @@ describe('an upgrade', () => {
 describe('a member that rejoins', () => {
   const waitMs = 60 * 150
 
-  /** Wipes a member, and crashes it when its old id is removed. The leader restarts before it adds the new one. */
+  /**
+   * Wipes a member, and crashes it when its old id is removed. The leader restarts before it adds the new
+   * one.
+   */
   async function interruptRejoin(cluster: NodeCluster, host: number): Promise<void> {
     const leader = await cluster.elect(1)
     const { id, name } = cluster.node(host)

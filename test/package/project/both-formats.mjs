@@ -40,7 +40,8 @@ for (const path of Object.keys(exports).filter((key) => key !== './package.json'
   }
 }
 
-// A rejection from the other format must not be mistaken for a failure of the state machine, which stops the node.
+// A rejection from the other format must not be mistaken for a failure of the state machine, which stops the
+// node.
 const { cjs } = await load('./cluster')
 const { esm: testing } = await load('./testing')
 const cluster = await testing.startTestCluster({

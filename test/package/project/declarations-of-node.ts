@@ -1,4 +1,7 @@
-/** Like declarations.ts, for a library that imports only `quorate/node`. The types of these values are from other entry points. */
+/**
+ * Like declarations.ts, for a library that imports only `quorate/node`. The types of these values are from
+ * other entry points.
+ */
 
 import { openNode, type OpenNodeOptions } from 'quorate/node'
 

@@ -1,6 +1,6 @@
 /**
- * A library that is compiled with `declaration: true`, and exports values without annotating them. The compiler fails if
- * it has to name a type that no entry point exports.
+ * A library that is compiled with `declaration: true`, and exports values without annotating them. The
+ * compiler fails if it has to name a type that no entry point exports.
  */
 
 import { bootstrapBatch, type MsgAppResp, type RawNode, type Storage } from 'quorate'

@@ -1,4 +1,5 @@
-// Runs in Jest without configuration. Jest loads CommonJS only, in a realm that differs from that of Node.js's modules.
+// Runs in Jest without configuration. Jest loads CommonJS only, in a realm that differs from that of
+// Node.js's modules.
 const { mkdtempSync } = require('node:fs')
 const { setTimeout: wait } = require('node:timers/promises')
 const { MemNetwork, MemTransport } = require('quorate')

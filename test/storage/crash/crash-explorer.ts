@@ -1,7 +1,7 @@
 /**
- * Simulates power loss before each disk call of a workload, with sampled subsets of the unsynced writes surviving.
- * Several writes may be in flight, and background deletions run in random order with them. Recovery must restore all
- * acknowledged writes, even if the power fails again during recovery.
+ * Simulates power loss before each disk call of a workload, with sampled subsets of the unsynced writes
+ * surviving. Several writes may be in flight, and background deletions run in random order with them.
+ * Recovery must restore all acknowledged writes, even if the power fails again during recovery.
  */
 
 import { MemStorage } from 'quorate'
@@ -51,7 +51,10 @@ function createRandom(seed: number): (bound: number) => number {
   return (bound) => Math.floor(random() * bound)
 }
 
-/** Yields subsets of the pending operations: none, all, each alone, each omitted, each prefix, then random ones. */
+/**
+ * Yields subsets of the pending operations: none, all, each alone, each omitted, each prefix, then random
+ * ones.
+ */
 function* survivingSubsets(
   pending: readonly number[],
   random: (bound: number) => number,

@@ -196,7 +196,8 @@ describe('system calls', () => {
     expect((await openPlain(directory)).lastIndex()).toBeGreaterThanOrEqual(output.lastAcked)
   })
 
-  // Records use O_DSYNC, so only segment creation calls fsync. The injected error occurs once, like a real one on Linux.
+  // Records use O_DSYNC, so only segment creation calls fsync. The injected error occurs once, like a real
+  // one on Linux.
   test('survives a failed fsync during rotation until the manifest is replaced', async () => {
     const syncsAtOpen = countSyscalls('fsync', 'all', 0) - countSyscalls('fsync', 'main', 0)
     const steps = ['first record', 'segment directory entry', 'manifest', 'manifest directory entry']

@@ -1,6 +1,7 @@
 /**
  * Runs generated commands on a `WalStorage`, and compares it with a model. Before each disk call that changes
- * something, it also checks what a power loss would leave: the log must be in a state from its last durable write on.
+ * something, it also checks what a power loss would leave: the log must be in a state from its last durable
+ * write on.
  */
 
 import fc from 'fast-check'

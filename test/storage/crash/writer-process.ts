@@ -1,6 +1,6 @@
 /**
- * Writes entries and prints each index once it is durable. After a failure it prints the code, retries once and exits.
- * Usage: `writer-process DIR serial|concurrent plain|no-descriptors|buffered|no-sync COUNT`
+ * Writes entries and prints each index once it is durable. After a failure it prints the code, retries once
+ * and exits. Usage: `writer-process DIR serial|concurrent plain|no-descriptors|buffered|no-sync COUNT`
  */
 
 import { openSync, writeSync } from 'node:fs'

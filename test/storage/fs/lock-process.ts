@@ -1,6 +1,6 @@
 /**
- * Locks a directory, as a worker thread or as a process. It reports `acquired` or the error message. A worker then holds the
- * lock until a message tells it how to die.
+ * Locks a directory, as a worker thread or as a process. It reports `acquired` or the error message. A worker
+ * then holds the lock until a message tells it how to die.
  */
 
 import { once } from 'node:events'

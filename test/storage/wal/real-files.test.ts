@@ -1,4 +1,7 @@
-/** Tests the WAL and the snapshot store on real directories, including ones that an operator moves, cleans or backs up. */
+/**
+ * Tests the WAL and the snapshot store on real directories, including ones that an operator moves, cleans or
+ * backs up.
+ */
 
 import { deepStrictEqual } from 'node:assert'
 import fs, { rmSync } from 'node:fs'

@@ -177,7 +177,9 @@ describe('zeroed sectors', () => {
   })
 })
 
-/** Copies `record` over each record of a segment, and after the last. Returns the number of positions checked. */
+/**
+ * Copies `record` over each record of a segment, and after the last. Returns the number of positions checked.
+ */
 async function checkMisplaced(record: Uint8Array, name: string): Promise<number> {
   const bytes = files.get(name) as Uint8Array
   const records = recordsOf(bytes)

@@ -23,7 +23,10 @@ function segmentSizesOn(disk: SimulatedFileSystem): number[] {
     .map(([, bytes]) => bytes.length / mebibyte)
 }
 
-/** Creates a log with several large segments. While `shouldBlock` is true, the steps of a deletion wait in `blocked`. */
+/**
+ * Creates a log with several large segments. While `shouldBlock` is true, the steps of a deletion wait in
+ * `blocked`.
+ */
 async function logOfLargeSegments(shouldBlock = () => true) {
   const blocked: (() => void)[] = []
   let isFilled = false
@@ -103,7 +106,10 @@ test('unlinks a large segment durably before truncating it in steps', async () =
   expect(removals.slice(0, 5)).toEqual(['remove', 'remove', 'syncDirectory', 'truncate', 'truncate'])
 })
 
-/** Appends 8 MiB in records of the given sizes. Returns the bytes written, and the share of writes that allocated space. */
+/**
+ * Appends 8 MiB in records of the given sizes. Returns the bytes written, and the share of writes that
+ * allocated space.
+ */
 async function measureWrites(
   sizes: readonly number[],
 ): Promise<{ amplification: number; allocating: number }> {

@@ -60,7 +60,10 @@ describe('storage contract', () => {
   })
 })
 
-/** Appends a batch. Returns the disk after a power loss in call number `steps`, or `null` if there were fewer calls. */
+/**
+ * Appends a batch. Returns the disk after a power loss in call number `steps`, or `null` if there were fewer
+ * calls.
+ */
 async function appendUntilPowerLoss(
   storage: WalStorage,
   batch: WriteBatch,

@@ -1,6 +1,6 @@
 /**
- * Compiles src/ and the CPU-bound tools once with esbuild and lets Node load the result. Vite's module runner routes
- * every cross-file call through a getter, which makes CPU-bound tests about a third slower.
+ * Compiles src/ and the CPU-bound tools once with esbuild and lets Node load the result. Vite's module runner
+ * routes every cross-file call through a getter, which makes CPU-bound tests about a third slower.
  */
 
 import { mkdtempSync, readdirSync, realpathSync, rmSync } from 'node:fs'

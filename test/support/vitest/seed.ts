@@ -1,4 +1,7 @@
-/** Gives every fast-check property the seed in `QUORATE_SEED`. Without that variable, each property chooses a random one. */
+/**
+ * Gives every fast-check property the seed in `QUORATE_SEED`. Without that variable, each property chooses a
+ * random one.
+ */
 
 import fc from 'fast-check'
 

@@ -1,4 +1,6 @@
-/** Tests over real sockets of the JSON fields of a hello, and of peers that differ only in their cluster id. */
+/**
+ * Tests over real sockets of the JSON fields of a hello, and of peers that differ only in their cluster id.
+ */
 
 import { crc32 } from 'node:zlib'
 import { expect, test, vi } from 'vitest'

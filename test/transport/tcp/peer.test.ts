@@ -233,7 +233,8 @@ describe('queues', () => {
   test('does not delay heartbeats behind queued entries', async () => {
     const [node1, node2] = await startPair()
     await untilStreamsOpen(node1, node2)
-    // The entries exceed the socket buffers, so they need many turns of the event loop, however fast the machine is.
+    // The entries exceed the socket buffers, so they need many turns of the event loop, however fast the
+    // machine is.
     for (let index = 1; index <= 200; index++) node1.transport.send([append(1, 2, 200_000, index)])
     node1.transport.send([heartbeat(1, 2)])
     await until(() => node2.recorder.received.length === 201, 'all messages')

@@ -101,8 +101,9 @@ export const kv: Scenario = scenarioOf({
 })
 
 /**
- * Replaces all members within the lifetime of a cached DNS record, so that they and the clients depend on source addresses.
- * The leader is last: until then, the other two are ready even if they cannot reach each other.
+ * Replaces all members within the lifetime of a cached DNS record, so that they and the clients depend on
+ * source addresses. The leader is last: until then, the other two are ready even if they cannot reach each
+ * other.
  */
 const quickEvictions: Step = {
   name: 'three quick evictions under a DNS cache',
@@ -117,7 +118,8 @@ const quickEvictions: Step = {
       cached[$pod]=$(resolve $pod)
       until evict $pod; do sleep 0.5; done
     done
-    # The new last pod knows only names, so it is not ready until a record expires. The other two must serve meanwhile.
+    # The new last pod knows only names, so it is not ready until a record expires. The other two must serve
+    # meanwhile.
     sleep 10
     for pod in shop-{0,1,2}; do
       [[ $(resolve $pod) == \${cached[$pod]} ]] && continue

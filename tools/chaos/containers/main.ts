@@ -3,7 +3,8 @@
  *
  *   npm run test:containers [-- compose kv shop]
  *
- * Without names, it runs the scenarios whose engine is available. Kubernetes needs the images quorate-kv and quorate-shop.
+ * Without names, it runs the scenarios whose engine is available. Kubernetes needs the images quorate-kv and
+ * quorate-shop.
  */
 
 import { spawnSync } from 'node:child_process'

@@ -14,7 +14,10 @@ export interface Step {
   readonly mayFailRequests?: true
 }
 
-/** The strings are Bash scripts. `$RUN` is a unique name, `$WRITER` the source of the writer, and `$BACKUP` a local path. */
+/**
+ * The strings are Bash scripts. `$RUN` is a unique name, `$WRITER` the source of the writer, and `$BACKUP` a
+ * local path.
+ */
 export interface Scenario {
   /** Succeeds if the engine is available. */
   readonly probe: string

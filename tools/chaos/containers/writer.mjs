@@ -1,6 +1,6 @@
 /**
- * Runs in a container, and writes unique keys without retries. Its arguments are the HTTP method and the URL prefixes of the keys.
- * The test calls the `actions` on port 7000.
+ * Runs in a container, and writes unique keys without retries. Its arguments are the HTTP method and the URL
+ * prefixes of the keys. The test calls the `actions` on port 7000.
  */
 
 import { Agent, createServer, request } from 'node:http'

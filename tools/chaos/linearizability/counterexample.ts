@@ -17,7 +17,8 @@ export interface Violation {
    */
   readonly window: readonly Operation[]
   /**
-   * A linearization of `window` without the violating operation's response. Empty if none was found within the budget.
+   * A linearization of `window` without the violating operation's response. Empty if none was found within
+   * the budget.
    */
   readonly order: readonly Operation[]
   /** Observations that help to diagnose the violation, one sentence each. */

@@ -1,4 +1,6 @@
-/** The processes of the service, which run the installed tarball and reach each other through the fault proxy. */
+/**
+ * The processes of the service, which run the installed tarball and reach each other through the fault proxy.
+ */
 
 import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -121,7 +123,10 @@ export class Deployment extends ProcessCluster {
     return (await response.json()) as Result
   }
 
-  /** Calls a method of a machine through a random process. It avoids one that hangs, which would soon block all callers. */
+  /**
+   * Calls a method of a machine through a random process. It avoids one that hangs, which would soon block
+   * all callers.
+   */
   async call<Result>(machine: string, method: string, ...args: unknown[]): Promise<Outcome<Result>> {
     const pending = (id: number): number => this.#pendingCalls.get(id) ?? 0
     const fewest = Math.min(...this.processes.map(pending))

@@ -5,7 +5,10 @@ import type { Footprint } from './service-process.ts'
 
 type Sample = Footprint & { readonly diskMiB: number }
 
-/** The growth that counts as level. The allowance covers a change of role, and the segments between two snapshots. */
+/**
+ * The growth that counts as level. The allowance covers a change of role, and the segments between two
+ * snapshots.
+ */
 const maxGrowthRatio = 1.1
 const allowance: Sample = { memoryMiB: 4, handles: 10, diskMiB: 4 }
 
@@ -23,7 +26,10 @@ export class Footprints {
     }
   }
 
-  /** Compares the last third of the samples with the middle one. In the first third, caches and histories still fill. */
+  /**
+   * Compares the last third of the samples with the middle one. In the first third, caches and histories
+   * still fill.
+   */
   checks(): [description: string, hasPassed: boolean][] {
     return (['memoryMiB', 'handles', 'diskMiB'] as const).map((measure) => {
       const levels = Array.from(this.#samples, ([id, samples]) => {

@@ -13,7 +13,10 @@ const pageSize = 1000
 const keyOf = (index: number): string => `key-${`${index}`.padStart(7, '0')}`
 const valueOf = (writes: number): string => `${writes}`.padStart(100, '.')
 
-/** Sends transfers and writes to the map through all processes, and checks them against what the cluster stores. */
+/**
+ * Sends transfers and writes to the map through all processes, and checks them against what the cluster
+ * stores.
+ */
 export class Load {
   readonly auditor = new Auditor()
   mapWrites = 0
@@ -100,7 +103,10 @@ export class Load {
     await this.#deployment.retry('bank', 'archive', this.auditor.sequence)
   }
 
-  /** Each key has one writer at a time, so a comparison fails only if a write was lost or this one was already applied. */
+  /**
+   * Each key has one writer at a time, so a comparison fails only if a write was lost or this one was already
+   * applied.
+   */
   async #writeKey(): Promise<void> {
     const keys = this.#writes.length
     const index = randomInteger(Math.random() < 0.5 ? keys : Math.min(keys, pageSize))

@@ -4,7 +4,10 @@ import { randomUUID } from 'node:crypto'
 import { CommandRejectedError } from 'quorate/cluster'
 import { defineMachine, locks, map, scheduler, table } from 'quorate/machines'
 
-/** Each deployment rewrites this number in the program's text. That changes the fee, without a version or a migration. */
+/**
+ * Each deployment rewrites this number in the program's text. That changes the fee, without a version or a
+ * migration.
+ */
 const release = 1
 
 export const accountCount = 20

@@ -1,4 +1,6 @@
-/** Entry point of `npm run kv -- soak`: runs a service on the packed tarball through deployments and faults. */
+/**
+ * Entry point of `npm run kv -- soak`: runs a service on the packed tarball through deployments and faults.
+ */
 
 import { InvalidArgumentError, Option } from 'commander'
 import { basePortOption, electionOption, heartbeatOption } from '../../../examples/apps/kv/cli/options.ts'

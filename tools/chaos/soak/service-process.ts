@@ -1,6 +1,7 @@
 /**
- * One process of the service, either a member or a client. It passes HTTP requests on to the machines, competes for a lock,
- * runs a job, watches the bank and follows the map. It exits if one of those breaks a guarantee.
+ * One process of the service, either a member or a client. It passes HTTP requests on to the machines,
+ * competes for a lock, runs a job, watches the bank and follows the map. It exits if one of those breaks a
+ * guarantee.
  */
 
 import assert from 'node:assert/strict'
@@ -193,7 +194,10 @@ for (const task of [watchBank, followMap, competeForLock])
       if (!isExpected) fail(error)
     })
 
-/** Follows the operations guide. The process must then exit by itself, which shows that no handle is left open. */
+/**
+ * Follows the operations guide. The process must then exit by itself, which shows that no handle is left
+ * open.
+ */
 async function shutDown(isLeaving: boolean): Promise<void> {
   isStopping = true
   server.close()

@@ -154,7 +154,8 @@ export class Cluster {
 
   #step(m: Message): void {
     const { raw, id, config } = this.node(m.to)
-    // A removed node still receives its own pending acknowledgments. RawNode accepts them; etcd/raft returns an error.
+    // A removed node still receives its own pending acknowledgments. RawNode accepts them; etcd/raft returns
+    // an error.
     if (m.from === id && m.type.endsWith('Resp') && !isMember(config, id))
       this.output.write(`${peerNotFound}\n`)
     try {

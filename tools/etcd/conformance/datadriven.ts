@@ -1,4 +1,7 @@
-/** Parses the cockroachdb/datadriven script format: a command line, optional input, `----`, and the expected output. */
+/**
+ * Parses the cockroachdb/datadriven script format: a command line, optional input, `----`, and the expected
+ * output.
+ */
 
 /** An argument: a bare word (`values` is null) or `key=value`, `key=(value, value)`. */
 export interface Arg {

@@ -228,7 +228,10 @@ function describeProgress(progress: ProgressView): string {
   return text
 }
 
-/** Formats a configuration as `voters=(1 2)&&(1) learners=(3) learners_next=(4) autoleave`, omitting empty parts. */
+/**
+ * Formats a configuration as `voters=(1 2)&&(1) learners=(3) learners_next=(4) autoleave`, omitting empty
+ * parts.
+ */
 export function describeConfig(config: ConfState): string {
   const { voters, votersOutgoing, learners, learnersNext, autoLeave } = config
   let text = `voters=${describeIds(voters)}`

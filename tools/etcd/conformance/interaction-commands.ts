@@ -1,4 +1,7 @@
-/** The commands of `interaction` scripts, which drive a cluster step by step like etcd/raft's rafttest package. */
+/**
+ * The commands of `interaction` scripts, which drive a cluster step by step like etcd/raft's rafttest
+ * package.
+ */
 
 import type { ConfChange, ConfChangeSingle, ConfChangeTransition, Message, NodeId } from 'quorate'
 import { etcdCompat } from '../../../src/core/deviations.ts'

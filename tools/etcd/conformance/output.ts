@@ -3,7 +3,10 @@ import { CommandError } from './args.ts'
 const levels = ['DEBUG', 'INFO', 'WARN', 'ERROR', 'FATAL', 'NONE'] as const
 type Level = (typeof levels)[number]
 
-/** The output buffer of a command. The core has no logger, so only level NONE matters: it suppresses all output. */
+/**
+ * The output buffer of a command. The core has no logger, so only level NONE matters: it suppresses all
+ * output.
+ */
 export class Output {
   #level: Level = 'DEBUG'
   #text = ''

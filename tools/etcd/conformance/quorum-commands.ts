@@ -60,7 +60,9 @@ function vote({ incoming, outgoing, joint, responses }: QuorumInput): string {
   return `${describeAsymmetry(voteTexts[result], voteTexts[swapped])}${voteTexts[result]}`
 }
 
-/** Returns an extra output line, which fails the script, if swapping the two voter sets changes the result. */
+/**
+ * Returns an extra output line, which fails the script, if swapping the two voter sets changes the result.
+ */
 function describeAsymmetry(text: string, swapped: string): string {
   return text === swapped ? '' : `${swapped} <-- via symmetry\n`
 }

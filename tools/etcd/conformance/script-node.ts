@@ -54,7 +54,10 @@ export class ScriptNode {
   readonly options: NodeOptions
   readonly storage: ScriptStorage
   raw: RawNode
-  /** The active configuration, which etcd/raft prints. Unlike `status().confState`, it reflects a pending snapshot. */
+  /**
+   * The active configuration, which etcd/raft prints. Unlike `status().confState`, it reflects a pending
+   * snapshot.
+   */
   config: ConfState
   /** The queues of the storage threads. */
   appendWork: MsgStorageAppend[] = []
@@ -121,8 +124,8 @@ export class ScriptNode {
   }
 
   /**
-   * Restarts from storage. Discards pending writes and rolls the state machine back to `applied`, which defaults to the
-   * last compacted index.
+   * Restarts from storage. Discards pending writes and rolls the state machine back to `applied`, which
+   * defaults to the last compacted index.
    */
   restart(applied: LogIndex | undefined): void {
     const { id, options, storage } = this
@@ -139,8 +142,8 @@ export class ScriptNode {
     if (event.type === 'configChanged') this.config = event.confState
     if (event.type === 'confChangeRefused') this.#refusedIndexes.add(event.index)
     if (event.type !== 'entriesAppended') return
-    // etcd/raft encodes the empty entry that replaces a refused configuration change with two extra bytes. An empty
-    // payload has the same size, so size limits split batches at the same entries.
+    // etcd/raft encodes the empty entry that replaces a refused configuration change with two extra bytes. An
+    // empty payload has the same size, so size limits split batches at the same entries.
     for (const entry of event.entries)
       if (this.#refusedIndexes.delete(entry.index)) Object.assign(entry, { data: new Uint8Array() })
   }

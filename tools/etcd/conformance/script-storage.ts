@@ -1,6 +1,6 @@
 /**
- * The storage of a scripted node. Unlike MemStorage, it allows compaction at any index, and `snapshot()` returns the
- * state machine's latest snapshot regardless of where the log starts.
+ * The storage of a scripted node. Unlike MemStorage, it allows compaction at any index, and `snapshot()`
+ * returns the state machine's latest snapshot regardless of where the log starts.
  */
 
 import {
@@ -88,7 +88,9 @@ export class ScriptStorage implements LogReader {
     this.#hardState = hardState
   }
 
-  /** Writes entries, replacing the log from their first index on. Skips entries that are already compacted. */
+  /**
+   * Writes entries, replacing the log from their first index on. Skips entries that are already compacted.
+   */
   append(entries: readonly Entry[]): void {
     const kept = entries.filter(({ index }) => index > this.#base.index)
     const first = kept[0]?.index

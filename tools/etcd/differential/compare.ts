@@ -22,8 +22,8 @@ export interface Comparison {
   readonly agreed: readonly Case[]
   readonly divergence: Divergence | null
   /**
-   * Set if the divergence follows invalid input that quorate rejects and etcd/raft accepts. Such a script is counted in
-   * the summary but does not fail the run.
+   * Set if the divergence follows invalid input that quorate rejects and etcd/raft accepts. Such a script is
+   * counted in the summary but does not fail the run.
    */
   readonly invalidInput: string | null
   /** Set if etcd/raft stopped early. */
@@ -69,8 +69,8 @@ export function compare(script: Script, { outputs, abort, coverage }: ReferenceR
 }
 
 /**
- * Checks the command at which etcd/raft stopped. After a livelock, quorate must livelock too. After a panic, it may
- * stop the node, reject the call or continue, but it must not fail with an internal error.
+ * Checks the command at which etcd/raft stopped. After a livelock, quorate must livelock too. After a panic,
+ * it may stop the node, reject the call or continue, but it must not fail with an internal error.
  */
 function compareFinalCommand(
   command: Case | undefined,

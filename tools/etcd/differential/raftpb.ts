@@ -53,7 +53,8 @@ export async function recordCodec(): Promise<void> {
 }
 
 /**
- * Exchanges the fixed samples and `count` random values with Go, and checks that the golden files are current.
+ * Exchanges the fixed samples and `count` random values with Go, and checks that the golden files are
+ * current.
  * @returns whether all checks passed; prints the first failure otherwise
  */
 export async function compareCodec(

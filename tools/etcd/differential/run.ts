@@ -101,7 +101,10 @@ export async function runOne(oracle: Oracle, seedOfScript: number, print: Print)
   return invalidInput !== null
 }
 
-/** Replaces the expected output of every script in `dir` with the oracle's output. Keeps commands and comments. */
+/**
+ * Replaces the expected output of every script in `dir` with the oracle's output. Keeps commands and
+ * comments.
+ */
 export async function record(oracle: Oracle, dir: string, print: Print): Promise<void> {
   const scripts = recordedScripts(dir)
   if (scripts.length === 0) throw new Error(`No scripts to record in ${dir}`)

@@ -1,21 +1,25 @@
 /**
- * The cases in which a simulator skips a check, or accepts what would otherwise be a violation. Each one can hide a bug, so
- * its comment gives the assumption that justifies it. Paths are relative to docs/.
+ * The cases in which a simulator skips a check, or accepts what would otherwise be a violation. Each one can
+ * hide a bug, so its comment gives the assumption that justifies it. Paths are relative to docs/.
  */
 
 export const nodeExemptions = [
-  // A failure of the disk or of the state machine is fatal (reference/errors.md). It must have been injected into that process.
+  // A failure of the disk or of the state machine is fatal (reference/errors.md). It must have been injected
+  // into that process.
   'fault: node stopped',
   'fault: snapshot or backup failed',
   // A node cannot interrupt a call to its disk or its state machine.
   'fault: stop() timed out',
-  // Faults may delay a join for any time, and its name may be in use. The healing checks which nodes have joined.
+  // Faults may delay a join for any time, and its name may be in use. The healing checks which nodes have
+  // joined.
   'fault: join not completed',
-  // A node without a name, or whose peers have no quorum, cannot repair itself (guide/operations.md#corrupt-data).
+  // A node without a name, or whose peers have no quorum, cannot repair itself
+  // (guide/operations.md#corrupt-data).
   'fault: corrupt files restored by the operator',
 
-  // The mistakes are `wipe`, `wrongBootstrap`, `recovery`, a change of address before the initial members have a cluster, and
-  // an orchestrator that deletes a quorum. They can create a second cluster or end a quorum, which Raft needs (§5.6).
+  // The mistakes are `wipe`, `wrongBootstrap`, `recovery`, a change of address before the initial members
+  // have a cluster, and an orchestrator that deletes a quorum. They can create a second cluster or end a
+  // quorum, which Raft needs (§5.6).
   'mistake: join refused',
   'mistake: cluster mismatch reported',
   'mistake: node without a name stopped after a wipe',
@@ -29,11 +33,13 @@ export const nodeExemptions = [
 
   // The autopilot may be off, and does not remove a voter for which it has no replacement.
   'membership: lost member removed by the operator',
-  // The members do not talk to a revoked name, so its node need not join, or learn of a removal or a mismatch.
+  // The members do not talk to a revoked name, so its node need not join, or learn of a removal or a
+  // mismatch.
   'membership: revoked node not checked',
   // Such a node has nobody to ask, so it need not learn of its removal, or rejoin without a restart.
   'membership: former member knows no current one',
-  // A leader with a lowered `maxCachedSenders` may forget a request that it has executed (guide/retries.md#when-a-write-fails).
+  // A leader with a lowered `maxCachedSenders` may forget a request that it has executed
+  // (guide/retries.md#when-a-write-fails).
   'membership: removal took effect, but rejected',
 
   // See the assumptions in internals/simulator.md#the-orchestrator.
@@ -59,19 +65,22 @@ export const nodeExemptions = [
   // The checker cannot tell under which schedule the slot was claimed, or whether it was triggered.
   'jobs: slot of an unknown schedule not checked',
 
-  // A release refuses to run once a later version is active, or with machines, once its migration has completed (reference/errors.md).
+  // A release refuses to run once a later version is active, or with machines, once its migration has
+  // completed (reference/errors.md).
   'releases: previous release stopped',
   // The model has only the queries of the next release.
   'releases: query of the previous release not compared',
   // See `migrating`, `version-not-active` and `incompatible-data` in reference/errors.md.
   'releases: query refused without initial values',
   'releases: query refused by a paused machine',
-  // The node that verifies a backup holds version 1, because an activation would add to the commands of the cluster.
+  // The node that verifies a backup holds version 1, because an activation would add to the commands of the
+  // cluster.
   'releases: holdVersion not checked for a backup',
 
   // A copy may have a corrupt snapshot, and the simulator does not copy the database of the application.
   'copies: copy failed instead of being shut out',
-  // Only a member that has heard of the original can recognize a copy (reference/cluster.md#undetectable-copies).
+  // Only a member that has heard of the original can recognize a copy
+  // (reference/cluster.md#undetectable-copies).
   'copies: no other member is left',
 
   // A transport does not report which message was lost (reference/transport.md).

@@ -46,8 +46,8 @@ export interface SimConfig {
   readonly tickMs: number
   readonly raft: SimRaftOptions
   /**
-   * The safety rules that the nodes ignore. If there are any, the run is `unchecked`: the stricter checkers would end it
-   * as soon as a rule is broken, before a safety property of figure 3 fails.
+   * The safety rules that the nodes ignore. If there are any, the run is `unchecked`: the stricter checkers
+   * would end it as soon as a rule is broken, before a safety property of figure 3 fails.
    */
   readonly disabledRules: readonly Rule[]
   /** Election priorities, starting with node 1. Missing values are 0. */
@@ -64,7 +64,9 @@ export interface SimConfig {
   readonly thinkMs: number
   /** Milliseconds after which a client retries or abandons a request. */
   readonly timeoutMs: number
-  /** Whether clients contact nodes that know no leader. Disable it to keep those rejections out of a trace. */
+  /**
+   * Whether clients contact nodes that know no leader. Disable it to keep those rejections out of a trace.
+   */
   readonly contactLeaderless: boolean
   /** Bytes of padding per command. */
   readonly padding: number

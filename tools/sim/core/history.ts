@@ -26,8 +26,9 @@ function fromRegister(operation: Operation): RegisterOperation {
 }
 
 /**
- * Treats a list as a register that holds its last element. The elements are unique, so the longest read determines the
- * predecessor of each one, and its append becomes a cas. An append that no read has observed must come after those.
+ * Treats a list as a register that holds its last element. The elements are unique, so the longest read
+ * determines the predecessor of each one, and its append becomes a cas. An append that no read has observed
+ * must come after those.
  */
 function fromList(operations: readonly Operation[]): RegisterOperation[] {
   let longest: readonly number[] = []

@@ -86,9 +86,9 @@ export class RecoveryPhase {
     if (!preVote || !checkQuorum || id === undefined) return
     sim.cover('stable leader while other nodes flap')
     const term = sim.oracle.logs.node(id)?.term
-    // While clients write, a flapping node falls behind, and voters reject it for its short log. That would hide a bug
-    // in the rule that a voter with a live leader ignores vote requests. Pausing the clients keeps the logs equal, so
-    // that only this rule protects the leader (thesis §4.2.3).
+    // While clients write, a flapping node falls behind, and voters reject it for its short log. That would
+    // hide a bug in the rule that a voter with a live leader ignores vote requests. Pausing the clients keeps
+    // the logs equal, so that only this rule protects the leader (thesis §4.2.3).
     sim.clients.setPaused(rng.below(2) === 0)
     sim.run((10 * sim.maxElectionTimeout) / 1000)
     sim.clients.setPaused(false)

@@ -216,8 +216,9 @@ export class Simulation implements World, CheckerContext {
   /** Possibly corrupts the log of a crashed node, as long as a majority stays intact. */
   #maybeCorrupt(node: SimNode, rng: Rng): void {
     const { voters, faults } = this.config
-    // A node with a corrupt log never starts again. Suppose that one of three voters is corrupt, and the operator
-    // removes an intact one. The remaining two have no quorum, and the run would fail although the core is correct.
+    // A node with a corrupt log never starts again. Suppose that one of three voters is corrupt, and the
+    // operator removes an intact one. The remaining two have no quorum, and the run would fail although the
+    // core is correct.
     if (faults.churn > 0 || 2 * (this.#corruptDisks + 1) >= voters) return
     if (!this.faults.shouldInject('bitRot', rng, node.id)) return
     this.#corruptDisks++

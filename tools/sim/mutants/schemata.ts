@@ -1,6 +1,6 @@
 /**
- * Compiles many mutants into one program, in which `globalThis.activeMutant` selects one at run time (mutant schemata).
- * A program per mutant would spend most of its time in code that V8 has not optimized yet.
+ * Compiles many mutants into one program, in which `globalThis.activeMutant` selects one at run time (mutant
+ * schemata). A program per mutant would spend most of its time in code that V8 has not optimized yet.
  */
 
 import { readdirSync, readFileSync } from 'node:fs'
@@ -21,7 +21,10 @@ interface Switch {
   readonly text: string
 }
 
-/** Bundles `program` into `outfile` with a switch for each mutant. Returns those that no longer fit the source, with the reasons. */
+/**
+ * Bundles `program` into `outfile` with a switch for each mutant. Returns those that no longer fit the
+ * source, with the reasons.
+ */
 export async function bundleSchemata(
   mutants: readonly Mutant[],
   program: string,

@@ -2,7 +2,10 @@ import type { Mutant } from './catalog.ts'
 import { readDetections, recordDetection } from './detections.ts'
 import type { SimulatorThread } from './thread.ts'
 
-/** Searches for a seed that violates a mutant's invariant, and passes without the mutant. Prints what it finds. */
+/**
+ * Searches for a seed that violates a mutant's invariant, and passes without the mutant. Prints what it
+ * finds.
+ */
 export class Search {
   readonly #mutant: Mutant
   readonly #otherViolations = new Set<string>()

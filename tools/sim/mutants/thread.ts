@@ -5,7 +5,9 @@ import type { Failure, Request } from './worker.ts'
 /** Far longer than any run takes, unless a mutant causes an endless loop. */
 const runTimeoutMs = 120_000
 
-/** Runs a bundle of `worker.ts`. The thread starts on demand and is kept, so that its code stays optimized. */
+/**
+ * Runs a bundle of `worker.ts`. The thread starts on demand and is kept, so that its code stays optimized.
+ */
 export class SimulatorThread {
   readonly #program: string
   #worker: Worker | null = null

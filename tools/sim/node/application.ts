@@ -13,8 +13,9 @@ import type { Evaluated } from './machines/evaluations.ts'
 export const codec: Codec<unknown> = jsonCodec()
 
 /**
- * The argument of a workload. The simulator chooses the node for each call, and whether to use a session and retry. A
- * call may reject with `CommandRejectedError`, `RefusedError` or `OutcomeUnknownError`, which the workload need not catch.
+ * The argument of a workload. The simulator chooses the node for each call, and whether to use a session and
+ * retry. A call may reject with `CommandRejectedError`, `RefusedError` or `OutcomeUnknownError`, which the
+ * workload need not catch.
  */
 export interface SimulatedClient {
   /** Replicates a command and resolves with its result itself, not with `{ result }`. It takes no options. */
@@ -27,7 +28,10 @@ export interface SimulatedClient {
 export type Machine = AnyStateMachine
 
 export interface Application {
-  /** Called at each start of a node. A `DurableStateMachine` opens the database of `disk`, and any other starts empty. */
+  /**
+   * Called at each start of a node. A `DurableStateMachine` opens the database of `disk`, and any other
+   * starts empty.
+   */
   readonly stateMachine: (disk: SimulatedDisk) => Machine
   /** Like `stateMachine`, for the release with which the nodes start under the fault kind `upgrade`. */
   readonly previous: (disk: SimulatedDisk) => Machine
@@ -41,7 +45,10 @@ export interface Application {
   readonly checkRecovery?: (machine: Machine) => Promise<void>
 }
 
-/** Applies a command. A negative id stands for a migration, which the checkers treat like any other change of the state. */
+/**
+ * Applies a command. A negative id stands for a migration, which the checkers treat like any other change of
+ * the state.
+ */
 export function execute(
   machine: Machine,
   {

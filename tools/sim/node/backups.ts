@@ -105,7 +105,8 @@ export async function checkBackup(deployment: Deployment, process: RunningProces
       holdVersion: 1,
       logger: false,
     })
-    // The observed machine has compared the restored state with the state of the cluster at the same position.
+    // The observed machine has compared the restored state with the state of the cluster at the same
+    // position.
     world.identifiers.applied(await node.barrier(), node.status().applied)
     world.identifiers.committed((disk.image as LogImage).last)
     await node.stop()
@@ -121,7 +122,9 @@ export async function checkBackup(deployment: Deployment, process: RunningProces
   world.cover('backup verified')
 }
 
-/** Like an activation, reverting the version of a pending migration would add to the commands of the cluster. */
+/**
+ * Like an activation, reverting the version of a pending migration would add to the commands of the cluster.
+ */
 function withoutReverting(upgrade: Upgrade): Upgrade {
   return Object.assign(upgrade, { confirmedVersion: () => Infinity })
 }

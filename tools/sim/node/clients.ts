@@ -203,7 +203,8 @@ export class Clients {
     const idempotencyKey = `key-${proposal.command.id}`
     const { commands } = first.history as History
     commands.keyed.add(proposal.command.id)
-    // An impatient client repeats a command while it is in flight, which a leader that evaluates commands must notice.
+    // An impatient client repeats a command while it is in flight, which a leader that evaluates commands
+    // must notice.
     const isRepeated = first.machine.hasEffects && proposal.turn.client.rng.below(3) === 0
     const attempts = Array.from({ length: isRepeated ? 2 : 1 }, () =>
       this.#retry(proposal, first, idempotencyKey),

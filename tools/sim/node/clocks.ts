@@ -35,7 +35,9 @@ interface Progress {
   readonly latest: Map<Term, { readonly elapsed: number; readonly endedAt: number }>
 }
 
-/** The speed of a clock that is 500 ppm slow, which is the most that NTP corrects. Leases must tolerate it. */
+/**
+ * The speed of a clock that is 500 ppm slow, which is the most that NTP corrects. Leases must tolerate it.
+ */
 export const leaseSafeSpeed = 0.9995
 
 /** Times are rounded to milliseconds. */
@@ -63,7 +65,10 @@ export class Clocks {
     this.#world = world
   }
 
-  /** Whether a command that is proposed at `time` must have a current timestamp. Skewed clocks need not ever agree. */
+  /**
+   * Whether a command that is proposed at `time` must have a current timestamp. Skewed clocks need not ever
+   * agree.
+   */
   isCorrectAt(time: number): boolean {
     const { faults, node } = this.#world.config
     // The voters replace an agreement on a wrong time only once a quorum of them is in contact again.
@@ -94,7 +99,10 @@ export class Clocks {
     return skewMs + (this.#offsets.get(computer) ?? 0)
   }
 
-  /** Sets or corrects clocks. In half of the runs only one is ever wrong, and in the others any number may agree on a wrong time. */
+  /**
+   * Sets or corrects clocks. In half of the runs only one is ever wrong, and in the others any number may
+   * agree on a wrong time.
+   */
   jump(picked: Computer, all: readonly Computer[], rng: Rng): void {
     let computers: readonly Computer[] = rng.below(2) === 0 ? [picked] : rng.pick([all, rng.subset(all)])
     if (this.#world.rng.fork('one wrong clock').below(2) === 0) {
@@ -211,7 +219,10 @@ export class Clocks {
   }
 }
 
-/** Returns a correct clock for a recovery, whose pause is moved into the past so that no other fault can interrupt it. */
+/**
+ * Returns a correct clock for a recovery, whose pause is moved into the past so that no other fault can
+ * interrupt it.
+ */
 export function offlineClock({ time }: World): Clock {
   return {
     now: () => time.now,

@@ -1,8 +1,8 @@
 /**
  * The commands that one cluster has applied, in order, with their results and the states between them.
  *
- * The log is a candidate linearization, so no search is needed. The history is linearizable if this order respects real
- * time, and a sequential model returns the same results for it.
+ * The log is a candidate linearization, so no search is needed. The history is linearizable if this order
+ * respects real time, and a sequential model returns the same results for it.
  */
 
 import { CommandRejectedError, HandlerError } from '../../../src/common/errors.ts'
@@ -62,7 +62,10 @@ interface ServedQuery {
   readonly result: Observation
 }
 
-/** Describing a state costs time, so a state of this many characters is compared only after every second command. */
+/**
+ * Describing a state costs time, so a state of this many characters is compared only after every second
+ * command.
+ */
 const charactersPerCommand = 4000
 
 /** A position is the number of commands that a state machine has applied. */
@@ -72,7 +75,9 @@ export class CommandLog {
   #commands: AppliedCommand[] = []
   /** The position after the first execution of each command, by id. */
   readonly #positions = new Map<number, number>()
-  /** The commands with an idempotency key. `Deduplication` decides whether one of them may be executed again. */
+  /**
+   * The commands with an idempotency key. `Deduplication` decides whether one of them may be executed again.
+   */
   readonly keyed: Set<number> = new Set()
   readonly #refused = new Map<number, string>()
   readonly #failed = new Set<number>()
@@ -223,7 +228,9 @@ export class CommandLog {
     )
   }
 
-  /** Compares the state that a restarted node found in its database with the state at the time of the commit. */
+  /**
+   * Compares the state that a restarted node found in its database with the state at the time of the commit.
+   */
   resumed(source: Source, position: number, machine: Machine): void {
     const { node } = source
     const known = this.#statesOf(source).get(position)
@@ -304,7 +311,10 @@ export class CommandLog {
     this.#checkSerialModel()
   }
 
-  /** Runs each command of machines with the release that evaluated it, and compares its result, events, rows and timers. */
+  /**
+   * Runs each command of machines with the release that evaluated it, and compares its result, events, rows
+   * and timers.
+   */
   #checkSerialModel(): void {
     const model = new SerialModel()
     for (const [i, command] of this.#commands.entries()) {

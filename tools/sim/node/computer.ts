@@ -34,7 +34,9 @@ export class Computer {
   id: NodeId | null
   role: 'voter' | 'learner' = 'voter'
   zone: string | undefined
-  /** Whether the orchestrator has created the computer, which then joins through the DNS name of the service. */
+  /**
+   * Whether the orchestrator has created the computer, which then joins through the DNS name of the service.
+   */
   isReplica = false
   /** Whether the DNS name of the service lists the computer. */
   isListed = true
@@ -98,7 +100,8 @@ export class Computer {
     const all = this.#all
     if (name === undefined)
       return { id: this.number, bootstrap: initialMembers === null ? undefined : { voters: initialMembers } }
-    // The only member of a cluster refuses to start beside another cluster, so the operator starts it without peers.
+    // The only member of a cluster refuses to start beside another cluster, so the operator starts it without
+    // peers.
     if (this.joinError?.reason === 'other-cluster' && this.history !== null) return { name }
     if (this.isReplica && contacts === null) return { name, join: [serviceName] }
     const members = all.filter(({ number }) => initialMembers?.includes(number))
@@ -176,7 +179,10 @@ export class Computer {
     this.contacts = null
   }
 
-  /** Starts once without the volume, which replaces the member, and then with it, after which the operator must step in. */
+  /**
+   * Starts once without the volume, which replaces the member, and then with it, after which the operator
+   * must step in.
+   */
   async missVolume(): Promise<void> {
     const world = this.#world
     const expectHealth = async (health: Health, where: string): Promise<void> => {

@@ -139,10 +139,16 @@ const disruptiveKinds: readonly FaultKind[] = [
 /** The kinds that affect only the formation of the cluster. */
 const formationKinds: readonly FaultKind[] = ['lateInitialMember', 'wrongBootstrap']
 
-/** The actions of the orchestrator that change many replicas. Only the runs that are dedicated to it have them. */
+/**
+ * The actions of the orchestrator that change many replicas. Only the runs that are dedicated to it have
+ * them.
+ */
 const orchestratorKinds: readonly FaultKind[] = ['scale', 'redeploy', 'deleteAll', 'zoneOutage']
 
-/** The kinds despite which the orchestrator must keep the quorum. Any other can outlast a grace period, or fail a second machine. */
+/**
+ * The kinds despite which the orchestrator must keep the quorum. Any other can outlast a grace period, or
+ * fail a second machine.
+ */
 const harmlessKinds = new Set<FaultKind>([
   ...orchestratorKinds,
   'machineDeath',
@@ -158,7 +164,8 @@ const harmlessKinds = new Set<FaultKind>([
 ])
 
 export function hasOnlyHarmlessFaults({ faults, fifo }: Config): boolean {
-  // On an ordered link, later messages wait behind a replayed one for up to a second, which is several election timeouts.
+  // On an ordered link, later messages wait behind a replayed one for up to a second, which is several
+  // election timeouts.
   if (fifo && faults.replay > 0) return false
   return faultKinds.every((kind) => faults[kind] === 0 || harmlessKinds.has(kind))
 }
@@ -178,7 +185,10 @@ const combinations: readonly (readonly FaultKind[])[] = [
   ['slowLeader', 'backup'],
 ]
 
-/** A variant of the built-in state machine: synchronous, asynchronous, a `DurableStateMachine`, or a map, locks and a scheduler. */
+/**
+ * A variant of the built-in state machine: synchronous, asynchronous, a `DurableStateMachine`, or a map,
+ * locks and a scheduler.
+ */
 export type MachineKind = 'sync' | 'async' | 'disk' | 'machines'
 
 export const machineKinds: readonly MachineKind[] = ['sync', 'async', 'disk', 'machines']
@@ -204,7 +214,9 @@ export interface Config extends NetworkConfig {
   readonly voters: number
   readonly clients: number
   readonly machine: MachineKind
-  /** Whether the nodes have names and addresses and join by themselves, or have ids that the operator assigns. */
+  /**
+   * Whether the nodes have names and addresses and join by themselves, or have ids that the operator assigns.
+   */
   readonly isNamed: boolean
   /** Whether all options and limits of the nodes and their storage have their defaults. */
   readonly hasDefaults: boolean
@@ -225,7 +237,10 @@ export interface Config extends NetworkConfig {
   readonly cacheSize: number
   /** The limit of the transport. */
   readonly maxMessageBytes: number
-  /** The quota of the nodes if they run machines, or `null` for the default. Each process has up to a fifth more. */
+  /**
+   * The quota of the nodes if they run machines, or `null` for the default. Each process has up to a fifth
+   * more.
+   */
   readonly maxDataBytes: number | null
   readonly limits: Limits
   readonly orchestrator: OrchestratorSettings
@@ -241,7 +256,8 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
   const swarm = swarmRates(faultSpecs, rng.fork('faults'))
   const faults = { ...swarm }
   const isLoadRun = (kinds?.length ?? 0) === 0 && Object.values(faults).every((rate) => rate === 0)
-  // With half of all faults enabled, a cluster is unavailable most of the time and reaches few situations that need progress.
+  // With half of all faults enabled, a cluster is unavailable most of the time and reaches few situations
+  // that need progress.
   const sizes = rng.fork('sizes')
   // A busy run commits thousands of entries. Its settings avoid what multiplies the cost of each one.
   const isBusy = sizes.below(40) === 0
@@ -252,7 +268,8 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
   const isCalm = isBusy || isOrchestrated || combination !== undefined
   const disturbsFormation =
     rng.fork('formation').below(7) === 0 || formationKinds.some((kind) => kinds?.includes(kind))
-  // The formation needs all initial members at once, so under many disruptions it would rarely get beyond its first step.
+  // The formation needs all initial members at once, so under many disruptions it would rarely get beyond its
+  // first step.
   const hasFewDisruptions = sizes.below(2) === 0 || disturbsFormation
   for (const kind of isCalm ? faultKinds : hasFewDisruptions ? disruptiveKinds : [])
     if (sizes.fork(kind).below(isCalm && disruptiveKinds.includes(kind) ? 6 : 3) > 0) faults[kind] = 0
@@ -341,7 +358,8 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
         preVote: rng.below(5) > 0,
         maxSizePerMsg,
         maxInflightBytes,
-        // Each reordered append is rejected and the whole window is resent, so a large window only adds traffic.
+        // Each reordered append is rejected and the whole window is resent, so a large window only adds
+        // traffic.
         maxInflightMsgs: rng.pick(fifo ? [2, 16, 256] : [2, 16]),
       },
     },
@@ -358,17 +376,23 @@ export function configOf(seed: number, seconds: number, machine?: MachineKind): 
 }
 
 /**
- * Selects two seeds in five. The multiples of an irrational number are a low-discrepancy sequence, so even a short range of
- * seeds has nearly that share, which random choices would not ensure.
+ * Selects two seeds in five. The multiples of an irrational number are a low-discrepancy sequence, so even a
+ * short range of seeds has nearly that share, which random choices would not ensure.
  */
 function isInShare(seed: number, irrational: number): boolean {
   return Math.abs(seed * irrational) % 1 < 0.4
 }
 
-/** The default timeouts are longer than those of other runs. The fault phase and its intervals grow by this factor. */
+/**
+ * The default timeouts are longer than those of other runs. The fault phase and its intervals grow by this
+ * factor.
+ */
 const defaultsTimeScale = 2
 
-/** Keeps the fault kinds, and replaces the settings with those of a named member on TCP that is given no options. */
+/**
+ * Keeps the fault kinds, and replaces the settings with those of a named member on TCP that is given no
+ * options.
+ */
 function withDefaults(config: Config): Config {
   const faults = { ...config.faults }
   for (const kind of faultKinds) if (faultSpecs[kind].unit === 'interval') faults[kind] *= defaultsTimeScale

@@ -1,10 +1,11 @@
 /**
- * Starts copies of a member's disk: a clone on another computer, or an old image in place of the member. A restore drill
- * starts copies of all disks together.
+ * Starts copies of a member's disk: a clone on another computer, or an old image in place of the member. A
+ * restore drill starts copies of all disks together.
  *
- * The checkers do not follow a copy. They would report a vote or an acknowledgment of it that the cluster counts, because
- * the member's real disk lacks it. To let a clone win, the two swap roles: the member continues at a new address as the clone,
- * and the copy later returns at the old one as the superseded original.
+ * The checkers do not follow a copy. They would report a vote or an acknowledgment of it that the cluster
+ * counts, because the member's real disk lacks it. To let a clone win, the two swap roles: the member
+ * continues at a new address as the clone, and the copy later returns at the old one as the superseded
+ * original.
  */
 
 import { InvariantError } from '../../../src/core/errors.ts'
@@ -94,7 +95,10 @@ export class Copies {
     )
   }
 
-  /** Runs copies of all members, which may form a quorum of their own. The checkers report any effect on the originals. */
+  /**
+   * Runs copies of all members, which may form a quorum of their own. The checkers report any effect on the
+   * originals.
+   */
   async #drill(rng: Rng): Promise<void> {
     const world = this.#world
     const members = this.#deployment.all.filter((one) => this.#peersOf(one).length > 0)
@@ -138,7 +142,8 @@ export class Copies {
     const copied = computer.disk.metadata
     if (copied?.incarnation === undefined) return
     world.note(`the disk of node ${computer.number} is copied`)
-    // A member that has not heard of a later incarnation cannot tell the copy from a restart. That is a documented limit.
+    // A member that has not heard of a later incarnation cannot tell the copy from a restart. That is a
+    // documented limit.
     const next = { ...copied.incarnation, generation: copied.incarnation.generation + 1, startedAt: Infinity }
     const isOutranked = (incarnation: Incarnation): boolean => {
       const seen = this.#peersOf(computer).map((peer) =>
@@ -152,7 +157,8 @@ export class Copies {
     world.note(`${kind} of node ${computer.number} starts`)
     const peers = this.#peersOf(computer)
     const isAlone = peers.length > 0 && peers.every((peer) => peer === null)
-    // Between equal data, the earlier start wins, and the checkers can follow only the member. Older data must lose anyway.
+    // Between equal data, the earlier start wins, and the checkers can follow only the member. Older data
+    // must lose anyway.
     const isClockBehind = isOutranked({ ...next, startedAt: 0 }) && rng.below(2) === 0
     const join = this.#deployment.all.filter((one) => one !== computer).map((one) => one.address)
     const start = this.#starter(computer, files, { address, join }, isClockBehind, rng)
@@ -182,7 +188,8 @@ export class Copies {
     } else if (first.hasFailed) world.exempt('copies: copy failed instead of being shut out')
     else if (isAlone || isClusterOff) world.exempt('copies: no other member is left')
     else if (isHealed) world.violated('OneProcess', `${kind} of node ${computer.number} is not shut out`)
-    // A replica that the orchestrator has deleted meanwhile must stay off. No new replica could find it through the DNS name.
+    // A replica that the orchestrator has deleted meanwhile must stay off. No new replica could find it
+    // through the DNS name.
     if (!isInPlace || !computer.isListed) return
     world.note(`node ${computer.number} gets its own disk back`)
     computer.isOff = false

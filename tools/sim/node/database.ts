@@ -7,7 +7,10 @@ import type { Rng } from '../common/env/rng.ts'
 export interface SimulatedDisk {
   /** Returns the stored value, or `undefined` if the disk is empty. */
   read(): unknown
-  /** Atomically replaces the stored value, which must not be modified afterward. A power loss may undo the latest writes. */
+  /**
+   * Atomically replaces the stored value, which must not be modified afterward. A power loss may undo the
+   * latest writes.
+   */
   write(value: unknown): void
   /** Makes all earlier writes durable. */
   sync(): void
@@ -20,7 +23,10 @@ export class Database {
   syncedIndex: LogIndex = 0
   /** Whether a restore has begun and no command has been applied since, so that the node may repeat it. */
   mayBeIncomplete = false
-  /** The index to which a recovery has skipped. Until a commit reaches it, the node restores the copy that it made then. */
+  /**
+   * The index to which a recovery has skipped. Until a commit reaches it, the node restores the copy that it
+   * made then.
+   */
   recoveredAt: LogIndex = 0
 
   open(): SimulatedDisk {

@@ -1,4 +1,7 @@
-/** A model of sessions and idempotency keys. It is never restored, and decides for each command whether it must be executed. */
+/**
+ * A model of sessions and idempotency keys. It is never restored, and decides for each command whether it
+ * must be executed.
+ */
 
 import { crc32 } from '../../../src/codec/crc32.ts'
 import type { LogIndex } from '../../../src/core/types.ts'
@@ -22,7 +25,9 @@ export interface Step extends Envelope {
   readonly keyBytes: number
   /** The id of the session that the entry has opened. */
   readonly session: string
-  /** Whether the session's cached result for this command was discarded, because of the size of all results. */
+  /**
+   * Whether the session's cached result for this command was discarded, because of the size of all results.
+   */
   readonly isDiscarded: boolean
 }
 

@@ -6,8 +6,8 @@ import { CommandRejectedError } from '../../../src/common/errors.ts'
 import type { Status } from '../../../src/core/status.ts'
 
 /**
- * Returns text that is equal for structurally equal values. It ignores classes, methods, and the order of properties, map
- * entries and set elements.
+ * Returns text that is equal for structurally equal values. It ignores classes, methods, and the order of
+ * properties, map entries and set elements.
  */
 export function describe(value: unknown, ancestors: unknown[] = []): string {
   if (typeof value === 'string') return JSON.stringify(value)

@@ -1,4 +1,7 @@
-/** A computer's disk: a simulated file system with latency and faults, and the checks of what the WAL recovers from it. */
+/**
+ * A computer's disk: a simulated file system with latency and faults, and the checks of what the WAL recovers
+ * from it.
+ */
 
 import { decodeText } from '../../../src/codec/bytes.ts'
 import { isCorruption } from '../../../src/common/errors.ts'
@@ -100,7 +103,9 @@ export class Disk {
     return this.#parsed.metadata
   }
 
-  /** Whether the record from which a repair learns the cluster is stored, and is not from before a recovery. */
+  /**
+   * Whether the record from which a repair learns the cluster is stored, and is not from before a recovery.
+   */
   get hasRecord(): boolean {
     const path = `${directory}/${recordFile}`
     const { cluster } = this
@@ -212,7 +217,10 @@ export class Disk {
     )
   }
 
-  /** Returns whether an injected fault justifies the failure of a snapshot or a backup, which does not stop the node. */
+  /**
+   * Returns whether an injected fault justifies the failure of a snapshot or a backup, which does not stop
+   * the node.
+   */
   explainsFailedSnapshot(error: unknown): boolean {
     if (!(error instanceof Error)) return false
     if (error === injectedFailure) return true
@@ -243,7 +251,10 @@ export class Disk {
     this.#corrupted.clear()
   }
 
-  /** Makes the disk of a stopped process appear empty. Returns a function that brings back its contents, and only those. */
+  /**
+   * Makes the disk of a stopped process appear empty. Returns a function that brings back its contents, and
+   * only those.
+   */
   unmount(): () => void {
     const { files, database } = this
     const storage = this.#storage
@@ -314,7 +325,8 @@ export class Disk {
       if (bits === undefined) continue
       this.#corrupted.delete(path)
       const bytes = this.#read(path)
-      // A file that is being deleted may have been truncated, and the end of a segment may have been written again.
+      // A file that is being deleted may have been truncated, and the end of a segment may have been written
+      // again.
       for (const [bit, value] of bits) if (bitAt(bytes, bit) === 1 - value) this.files.flipBit(path, bit)
     }
   }
@@ -328,7 +340,10 @@ export class Disk {
     return bytes
   }
 
-  /** Damages a bit or a sector in a copy of the log, which must then report that or have every acknowledged write. */
+  /**
+   * Damages a bit or a sector in a copy of the log, which must then report that or have every acknowledged
+   * write.
+   */
   async checkCorruptedLog(rng: Rng): Promise<void> {
     if (this.isCorrupt || this.#setAsideAs !== null) return
     const copy = this.files.durableCopy()
@@ -346,7 +361,10 @@ export class Disk {
     this.#checkRecovered(storage, `damage to ${bits.length} bytes at ${offset} of ${path}`)
   }
 
-  /** Checks that the log retains every entry that the database may lose. An empty snapshot only marks a compaction. */
+  /**
+   * Checks that the log retains every entry that the database may lose. An empty snapshot only marks a
+   * compaction.
+   */
   readonly checkCompaction = (): void => {
     const snapshot = this.#storage?.snapshot()
     const { syncedIndex } = this.database
@@ -438,7 +456,8 @@ export class Disk {
         this.#world.note(`node ${this.#computer}: ${op} fails with EIO`)
         code = 'EIO'
       } else if (op === 'write' && faults.shouldInject('shortWrite', this.#rng, this.#computer)) {
-        // The kernel ends a partial write at a block boundary. The WAL treats a half-written sector as corruption.
+        // The kernel ends a partial write at a block boundary. The WAL treats a half-written sector as
+        // corruption.
         const toBoundary = sectorSize - (call.position % sectorSize)
         return Math.min(call.bytes.length, toBoundary + sectorSize * this.#rng.below(2))
       }
@@ -515,8 +534,9 @@ function findLoss(acknowledged: AsyncStorage, recovered: AsyncStorage): string |
     return `the entries from ${last.index + 1} to ${before.last.index}`
   const [identityBefore, identityAfter] = [readMetadata(acknowledged, {}), readMetadata(recovered, {})]
   if (identityBefore === null) return null
-  // Like any write in flight, a new identity may be durable before it is acknowledged. A named node writes one for each attempt
-  // to join, and so does a restore. Both may replace only that of an empty log without a cluster, or of an interrupted restore.
+  // Like any write in flight, a new identity may be durable before it is acknowledged. A named node writes
+  // one for each attempt to join, and so does a restore. Both may replace only that of an empty log without a
+  // cluster, or of an interrupted restore.
   const isReplaceable =
     before.last.index === 0 && (identityBefore.cluster === null || identityBefore.isFromBackup === true)
   const isRestore = last.index === 0 && identityAfter?.isFromBackup === true

@@ -26,7 +26,10 @@ export class Environment {
     this.initialStates = new CommandLog(world, app)
   }
 
-  /** Returns the history that a stored identity belongs to, which is a new one if it conflicts with all others. */
+  /**
+   * Returns the history that a stored identity belongs to, which is a new one if it conflicts with all
+   * others.
+   */
   historyOf(cluster: Cluster, computer: number): History {
     let history = this.histories.findLast((known) => haveSameIdentity(known.cluster, cluster))
     if (history === undefined) {

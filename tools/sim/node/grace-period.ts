@@ -3,11 +3,12 @@ import type { VirtualClock } from '../common/env/virtual-clock.ts'
 const steps = 10
 
 /**
- * Calls `callback` once the process has had about `graceMs` in which to run. Returns a function that cancels the call.
+ * Calls `callback` once the process has had about `graceMs` in which to run. Returns a function that cancels
+ * the call.
  *
- * Suppose that a checker used one timer of a second, and the process were paused for longer. The timer would fire as soon as
- * the process resumes, before the few turns of the event loop in which it catches up, and report a fault that does not exist.
- * With a chain of timers, a pause of any length uses up only one of them.
+ * Suppose that a checker used one timer of a second, and the process were paused for longer. The timer would
+ * fire as soon as the process resumes, before the few turns of the event loop in which it catches up, and
+ * report a fault that does not exist. With a chain of timers, a pause of any length uses up only one of them.
  */
 export function afterGracePeriod(
   clock: Pick<VirtualClock, 'setTimer'>,
@@ -24,7 +25,10 @@ export function afterGracePeriod(
   return () => cancel()
 }
 
-/** Calls `callback` once the graceful phases of a stop that begins now must have ended. Returns a function that cancels the call. */
+/**
+ * Calls `callback` once the graceful phases of a stop that begins now must have ended. Returns a function
+ * that cancels the call.
+ */
 export function afterStopTimeout(
   clock: Pick<VirtualClock, 'setTimer'>,
   timeoutMs: number,

@@ -86,7 +86,10 @@ export class Healing {
     await this.#world.sleep(5)
   }
 
-  /** Checks that the term and vote survive the deletion of old segments. With peers, a later write could hide their loss. */
+  /**
+   * Checks that the term and vote survive the deletion of old segments. With peers, a later write could hide
+   * their loss.
+   */
   async #compactAlone(computer: Computer): Promise<void> {
     this.#world.note(`node ${computer.number} starts alone, takes a snapshot and stops`)
     computer.isOff = false
@@ -96,7 +99,8 @@ export class Healing {
     await this.#world.sleep(20)
     await this.#checkSnapshotFilesOf(computer)
     await this.#stopAll()
-    // Each open copies the last record to a new segment, so it takes several rounds to delete every earlier write.
+    // Each open copies the last record to a new segment, so it takes several rounds to delete every earlier
+    // write.
     for (let round = 0; round < 3; round++) {
       const storage = await computer.disk.open()
       const index = computer.disk.image?.snapshot?.index ?? 0
@@ -124,7 +128,10 @@ export class Healing {
     }
   }
 
-  /** Returns a cluster that commits entries. If operator mistakes have left no cluster with a quorum, recovers one. */
+  /**
+   * Returns a cluster that commits entries. If operator mistakes have left no cluster with a quorum, recovers
+   * one.
+   */
   async #findWorkingCluster(): Promise<History | null> {
     const { all, histories } = this.#deployment
     let working: History | null = null
@@ -150,7 +157,10 @@ export class Healing {
     return null
   }
 
-  /** Returns whether the operator's mistakes have left a majority available in every configuration of a cluster. */
+  /**
+   * Returns whether the operator's mistakes have left a majority available in every configuration of a
+   * cluster.
+   */
   #hasQuorum(history: History): boolean {
     const voterSets = [...history.configurations.values()].flatMap((conf) => [
       conf.voters,
@@ -205,8 +215,8 @@ export class Healing {
   }
 
   /**
-   * Stops each old cluster that has a leader while the working one is split. The later checks then need the working one to
-   * resume by itself, also beside unrelated clusters and old members without a leader.
+   * Stops each old cluster that has a leader while the working one is split. The later checks then need the
+   * working one to resume by itself, also beside unrelated clusters and old members without a leader.
    */
   async #endSplits(history: History): Promise<void> {
     const deployment = this.#deployment
@@ -286,7 +296,9 @@ export class Healing {
     this.#world.cover('lost member replaced')
   }
 
-  /** The leader must replace a corrupt snapshot for a new node, even though no writes trigger a new snapshot. */
+  /**
+   * The leader must replace a corrupt snapshot for a new node, even though no writes trigger a new snapshot.
+   */
   async #addNodeDespiteCorruption(history: History): Promise<void> {
     const rng = this.#world.rng.fork('corruption')
     if (rng.below(2) === 0) return
@@ -303,7 +315,10 @@ export class Healing {
     else await this.#awaitJoins(history)
   }
 
-  /** Every named node without a cluster must join on its own, in place of a member with its name if it was wiped. */
+  /**
+   * Every named node without a cluster must join on its own, in place of a member with its name if it was
+   * wiped.
+   */
   async #awaitJoins(history: History): Promise<void> {
     const { all, histories } = this.#deployment
     const hasJoined = ({ disk, running }: Computer): boolean =>
@@ -446,7 +461,9 @@ export class Healing {
     await Promise.all(this.#membersOf(history).map((computer) => this.#checkSnapshotFilesOf(computer)))
   }
 
-  /** Before and after a new snapshot, only the file to which the log refers may remain. A database needs none. */
+  /**
+   * Before and after a new snapshot, only the file to which the log refers may remain. A database needs none.
+   */
   async #checkSnapshotFilesOf({ number, running, disk }: Computer): Promise<void> {
     if (running === null) return
     const check = async (): Promise<void> => {

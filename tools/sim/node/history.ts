@@ -1,4 +1,7 @@
-/** The checkers of one cluster. Wiped disks and recovery create separate clusters within a run, each with its own history. */
+/**
+ * The checkers of one cluster. Wiped disks and recovery create separate clusters within a run, each with its
+ * own history.
+ */
 
 import { isMember, memberIds } from '../../../src/core/conf-state.ts'
 import type { TraceEvent } from '../../../src/core/trace.ts'
@@ -57,8 +60,8 @@ export class History {
   }
 
   /**
-   * Returns whether a leader of `other` may make this cluster split. Addresses change during a run, so any two
-   * members are assumed to have listed ones.
+   * Returns whether a leader of `other` may make this cluster split. Addresses change during a run, so any
+   * two members are assumed to have listed ones.
    */
   mayBeSplitBy(other: History): boolean {
     const isRecovered = this.origin !== formatClusterId(this.cluster)
@@ -113,7 +116,8 @@ export class History {
   }
 
   /**
-   * Starts this history with the commands in the log of a recovered node, whose compacted part comes from `parent`.
+   * Starts this history with the commands in the log of a recovered node, whose compacted part comes from
+   * `parent`.
    * @param lastIndex - the end of the log before the recovery
    * @param target - the index to which the node skips when it starts
    */
@@ -160,7 +164,10 @@ export class History {
   }
 }
 
-/** Returns whether two identities have the same initial members, and no initial member has different storages in them. */
+/**
+ * Returns whether two identities have the same initial members, and no initial member has different storages
+ * in them.
+ */
 export function haveSameIdentity(a: Cluster, b: Cluster): boolean {
   return (
     a.initialMembers.length === b.initialMembers.length &&

@@ -22,14 +22,20 @@ export class Identifiers {
     this.highest = { index: Math.max(this.highest.index, index), term: Math.max(this.highest.term, term) }
   }
 
-  /** Records a revision. An index above 10^9 shows that its cluster has skipped ahead, so the revision must have too. */
+  /**
+   * Records a revision. An index above 10^9 shows that its cluster has skipped ahead, so the revision must
+   * have too.
+   */
   applied(revision: number, index: number): void {
     if (index > 1e9 && revision <= 1e9)
       this.#world.violated('UniqueIdentifiers', `the revision is ${revision} at index ${index}`)
     this.committed({ index: revision, term: 0 })
   }
 
-  /** Checks the position at which a restore or a recovery continues. `used` is the value of `highest` before it began. */
+  /**
+   * Checks the position at which a restore or a recovery continues. `used` is the value of `highest` before
+   * it began.
+   */
   skipped({ index, term }: EntryId, used: EntryId): void {
     if (index <= used.index || term <= used.term)
       this.#world.violated(

@@ -1,6 +1,7 @@
 /**
- * Runs without faults in which clients offer more than the processors, a link or a disk can handle. The clients do not wait
- * for responses (open loop). The cluster must keep its leaders, stay responsive, and recover once the load ends.
+ * Runs without faults in which clients offer more than the processors, a link or a disk can handle. The
+ * clients do not wait for responses (open loop). The cluster must keep its leaders, stay responsive, and
+ * recover once the load ends.
  */
 
 import { type Clients, isCallFailure } from './clients.ts'
@@ -93,8 +94,9 @@ export class Load {
     const position = leader.machine.committedPosition
     const hasCaughtUp = (): boolean =>
       computer.running !== null && computer.running.machine.committedPosition >= position
-    // The loss of a message from the downtime may be reported late. `TransportHandler.unreachable` does not say which one it
-    // was, so the leader must repeat what is unacknowledged, as in etcd/raft. Nothing that it sends later may be repeated.
+    // The loss of a message from the downtime may be reported late. `TransportHandler.unreachable` does not
+    // say which one it was, so the leader must repeat what is unacknowledged, as in etcd/raft. Nothing that
+    // it sends later may be repeated.
     const resentBytes = (): number => Math.min(link.suspectBytes, backlog)
     const [isInTime] = await Promise.all([
       world

@@ -113,7 +113,8 @@ export function startNemesis(deployment: Deployment, clients: Clients): void {
       world.spawn(process.stop(rng.below(3) > 0))
     },
     pause: lasting('is paused', 3 * electionTimeoutMs, ({ process }, ms) => process?.clock.pause(ms)),
-    // A leader that misses the election of its successor has only its own clock to tell that its lease has expired.
+    // A leader that misses the election of its successor has only its own clock to tell that its lease has
+    // expired.
     pausedLeader(rng) {
       const leader = deployment.leaders[0]
       if (!leader) return
@@ -125,7 +126,8 @@ export function startNemesis(deployment: Deployment, clients: Clients): void {
       world.after(ms - 1, () => clients.probeAllNodes(rng))
       world.after(ms, () => network.isolate(leader.number, false))
     },
-    // A leader that is also disconnected does not learn of its successor, and may still serve reads from its lease.
+    // A leader that is also disconnected does not learn of its successor, and may still serve reads from its
+    // lease.
     falseHint(rng) {
       const leader = deployment.leaders[0]
       if (!leader) return
@@ -141,14 +143,16 @@ export function startNemesis(deployment: Deployment, clients: Clients): void {
       world.after(electionTimeoutMs, () => network.isolate(leader.number, false))
       world.spawn(callDeposedLeader(deployment, clients, electionTimeoutMs, rng))
     },
-    // `checkQuorum` would soon make the leader step down, and so hide any use of its leadership without a confirmation.
+    // `checkQuorum` would soon make the leader step down, and so hide any use of its leadership without a
+    // confirmation.
     slowLeader(rng) {
       const leader = deployment.leaders[0]
       const ms = rng.between(3, 6) * electionTimeoutMs
       if (!leader || world.time.now + ms >= world.faultsEndAt) return
       const factor = rng.pick([0.02, 0.02, 0.1, 0.2, leaseSafeSpeed])
       const others = deployment.all.filter(({ number }) => number !== leader.number)
-      // A follower that stays with the leader forwards reads to it. With a correct clock, it would soon start an election.
+      // A follower that stays with the leader forwards reads to it. With a correct clock, it would soon start
+      // an election.
       const follower = others.length >= 4 ? rng.pick(others).process : null
       const minority = follower === null ? [leader] : [leader, follower]
       const majority = others.filter(({ number }) => number !== follower?.number)
@@ -227,8 +231,8 @@ async function callDeposedLeader(
 }
 
 /**
- * Lets a follower that is behind the compacted log forward commands, and delays its catch-up until a snapshot includes them.
- * It never sees their entries, and must not submit them again when the leader changes.
+ * Lets a follower that is behind the compacted log forward commands, and delays its catch-up until a snapshot
+ * includes them. It never sees their entries, and must not submit them again when the leader changes.
  */
 async function compactForwardedCommands(
   deployment: Deployment,
@@ -252,7 +256,10 @@ async function compactForwardedCommands(
   wire.filters.delete(follower)
 }
 
-/** Prolongs each part of a snapshot transfer, and starts other work meanwhile. Transfers are otherwise too short to meet any. */
+/**
+ * Prolongs each part of a snapshot transfer, and starts other work meanwhile. Transfers are otherwise too
+ * short to meet any.
+ */
 function overlapTransfers({ world, wire, all }: Deployment, clients: Clients): void {
   const { electionTimeoutMs } = world.config.node
   const { minDelayMs, meanDelayMs, syncMs } = world.config

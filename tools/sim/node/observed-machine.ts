@@ -206,7 +206,8 @@ export class ObservedMachine {
                 machines: machine.definitions,
               }) - 1
             this.#work(this.#world.config.applyMs + (this.#isSlow ? this.#world.faults.rate('slowApply') : 0))
-            // A command that uses up the time slice splits its batch, and anything may happen between the parts.
+            // A command that uses up the time slice splits its batch, and anything may happen between the
+            // parts.
             if (this.#world.faults.isActive && this.#rng.below(3) === 0)
               this.#owner.clock.advance(timeSliceMs)
             return prefixed(id, prefixed(number, effect))
@@ -320,7 +321,10 @@ export class ObservedMachine {
     )
   }
 
-  /** Some probes are slow, so that a snapshot arrives while a query is running. The queries of machines are synchronous. */
+  /**
+   * Some probes are slow, so that a snapshot arrives while a query is running. The queries of machines are
+   * synchronous.
+   */
   #probe(): Promise<void> | undefined {
     const { faults, config } = this.#world
     if (this.hasEffects || faults.rate('snapshotOverlap') === 0 || this.#rng.below(2) === 0) return undefined
@@ -339,7 +343,10 @@ export class ObservedMachine {
     )
   }
 
-  /** Returns the same kind of value as the application, or a view of its bytes. The driver treats each kind differently. */
+  /**
+   * Returns the same kind of value as the application, or a view of its bytes. The driver treats each kind
+   * differently.
+   */
   async #snapshot(context: VersionContext): Promise<SnapshotBytes | SnapshotView> {
     const header = this.#header(this.#committedIndex)
     this.#assertReadable('snapshot')
@@ -365,7 +372,10 @@ export class ObservedMachine {
       : this.#chunks(header, () => source, assertPaused)
   }
 
-  /** Makes the methods of a view asynchronous most of the time, and checks that it is released once, after its last use. */
+  /**
+   * Makes the methods of a view asynchronous most of the time, and checks that it is released once, after its
+   * last use.
+   */
   #view(header: Uint8Array, view: SnapshotView): SnapshotView {
     const position = this.#position
     const meanMs = this.#rng.pick([0, 1, 30, 100])
@@ -416,8 +426,9 @@ export class ObservedMachine {
     if (isDurable(machine) && this.openViews > 0) this.#overlapped('restore', 'before release() of a view')
     const { position, index, data } = parseHeader(snapshot)
     const { database } = this.#owner
-    // `index` is that at which the state was serialized. A recovery stores that state at a later position in the log, and
-    // deletes the entries. Until its next commit the database is then behind the log, although it has the same state.
+    // `index` is that at which the state was serialized. A recovery stores that state at a later position in
+    // the log, and deletes the entries. Until its next commit the database is then behind the log, although
+    // it has the same state.
     const isBehind = database.mayBeIncomplete || this.#committedIndex < database.recoveredAt
     // The initial state has index 0.
     if (index > 0 && index <= this.#committedIndex && !isBehind)
@@ -497,7 +508,10 @@ export class ObservedMachine {
     }
   }
 
-  /** An interrupted restore may leave any state behind, so a database is checked only when the node first relies on it. */
+  /**
+   * An interrupted restore may leave any state behind, so a database is checked only when the node first
+   * relies on it.
+   */
   #checkResumed(): void {
     if (!this.#isResumed) return
     this.#isResumed = false
@@ -541,7 +555,10 @@ export class ObservedMachine {
     return this.#invoke(call, returned, threw, () => (this.#writer = null))
   }
 
-  /** Calls the application. A synchronous call stays synchronous, and an asynchronous one takes simulated time. */
+  /**
+   * Calls the application. A synchronous call stays synchronous, and an asynchronous one takes simulated
+   * time.
+   */
   #invoke<T, R>(
     call: () => T | PromiseLike<T>,
     returned: (value: T) => R,
@@ -653,7 +670,10 @@ export class ObservedMachine {
     return new Promise((resolve) => this.#owner.clock.schedule(this.#rng.exponential(meanMs * 1000), resolve))
   }
 
-  /** Blocks the process, and checks that the driver yields to the event loop between slices, which it times by its own clock. */
+  /**
+   * Blocks the process, and checks that the driver yields to the event loop between slices, which it times by
+   * its own clock.
+   */
   #work(ms: number): void {
     const { clock } = this.#owner
     const busy = this.#busy

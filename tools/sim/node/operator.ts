@@ -72,7 +72,10 @@ export class Operator {
     })
   }
 
-  /** Returns whether an action succeeded. It may fail only in the ways that faults and concurrent actions explain. */
+  /**
+   * Returns whether an action succeeded. It may fail only in the ways that faults and concurrent actions
+   * explain.
+   */
   async attempt(action: Promise<unknown>): Promise<boolean> {
     this.pendingCalls++
     try {
@@ -97,7 +100,10 @@ export class Operator {
         )
   }
 
-  /** Makes a computer the only voter of a new cluster, and leaves the old members running. Returns false if it is not eligible. */
+  /**
+   * Makes a computer the only voter of a new cluster, and leaves the old members running. Returns false if it
+   * is not eligible.
+   */
   async recover(computer: Computer): Promise<boolean> {
     const { number, disk, history: parent } = computer
     if (parent === null || computer.isOff) return false
@@ -156,7 +162,8 @@ export class Operator {
   #changeAddresses(rng: Rng): void {
     const { all } = this.#deployment
     if (!this.#world.config.isNamed) return
-    // The addresses are part of the `members` option, on which the initial members must agree until they have a cluster.
+    // The addresses are part of the `members` option, on which the initial members must agree until they have
+    // a cluster.
     if (all.some(({ initialMembers, history }) => initialMembers !== null && history === null))
       this.#deployment.hasOperatorMistake = true
     for (const computer of rng.below(8) === 0 ? all : [rng.pick(all)]) {
@@ -289,7 +296,10 @@ export class Operator {
     this.#world.after(ms, () => survivors.forEach((number) => network.isolate(number, false)))
   }
 
-  /** Sends forged input to a node that must refuse it: from a node that it has removed or revoked, under an unused id, or from another cluster. */
+  /**
+   * Sends forged input to a node that must refuse it: from a node that it has removed or revoked, under an
+   * unused id, or from another cluster.
+   */
   #forge(rng: Rng): void {
     const { leaders, running } = this.#deployment
     const candidates = rng.below(2) === 0 ? leaders : running
@@ -302,8 +312,8 @@ export class Operator {
     const { revoked } = target.transport
     const isUpToDate =
       target.node.health() === 'ready' && target.node.metrics().followers.every(({ isActive }) => isActive)
-    // Real clusters with common ids soon stop talking to each other, and their incarnations differ too. Only forged input
-    // tests the fingerprint on its own.
+    // Real clusters with common ids soon stop talking to each other, and their incarnations differ too. Only
+    // forged input tests the fingerprint on its own.
     const peer = target.node.members().find(({ id }) => id !== to)
     const senders = [
       ...(peer === undefined ? [] : [['another cluster', peer.id, target.name && peer.name] as const]),

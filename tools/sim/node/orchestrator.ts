@@ -1,6 +1,6 @@
 /**
- * Runs the named nodes as the replicas of a service (docs/internals/simulator.md#the-orchestrator). Like a real orchestrator, it
- * acts only on processes, readiness and zones, and does not know which replicas vote.
+ * Runs the named nodes as the replicas of a service (docs/internals/simulator.md#the-orchestrator). Like a
+ * real orchestrator, it acts only on processes, readiness and zones, and does not know which replicas vote.
  */
 
 import { defaultLimits } from '../../../src/node/api/internals.ts'
@@ -36,15 +36,24 @@ export class Orchestrator {
   #failedZone: string | undefined
   #pendingActions = 0
   #isRollingOut = false
-  /** The voters that the service may have had. With persistent disks, their number is lowered before a scale-in below it. */
+  /**
+   * The voters that the service may have had. With persistent disks, their number is lowered before a
+   * scale-in below it.
+   */
   #minReplicas = 0
-  /** Whether the operator is running a command of the procedure for scaling down. No other action begins meanwhile. */
+  /**
+   * Whether the operator is running a command of the procedure for scaling down. No other action begins
+   * meanwhile.
+   */
   #isPreparingScaleIn = false
   /** What has happened since the autopilot last had the time to complete its work. */
   #change: 'none' | 'replacement' | 'scale-in' = 'replacement'
   /** Whether the documented assumptions have held, so that the quorum must survive. */
   #isGuaranteed: boolean
-  /** Whether so many persistent replicas are restarting that the service may be unavailable until they are back. */
+  /**
+   * Whether so many persistent replicas are restarting that the service may be unavailable until they are
+   * back.
+   */
   #mayBeUnavailable = false
 
   readonly #actions = {
@@ -91,7 +100,8 @@ export class Orchestrator {
   }
 
   /**
-   * Takes a few actions in a healed cluster, some of them concurrently, and keeps to the documented assumptions.
+   * Takes a few actions in a healed cluster, some of them concurrently, and keeps to the documented
+   * assumptions.
    * @param settle - waits until the autopilot has completed its work
    */
   async exercise(members: readonly Computer[], rounds: number, settle: () => Promise<void>): Promise<void> {
@@ -143,7 +153,10 @@ export class Orchestrator {
     this.#world.spawn(Promise.resolve(action(rng)).then(() => this.#pendingActions--))
   }
 
-  /** Returns whether to take an action that needs a documented assumption. Only the fault phase may violate one. */
+  /**
+   * Returns whether to take an action that needs a documented assumption. Only the fault phase may violate
+   * one.
+   */
   #assume(holds: boolean): boolean {
     if (!holds && this.#world.faults.isActive) this.#isGuaranteed = false
     return holds || this.#world.faults.isActive
@@ -161,11 +174,13 @@ export class Orchestrator {
       .filter((wanted) => wanted !== length)
     const count = isLarge && length < 20 ? 20 : rng.pick(counts)
     const excess = length - count
-    // A StatefulSet removes its highest ordinals. Otherwise the oldest replicas go, which are the most likely to vote.
+    // A StatefulSet removes its highest ordinals. Otherwise the oldest replicas go, which are the most likely
+    // to vote.
     const first = isPersistent ? count : 0
     const hasZones = new Set(this.#replicas.map(({ zone }) => zone)).size > 1
     const isPrepared = isPersistent && isPlanned && (hasZones || rng.below(3) === 0)
-    // Zones or a stand-in may have put votes on the replicas that go. The member of a stand-in must not be ready.
+    // Zones or a stand-in may have put votes on the replicas that go. The member of a stand-in must not be
+    // ready.
     const hasStandIn = this.#replicas
       .slice(0, Math.min(count, this.#minReplicas))
       .some((one) => !this.#isReplicaReady(one) && one.history?.isVoter(one.id ?? 0) !== true)
@@ -179,7 +194,8 @@ export class Orchestrator {
     if (isPersistent && !isPrepared) this.#retained.unshift(...removed)
     if (excess > 1) this.#world.cover(`concurrent scale-in with ${isPersistent ? 'stop' : 'leave'}()`)
     for (const replica of removed) this.#terminate(replica)
-    // One edit of a StatefulSet may change both the number of replicas and the image. A machine may also be drained meanwhile.
+    // One edit of a StatefulSet may change both the number of replicas and the image. A machine may also be
+    // drained meanwhile.
     const hasNewImage = isPersistent && rng.below(2) === 0
     if (hasNewImage) await this.#rollOut(rng)
     else if (isPersistent && this.#isReady && rng.below(2) === 0) this.#recreate(rng.pick(this.#replicas))
@@ -189,7 +205,8 @@ export class Orchestrator {
   async #removeMembers(replicas: readonly Computer[]): Promise<void> {
     const process = this.#replicas[0]?.running as RunningProcess
     this.#isPreparingScaleIn = true
-    // With a lowered limit, the leader may have no record of a request that it has executed, and report an unknown outcome.
+    // With a lowered limit, the leader may have no record of a request that it has executed, and report an
+    // unknown outcome.
     const mayBeUnknown = this.#world.config.limits.maxCachedSenders < defaultLimits.maxCachedSenders
     for (const { running, number, id, history } of replicas) {
       this.#world.note(`the operator removes node ${number}`)
@@ -279,7 +296,10 @@ export class Orchestrator {
     this.#failedZone = undefined
   }
 
-  /** Cuts the power of some replicas, and restarts or replaces them after `delayMs`. Returns false if it does not. */
+  /**
+   * Cuts the power of some replicas, and restarts or replaces them after `delayMs`. Returns false if it does
+   * not.
+   */
   #fail(victims: readonly Computer[], isTolerated: boolean, delayMs: number, what: string): boolean {
     const { isPersistent } = this.#settings
     const isIdle = this.#terminating.size === 0

@@ -181,8 +181,8 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
   }
 
   /**
-   * Makes a call in this process, and checks that it settles within its timeout. If the process exits first, the caller sees an unknown outcome, as it
-   * would over a broken connection.
+   * Makes a call in this process, and checks that it settles within its timeout. If the process exits first,
+   * the caller sees an unknown outcome, as it would over a broken connection.
    */
   call<T>(name: string, timeoutMs: number, start: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
@@ -216,8 +216,8 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
     const { disk } = this.computer
     if (node === null || this.#isStopping) return
     this.#isStopping = true
-    // An injected delay can outlast the fault phase by several seconds. The node cannot interrupt a call to the disk
-    // or the state machine, so it is right to report a timeout if it is stopped during such a delay.
+    // An injected delay can outlast the fault phase by several seconds. The node cannot interrupt a call to
+    // the disk or the state machine, so it is right to report a timeout if it is stopped during such a delay.
     const mayStall = this.#world.faults.isActive || disk.isDelayed || this.machine.isDelayed
     const { timeoutMs, writeTimeoutMs } = stopTimeouts
     try {
@@ -300,14 +300,17 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
   readonly #log = ({ err }: LogFields, message: string): void => {
     const world = this.#world
     world.log(() => `node ${this.number}: ${message}`)
-    // A node only logs the failure of some operations, such as a snapshot, even if the cause is a violated invariant.
+    // A node only logs the failure of some operations, such as a snapshot, even if the cause is a violated
+    // invariant.
     if (err instanceof InvariantError) world.caught(err)
     // Only a copy may be shut out, and `copies.ts` runs those.
     if (err instanceof ShutOutError)
       world.violated('OneProcess', `node ${this.number} runs on its own disk: ${message}`)
   }
 
-  /** Handles an error that stopped the node or kept it from starting. Only an injected fault may cause one. */
+  /**
+   * Handles an error that stopped the node or kept it from starting. Only an injected fault may cause one.
+   */
   #failed(error: unknown): void {
     const message = describeCause(error)
     const code = isRaftError(error) ? error.code : null
@@ -379,7 +382,8 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
     const { id, computer } = this
     // During a repair, the disk still has the log of the old id.
     if (computer.history === null || computer.disk.owner !== id) return
-    // A node may take part before `start` resolves: while it joins, or while it checks that no other cluster is running.
+    // A node may take part before `start` resolves: while it joins, or while it checks that no other cluster
+    // is running.
     const state = this.node?.status().state
     // A node that learns of its removal while it bootstraps reports `removed` before it has loaded its state.
     if (
@@ -473,7 +477,10 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
   }
 }
 
-/** A node must detect a wipe before it takes part. If its core finds that entries are missing, that check has failed. */
+/**
+ * A node must detect a wipe before it takes part. If its core finds that entries are missing, that check has
+ * failed.
+ */
 function isWipeDetected(error: unknown): boolean {
   return error instanceof LogLostError && error.commit === null
 }

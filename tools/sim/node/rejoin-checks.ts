@@ -1,6 +1,6 @@
 /**
- * Checks that no version is activated between the removal of a member's old id and the addition of its new one.
- * It follows the entries instead of `Membership.rejoining`, which is under test.
+ * Checks that no version is activated between the removal of a member's old id and the addition of its new
+ * one. It follows the entries instead of `Membership.rejoining`, which is under test.
  */
 
 import { decodeText } from '../../../src/codec/bytes.ts'

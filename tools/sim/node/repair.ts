@@ -38,7 +38,10 @@ export function startCorruption(deployment: Deployment): void {
   world.after(1_000, restoreIfStuck)
 }
 
-/** Empties the disk of each node that reports its removal because its restored files are from before its replacement. */
+/**
+ * Empties the disk of each node that reports its removal because its restored files are from before its
+ * replacement.
+ */
 export function replaceOldData({ all, leaders }: Deployment): void {
   for (const computer of all) {
     const { running, history, wasWiped } = computer

@@ -23,7 +23,10 @@ export const rolloutCoverage: readonly string[] = [
   'version activated during faults',
 ]
 
-/** The time at which a computer was first upgraded, and the time at which it was rolled back, if it has been since. */
+/**
+ * The time at which a computer was first upgraded, and the time at which it was rolled back, if it has been
+ * since.
+ */
 interface Period {
   readonly from: number
   to: number
@@ -130,7 +133,10 @@ export class Rollout {
     }
   }
 
-  /** A rollback may lose the race with an activation, but only once all members have been upgraded, and any earlier one is reverted. */
+  /**
+   * A rollback may lose the race with an activation, but only once all members have been upgraded, and any
+   * earlier one is reverted.
+   */
   #checkActivation(entry: Entry, { membership, version }: SystemState, revertedAt: number): void {
     const position = `${entry.index}/${entry.term}`
     if (entry.type !== 'EntryNormal' || this.#activations.has(position)) return

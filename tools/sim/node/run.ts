@@ -28,7 +28,10 @@ export interface RunResult {
   readonly coverage: ReadonlyMap<string, number>
   readonly exemptions: ReadonlySet<string>
   readonly timeline: readonly string[]
-  /** The faults that the shrinker may exclude. Those of single messages and file system calls are too many to list. */
+  /**
+   * The faults that the shrinker may exclude. Those of single messages and file system calls are too many to
+   * list.
+   */
   readonly faultNames: readonly string[]
 }
 
@@ -88,7 +91,10 @@ async function runWithFaults(deployment: Deployment): Promise<void> {
   operator.voters.checkCounts()
 }
 
-/** Permanent conditions such as `slowSnapshot` may delay the formation for any time. Only the healing requires it. */
+/**
+ * Permanent conditions such as `slowSnapshot` may delay the formation for any time. Only the healing requires
+ * it.
+ */
 async function awaitFormation(deployment: Deployment): Promise<void> {
   const { world, all } = deployment
   world.faults.isSuspended = true
@@ -101,7 +107,10 @@ async function awaitFormation(deployment: Deployment): Promise<void> {
   world.faults.isSuspended = false
 }
 
-/** Records whether calls succeed meanwhile. The earliest ones may precede every fault, so the second half is also recorded. */
+/**
+ * Records whether calls succeed meanwhile. The earliest ones may precede every fault, so the second half is
+ * also recorded.
+ */
 async function awaitEndOfFaults(world: World): Promise<void> {
   const { calls, config } = world
   await world.sleep(config.faultPhaseMs / 2)

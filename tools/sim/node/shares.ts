@@ -1,6 +1,9 @@
 import type { RunResult } from './run.ts'
 
-/** Returns the properties whose shares the summary of a batch shows. A property that does not apply to the run is omitted. */
+/**
+ * Returns the properties whose shares the summary of a batch shows. A property that does not apply to the run
+ * is omitted.
+ */
 export function sharesOf({ config, coverage }: RunResult): Record<string, boolean> {
   return {
     'with machines and clients': coverage.has('client connected'),

@@ -1,4 +1,7 @@
-/** Checks that one lost packet or one connection reset in a healthy cluster delays a call by heartbeats, and not by a timeout. */
+/**
+ * Checks that one lost packet or one connection reset in a healthy cluster delays a call by heartbeats, and
+ * not by a timeout.
+ */
 
 import { type Clients, isCallFailure } from './clients.ts'
 import type { RunningProcess } from './computer.ts'

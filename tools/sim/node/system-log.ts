@@ -1,8 +1,8 @@
 /**
  * The system state of one cluster at each index: everything that is replicated besides the state machine.
  *
- * A state is compared through its records and the public fields of the live object, so a new field needs no change here.
- * The fields reveal what the records omit, which a restore would lose.
+ * A state is compared through its records and the public fields of the live object, so a new field needs no
+ * change here. The fields reveal what the records omit, which a restore would lose.
  */
 
 import { Buffer } from 'node:buffer'
@@ -68,7 +68,10 @@ export class SystemLog {
     if (this.#states.has(index) || index >= this.#nextComparedIndex) this.#compare(label, state)
   }
 
-  /** If all replicas skip the same operations of an entry, their states are equal, and the clients only see timeouts. */
+  /**
+   * If all replicas skip the same operations of an entry, their states are equal, and the clients only see
+   * timeouts.
+   */
   checkComplete(label: string, entry: Entry, executed: number): void {
     if (executed > 0 && executed !== operationCount(entry))
       this.#world.violated('SystemState', `${label} has executed part of an entry up to index ${entry.index}`)
@@ -108,8 +111,8 @@ export class SystemLog {
   /** Checks the deduplication of an operation on the first replica that has applied it. */
   executed(envelope: Envelope, state: SystemState, hasEffects: boolean): void {
     const { index, term, revision } = state
-    // The records also contain evicted keys, so equal records do not show that a reloaded replica finds the same keys.
-    // It evicts them again with its next lookup, so only the state after a command is comparable.
+    // The records also contain evicted keys, so equal records do not show that a reloaded replica finds the
+    // same keys. It evicts them again with its next lookup, so only the state after a command is comparable.
     const keyCount = this.#keyCounts.get(revision) ?? state.keys.size
     if (envelope.operation.type === 'command' && keyCount !== state.keys.size)
       this.#world.violated(

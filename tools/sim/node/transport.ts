@@ -28,7 +28,10 @@ interface Packet {
 /** The limited bandwidth of the traffic to one computer. */
 interface Throttle {
   readonly bytesPerMs: number
-  /** The time at which each connection has sent its queue. As with TCP, a large packet delays only its own connection. */
+  /**
+   * The time at which each connection has sent its queue. As with TCP, a large packet delays only its own
+   * connection.
+   */
   readonly idleAt: Map<string, number>
   bulkBytes: number
   /** The value of `bulkBytes` when a sender was last told that it has lost a message to this computer. */
@@ -200,7 +203,10 @@ export class SimulatedTransport implements ClusterTransport {
     this.#endpoint.clock.setTimer(delayMs, () => this.handler?.exited?.(peer))
   }
 
-  /** Like TCP, gives a hint after each failed redial. With the fault `falseHint`, a hint may be so late that the peer runs again. */
+  /**
+   * Like TCP, gives a hint after each failed redial. With the fault `falseHint`, a hint may be so late that
+   * the peer runs again.
+   */
   hintExit(): void {
     const { config, faults } = this.#world
     if (this.handler === null) return
@@ -227,7 +233,10 @@ export class SimulatedTransport implements ClusterTransport {
     )
   }
 
-  /** Returns the transport at an address, provided that it runs as node `id` or `id` is `null`, and neither side has revoked the other. */
+  /**
+   * Returns the transport at an address, provided that it runs as node `id` or `id` is `null`, and neither
+   * side has revoked the other.
+   */
   #listener(address: string, id: NodeId | null): SimulatedTransport | undefined {
     const peer = this.#wire.listeners.get(address)
     if (peer === undefined || peer.#id !== (id ?? peer.#id)) return undefined
@@ -314,7 +323,8 @@ export class SimulatedTransport implements ClusterTransport {
     packet: Packet,
     signal?: AbortSignal,
   ): void {
-    // A busy process is ahead of the scheduler. If its packet left at once, a peer would receive a timestamp from the future.
+    // A busy process is ahead of the scheduler. If its packet left at once, a peer would receive a timestamp
+    // from the future.
     const sentAt = clock.reached
     this.#world.trace(from, crc32(bytes))
     if (bytes.length > this.maxMessageBytes)

@@ -1,11 +1,17 @@
-/** Upgrades the computers from the previous release of the application one by one, and rolls them back at random. */
+/**
+ * Upgrades the computers from the previous release of the application one by one, and rolls them back at
+ * random.
+ */
 
 import type { Clients } from './clients.ts'
 import type { Computer } from './computer.ts'
 import type { Deployment } from './deployment.ts'
 import { injectRepeatedly } from './nemesis.ts'
 
-/** Starts the upgrade, at a pace that usually completes it before the faults end. Clients call after each step. */
+/**
+ * Starts the upgrade, at a pace that usually completes it before the faults end. Clients call after each
+ * step.
+ */
 export function startUpgrade(deployment: Deployment, clients: Clients): void {
   const { world, app, all, rollout } = deployment
   const { faults, faultPhaseMs, voters, isNamed } = world.config
@@ -54,8 +60,9 @@ export function startUpgrade(deployment: Deployment, clients: Clients): void {
     rollBack(computer)
     world.after(rng.exponential(700), () => rollBackNext(remaining.filter((other) => other !== computer)))
   }
-  // An attempt is so short that a rollback at a random time would rarely meet one. When the first replica applies the
-  // completion, the others do not know of it yet, so they can still start with the previous release.
+  // An attempt is so short that a rollback at a random time would rarely meet one. When the first replica
+  // applies the completion, the others do not know of it yet, so they can still start with the previous
+  // release.
   rollout.migrations.onProgress = (progress) => {
     if (isRollingBack || rng.below({ activated: 5, staged: 15, published: 2, failed: 1 }[progress]) > 0)
       return

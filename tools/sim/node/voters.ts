@@ -127,7 +127,10 @@ export class VoterChecks {
     )
   }
 
-  /** Returns whether any node has a configuration without a quorum. It need not be committed to block the cluster. */
+  /**
+   * Returns whether any node has a configuration without a quorum. It need not be committed to block the
+   * cluster.
+   */
   mayLackQuorum(isDown: (computer: Computer) => boolean): boolean {
     const { histories, running } = this.#deployment
     // No computer has the id of a voter that has begun to rejoin under a new one.
@@ -207,7 +210,9 @@ export class VoterChecks {
     }
   }
 
-  /** Checks that the number of voters moves away from the declared one only on request, or for a lost storage. */
+  /**
+   * Checks that the number of voters moves away from the declared one only on request, or for a lost storage.
+   */
   checkCounts(): void {
     const { node } = this.#world.config
     const replacements = this.#requests.flatMap((change) =>
@@ -229,7 +234,8 @@ export class VoterChecks {
           )
         if (after.voters.length < Math.min(count, voters.length) && !isRequested)
           this.#world.violated('ConfigAgreement', `the number of voters fell by itself at index ${index}`)
-        // A leader that gives up its vote keeps it beside that of its successor, until it has transferred leadership.
+        // A leader that gives up its vote keeps it beside that of its successor, until it has transferred
+        // leadership.
         if (after.voters.length > Math.max(count + 1, voters.length))
           this.#world.violated(
             'ConfigAgreement',
@@ -242,7 +248,10 @@ export class VoterChecks {
   }
 }
 
-/** Returns the most voters in one zone if `count` of the computers vote and are spread evenly, or `Infinity` if they are too few. */
+/**
+ * Returns the most voters in one zone if `count` of the computers vote and are spread evenly, or `Infinity`
+ * if they are too few.
+ */
 export function fewestPerZone(computers: readonly Computer[], count: number): number {
   const ranks = computers.map(
     ({ zone }, i) => computers.slice(0, i + 1).filter((other) => other.zone === zone).length,

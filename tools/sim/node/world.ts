@@ -1,4 +1,6 @@
-/** The services that all parts of a run share: time, randomness, fault decisions, the trace and the verdict. */
+/**
+ * The services that all parts of a run share: time, randomness, fault decisions, the trace and the verdict.
+ */
 
 import { describeCause } from '../../../src/core/errors.ts'
 import type { RaftInvariant } from '../common/checkers/context.ts'

@@ -94,7 +94,9 @@ async function getPrefix(prefix: string, options: GetOptions): Promise<void> {
   }
 }
 
-/** The server gives up on an attempt well before the client does, so that its error can name a lost quorum. */
+/**
+ * The server gives up on an attempt well before the client does, so that its error can name a lost quorum.
+ */
 function readQuery(
   { consistency, timeout }: GetOptions,
   others: Record<string, string> = {},

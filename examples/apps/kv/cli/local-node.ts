@@ -35,7 +35,10 @@ export function raftAddress(basePort: number, id: number): Address {
   return httpAddress(basePort + 1000, id)
 }
 
-/** Returns the arguments of `kv` that run a node. One that is not an initial member joins through the initial members. */
+/**
+ * Returns the arguments of `kv` that run a node. One that is not an initial member joins through the initial
+ * members.
+ */
 export function startArgs(options: LocalClusterOptions, id: number): string[] {
   const { nodes, port, directory, heartbeatMs, electionMs, transport = 'tcp', leases, faults } = options
   const peerAddress = transport === 'http' ? httpAddress : raftAddress

@@ -53,8 +53,8 @@ export const tokenFileOption = new Option(
 )
 
 /**
- * Accepts `--endpoints` and `--token-file` before or after the command. The values are passed on in the environment,
- * so that they also reach the processes that `up` and `soak` start.
+ * Accepts `--endpoints` and `--token-file` before or after the command. The values are passed on in the
+ * environment, so that they also reach the processes that `up` and `soak` start.
  */
 export function addGlobalOptions(program: Command): void {
   program

@@ -4,7 +4,9 @@ import type { Command } from 'commander'
 import { exitOnClosedPipe } from '../../../arguments.ts'
 import { UnreachableError } from '../client.ts'
 
-/** Thrown when a command ran and failed (exit code 1). Any other error means it could not run (exit code 2). */
+/**
+ * Thrown when a command ran and failed (exit code 1). Any other error means it could not run (exit code 2).
+ */
 export class CommandFailure extends Error {}
 
 const shutdown = new AbortController()

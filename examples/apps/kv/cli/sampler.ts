@@ -39,7 +39,9 @@ export class Sampler {
   #timeMs: number | undefined
   /** The latest reading by node name. It is kept while the node is unreachable. */
   readonly #readings = new Map<string, NodeStatus>()
-  /** The highest commit index by cluster ID. A new or restored cluster has another ID, and unrelated indexes. */
+  /**
+   * The highest commit index by cluster ID. A new or restored cluster has another ID, and unrelated indexes.
+   */
   readonly #commits = new Map<string | null, number>()
 
   add(statuses: readonly NodeStatus[], timeMs: number): void {

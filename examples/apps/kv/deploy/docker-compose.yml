@@ -15,7 +15,8 @@ x-node: &node
   environment:
     QUORATE_SECRET: ${QUORATE_SECRET:?Set it to a random string of at least 16 characters}
     QUORATE_KV_TOKEN: ${QUORATE_KV_TOKEN:?Set it to another random string of at least 16 characters}
-    # The host names are aliases that exist only on the `raft` network. `--listen` keeps the port off the other one.
+    # The host names are aliases that exist only on the `raft` network. `--listen` keeps the port off the
+    # other one.
     QUORATE_KV_MEMBERS: kv-0=raft-0:9000,kv-1=raft-1:9000,kv-2=raft-2:9000,kv-3=raft-3:9000,kv-4=raft-4:9000
     # For the `quorate` command.
     QUORATE_ENDPOINTS: raft-0:9000,raft-1:9000,raft-2:9000,raft-3:9000,raft-4:9000

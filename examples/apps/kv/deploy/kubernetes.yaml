@@ -115,7 +115,8 @@ spec:
             - { name: http, containerPort: 8000 }
             - { name: raft, containerPort: 9000 }
           readinessProbe:
-            # Succeeds once the pod has caught up and has any vote that is due to it, so a rolling update waits for that.
+            # Succeeds once the pod has caught up and has any vote that is due to it, so a rolling update
+            # waits for that.
             httpGet: { path: /ready, port: http }
             periodSeconds: 2
           livenessProbe:

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Validates the Compose file with Compose, and the Kubernetes manifests with a temporary API server. Starts no container.
-# Exits with 0 if the files are valid, 1 if they are not, and 2 if the validation cannot run.
+# Validates the Compose file with Compose, and the Kubernetes manifests with a temporary API server. Starts no
+# container. Exits with 0 if the files are valid, 1 if they are not, and 2 if the validation cannot run.
 set -euo pipefail
 cd "$(dirname "$0")"
 

@@ -1,6 +1,6 @@
 /**
- * Publishes a node's events as JSON lines. The node never waits for a reader: a slow reader receives a summary of the
- * events that it missed, so memory use is bounded.
+ * Publishes a node's events as JSON lines. The node never waits for a reader: a slow reader receives a
+ * summary of the events that it missed, so memory use is bounded.
  */
 
 import type { Entry, NodeId } from 'quorate'
@@ -18,7 +18,9 @@ interface FeedSource {
 
 /** The connection to a reader. Its methods must not throw. */
 interface FeedSink {
-  /** Sends a line, which has no trailing newline. Must call `written` later, once the line has been flushed. */
+  /**
+   * Sends a line, which has no trailing newline. Must call `written` later, once the line has been flushed.
+   */
   write(line: string, written: () => void): void
   /** Called when the feed closes. */
   end(): void
@@ -28,7 +30,10 @@ interface FeedSink {
 export interface FeedRequest {
   /** The event types to send; by default all. Unknown types are ignored. */
   readonly types?: readonly string[] | undefined
-  /** Resumes after the last `sequence` received in an `incarnation`. By default the reader receives only new events. */
+  /**
+   * Resumes after the last `sequence` received in an `incarnation`. By default the reader receives only new
+   * events.
+   */
   readonly after?: { readonly incarnation: string; readonly sequence: number } | undefined
 }
 
@@ -57,8 +62,8 @@ const defaults = {
 }
 
 /**
- * Publishes the events of one node to any number of readers. It subscribes to the node only while it has readers, and
- * for `lingerMs` afterwards.
+ * Publishes the events of one node to any number of readers. It subscribes to the node only while it has
+ * readers, and for `lingerMs` afterwards.
  */
 export class EventFeed {
   /** Identifies this run of the node. */

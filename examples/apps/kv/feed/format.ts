@@ -40,7 +40,9 @@ interface FeedHeader {
   readonly node: NodeId
 }
 
-/** One event of a node: {@link NodeEvent} in JSON, with the node's id in place of its name, as in messages. */
+/**
+ * One event of a node: {@link NodeEvent} in JSON, with the node's id in place of its name, as in messages.
+ */
 type FeedEvent<Event = NodeEvent> = Event extends NodeEvent
   ? FeedHeader & FeedJson<Omit<Event, 'node'>>
   : never
@@ -59,8 +61,9 @@ interface FeedHello extends FeedHeader {
 }
 
 /**
- * The node's current state, sent to a new reader, after each gap, and when a new node has bootstrapped or joined a cluster. It
- * reflects all events up to `sequence` and possibly some later ones. Events are idempotent, so the reader can apply those again.
+ * The node's current state, sent to a new reader, after each gap, and when a new node has bootstrapped or
+ * joined a cluster. It reflects all events up to `sequence` and possibly some later ones. Events are
+ * idempotent, so the reader can apply those again.
  */
 export interface FeedState extends FeedHeader {
   readonly type: 'state'

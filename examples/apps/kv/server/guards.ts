@@ -13,9 +13,9 @@ const upgradeTimeoutMs = 1000
 const maxQueuedRequests = 128
 
 /**
- * Requires `Authorization: Bearer <token>` on all routes except `openRoutes`. A browser cannot set headers on a
- * WebSocket, so it may offer the subprotocols `bearer` and the percent-encoded token instead. A query parameter would end
- * up in the logs of proxies.
+ * Requires `Authorization: Bearer <token>` on all routes except `openRoutes`. A browser cannot set headers on
+ * a WebSocket, so it may offer the subprotocols `bearer` and the percent-encoded token instead. A query
+ * parameter would end up in the logs of proxies.
  */
 export function requireToken(app: FastifyInstance, token: string, openRoutes: readonly string[]): void {
   // Hashes have equal lengths, so the time of the comparison reveals nothing about the token.
@@ -65,8 +65,8 @@ export function checkHostAndOrigin(app: FastifyInstance, allowedHosts: readonly 
 }
 
 /**
- * Lets pages on loopback origins, such as the visualizer, read responses, write keys and inject faults (CORS). It must
- * precede `requireToken`, because a preflight request has no credentials.
+ * Lets pages on loopback origins, such as the visualizer, read responses, write keys and inject faults
+ * (CORS). It must precede `requireToken`, because a preflight request has no credentials.
  */
 export function allowLocalPages(app: FastifyInstance): void {
   app.addHook('onRequest', ({ method, headers: { origin } }, reply, done) => {

@@ -22,14 +22,19 @@ import { statusRoutes } from './routes/status.ts'
 import type { Service } from './service.ts'
 
 export interface HttpServer {
-  /** Closes each connection after its next response, and gives clients time to reconnect elsewhere. Then rejects cluster requests with 503. */
+  /**
+   * Closes each connection after its next response, and gives clients time to reconnect elsewhere. Then
+   * rejects cluster requests with 503.
+   */
   drain(): Promise<void>
   /** Stops listening and closes all connections. */
   close(): Promise<void>
 }
 
 const drainMs = 500
-/** Time for requests already on the wire to get a 503. A connection reset would leave their outcome unknown. */
+/**
+ * Time for requests already on the wire to get a 503. A connection reset would leave their outcome unknown.
+ */
 const closeDelayMs = 100
 const closeTimeoutMs = 500
 

@@ -4,8 +4,9 @@ import type { HttpTransport } from '../../../custom-transport/http-transport.ts'
 import type { Address } from '../address.ts'
 
 /**
- * The HTTP port of a node. It opens before the node starts, because a leader must reach a joining node over the HTTP
- * transport, and because a node that joins and then finds its port in use would leave a dead member behind.
+ * The HTTP port of a node. It opens before the node starts, because a leader must reach a joining node over
+ * the HTTP transport, and because a node that joins and then finds its port in use would leave a dead member
+ * behind.
  */
 export class Listener {
   readonly server: Server

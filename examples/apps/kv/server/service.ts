@@ -79,7 +79,10 @@ export function storeSize({ node }: Service): Promise<{ keys: number; bytes: num
     .catch(() => ({ keys: 0, bytes: 0 }))
 }
 
-/** Includes the cluster ID, because a restored backup holds the addresses of the old cluster, whose names may be reused. */
+/**
+ * Includes the cluster ID, because a restored backup holds the addresses of the old cluster, whose names may
+ * be reused.
+ */
 function qualifiedName(node: KvNode, name: string): string {
   return `${node.status().clusterId}/${name}`
 }

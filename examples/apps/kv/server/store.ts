@@ -24,7 +24,10 @@ export type Condition =
   | { readonly type: 'version'; readonly version: number }
   | { readonly type: 'value'; readonly base64: string }
 
-/** A write that was rejected with `not-found` or `precondition-failed`. The details are the key's current version. */
+/**
+ * A write that was rejected with `not-found` or `precondition-failed`. The details are the key's current
+ * version.
+ */
 export type Rejection = CommandRejectedError<number | null>
 
 interface Item {
@@ -86,7 +89,10 @@ const addresses = map<string>()
 type KvMachines = { store: typeof version1 | typeof version2; addresses: typeof addresses }
 export type KvNode = MachineNode<KvMachines>
 
-/** @param version - 1 omits `deletePrefix`, like the release before that command, so that an upgrade can be tried out */
+/**
+ * @param version - 1 omits `deletePrefix`, like the release before that command, so that an upgrade can be
+ * tried out
+ */
 export function createMachines(version = 2): KvMachines {
   return { store: version < 2 ? version1 : version2, addresses }
 }

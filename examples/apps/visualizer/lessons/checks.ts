@@ -1,4 +1,7 @@
-/** The vocabulary for checking a caption against the state at which its step pauses, and for highlighting its subject. */
+/**
+ * The vocabulary for checking a caption against the state at which its step pauses, and for highlighting its
+ * subject.
+ */
 
 import type { MsgApp, PeerMessage, RoleName, VoteRejectReason } from 'quorate'
 import { formatOutcome, formatRequest } from '../trace/client.ts'

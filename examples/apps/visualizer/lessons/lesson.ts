@@ -13,7 +13,10 @@ import type { TraceRecord } from '../trace/record.ts'
 import type { Check } from './checks.ts'
 import type { Cue } from './cues.ts'
 
-/** A statement about the run, and the checks that prove it at the step's pause. The first one's subject is highlighted. */
+/**
+ * A statement about the run, and the checks that prove it at the step's pause. The first one's subject is
+ * highlighted.
+ */
 export type Claim = readonly [text: string, check: Check, ...checks: Check[]]
 
 /**

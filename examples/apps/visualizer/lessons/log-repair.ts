@@ -35,7 +35,9 @@ const strand = (node: number, ...values: number[]): Cue[] => [
   heal,
 ]
 
-/** Seven terms of crashes that produce the logs of figure 7. n1 is its leader, and n2 to n7 are (a) to (f). */
+/**
+ * Seven terms of crashes that produce the logs of figure 7. n1 is its leader, and n2 to n7 are (a) to (f).
+ */
 const history: Cue[] = [
   [...elect(1), ...writes(1, 1), 100],
   [...elect(7), ...strand(7, 2, 3)],

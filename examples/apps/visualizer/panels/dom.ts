@@ -3,7 +3,9 @@
 type Child = Node | string | null
 type Props = Readonly<Record<string, string | number | boolean | null | ((event: never) => void)>>
 
-/** Creates an HTML element. Function props such as `onclick` become listeners; `null` and `false` are omitted. */
+/**
+ * Creates an HTML element. Function props such as `onclick` become listeners; `null` and `false` are omitted.
+ */
 export function h(tag: string, props: Props = {}, ...children: Child[]): HTMLElement {
   const element = document.createElement(tag)
   populate(element, props, children)
@@ -47,7 +49,10 @@ export function byId(id: string): HTMLElement {
 
 const renderedInputs = new WeakMap<Element, readonly unknown[]>()
 
-/** Replaces the children of `element`, unless `inputs` are identical to those of the last call. Returns whether it did. */
+/**
+ * Replaces the children of `element`, unless `inputs` are identical to those of the last call. Returns
+ * whether it did.
+ */
 export function render(
   element: Element,
   inputs: readonly unknown[],

@@ -102,7 +102,9 @@ export class LessonPanel {
       this.#showStep(open, Math.max(0, open.index - (this.#stateOf(open) === 'at-step' ? 1 : 0)))
   }
 
-  /** Pauses playback when it reaches the next step, and notices when the user leaves it. Called every frame. */
+  /**
+   * Pauses playback when it reaches the next step, and notices when the user leaves it. Called every frame.
+   */
   update(): void {
     const open = this.#open
     const { view, player } = this.#app

@@ -1,4 +1,7 @@
-/** Shows the `data-tip` of the element under the pointer. Unlike `title`, it also works on moving elements and by touch. */
+/**
+ * Shows the `data-tip` of the element under the pointer. Unlike `title`, it also works on moving elements and
+ * by touch.
+ */
 
 import { byId, setText } from './dom.ts'
 

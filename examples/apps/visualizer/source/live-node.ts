@@ -325,15 +325,18 @@ function decodeEntry(json: FeedJson<Entry>): Entry {
   return entry
 }
 
-/** Registers the names in the context of a configuration change (docs/reference/wire-format.md), which may be truncated. */
+/**
+ * Registers the names in the context of a configuration change (docs/reference/wire-format.md), which may be
+ * truncated.
+ */
 function registerNames(contextBase64: string): void {
   const [, names = ''] = /"names":\{([^}]*)/.exec(atob(contextBase64)) ?? []
   for (const [, id, name = ''] of names.matchAll(/"(\d+)":"([^"]+)"/g)) setNodeName(Number(id), name)
 }
 
 /**
- * Describes the commands of examples/apps/kv in an entry (docs/reference/wire-format.md), up to the first one that has a session or
- * a key, or that the feed has cut off. Returns `null` if there is none.
+ * Describes the commands of examples/apps/kv in an entry (docs/reference/wire-format.md), up to the first one
+ * that has a session or a key, or that the feed has cut off. Returns `null` if there is none.
  */
 function describeEntry(data: Uint8Array): Pick<Slot, 'text' | 'writes'> | null {
   // The entry starts with 12 bytes of time.
@@ -364,7 +367,9 @@ function describeEntry(data: Uint8Array): Pick<Slot, 'text' | 'writes'> | null {
 /** A written row of the store, with the start of its value unless it is deleted. */
 const rowPattern = /\["state\.items",("(?:[^"\\]|\\.)*"),(?:null|"\{\\"base64\\":\\"([\w+/]{0,32}))/g
 
-/** An effect is JSON that lists the written rows. It is matched as text, because the feed may have cut it off. */
+/**
+ * An effect is JSON that lists the written rows. It is matched as text, because the feed may have cut it off.
+ */
 function describeEffect(bytes: Uint8Array): { text: string; writes: Effect[] } {
   const json = new TextDecoder().decode(bytes)
   const writes = Array.from(json.matchAll(rowPattern), ([, quotedKey = '', base64]): Effect => {

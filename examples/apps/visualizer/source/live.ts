@@ -1,4 +1,6 @@
-/** A source that follows a running cluster of examples/apps/kv over its event feeds, and acts on it over HTTP. */
+/**
+ * A source that follows a running cluster of examples/apps/kv over its event feeds, and acts on it over HTTP.
+ */
 
 import type { Action } from '../../../../tools/sim/core/index.ts'
 import type { Faults } from '../../kv/api.ts'

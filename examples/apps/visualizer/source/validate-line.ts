@@ -2,7 +2,10 @@
 
 import type { FeedLine } from '../../kv/feed/format.ts'
 
-/** `0` matches a non-negative integer, `''` a string, `true` a boolean, `[s]` an array, and `[s, null]` a nullable value. */
+/**
+ * `0` matches a non-negative integer, `''` a string, `true` a boolean, `[s]` an array, and `[s, null]` a
+ * nullable value.
+ */
 type Shape = 0 | '' | true | readonly [Shape] | readonly [Shape, null] | { readonly [name: string]: Shape }
 
 const entryId = { term: 0, index: 0 } as const

@@ -22,7 +22,10 @@ import type { Scope } from './scope.ts'
 
 /** With more messages in flight, labels would cover each other, so dots replace them. */
 const maxLabeled = 14
-/** Labels stay this far from both ends of their arrow, as a fraction of it, so that they do not cover the nodes. */
+/**
+ * Labels stay this far from both ends of their arrow, as a fraction of it, so that they do not cover the
+ * nodes.
+ */
 const margin = 0.12
 
 export class FlightLayer {

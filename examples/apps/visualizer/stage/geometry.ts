@@ -6,7 +6,10 @@ export interface Point {
   readonly y: number
 }
 
-/** A quadratic Bézier curve between two nodes. It bends to one side so that opposite directions do not overlap. */
+/**
+ * A quadratic Bézier curve between two nodes. It bends to one side so that opposite directions do not
+ * overlap.
+ */
 export interface Curve {
   readonly from: Point
   readonly control: Point

@@ -24,8 +24,8 @@ export function addResponse(requests: readonly RequestView[], response: Response
 }
 
 /**
- * Returns where a request or its response is at time `t`, from 0 at the client to 1 at the node. A request stays at its
- * node until the response leaves. Returns `null` once the client knows the outcome.
+ * Returns where a request or its response is at time `t`, from 0 at the client to 1 at the node. A request
+ * stays at its node until the response leaves. Returns `null` once the client knows the outcome.
  */
 export function positionOf({ at, arrival, response }: RequestView, t: number): number | null {
   if (response === null) return t >= arrival ? 1 : (t - at) / (arrival - at)

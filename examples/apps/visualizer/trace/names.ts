@@ -1,4 +1,6 @@
-/** The display names of nodes. Simulated nodes have none; a live member that has joined has a long random ID. */
+/**
+ * The display names of nodes. Simulated nodes have none; a live member that has joined has a long random ID.
+ */
 
 const names = new Map<number, string>()
 

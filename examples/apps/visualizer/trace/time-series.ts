@@ -55,7 +55,10 @@ export interface TimeRange {
   readonly ticks: readonly number[]
 }
 
-/** Returns a range that covers a run from `from` to `end`. It grows in steps, so that the picture rarely moves. */
+/**
+ * Returns a range that covers a run from `from` to `end`. It grows in steps, so that the picture rarely
+ * moves.
+ */
 export function rangeOf(from: number, end: number): TimeRange {
   for (let magnitude = 100_000; ; magnitude *= 10)
     for (const step of [magnitude, 2 * magnitude, 5 * magnitude])

@@ -39,8 +39,8 @@ export interface NodeView {
   readonly durable: number
   readonly commit: number
   /**
-   * The commit index before the last crash. It is not synced to disk (figure 2), so `commit` can be lower after a restart.
-   * The entries up to here are committed nevertheless.
+   * The commit index before the last crash. It is not synced to disk (figure 2), so `commit` can be lower
+   * after a restart. The entries up to here are committed nevertheless.
    */
   readonly formerCommit: number
   readonly applied: number
@@ -112,7 +112,10 @@ export function isCommitted({ commit, formerCommit }: NodeView, index: number): 
   return index <= Math.max(commit, formerCommit)
 }
 
-/** Describes a node's part in the current election, such as `voted for n4` or `2 votes`. Returns `null` if there is none. */
+/**
+ * Describes a node's part in the current election, such as `voted for n4` or `2 votes`. Returns `null` if
+ * there is none.
+ */
 export function ballotOf({ id, isUp, status, votes, log, commit }: NodeView): string | null {
   if (!isUp || status === null) return null
   const { role, vote, leader, term } = status

@@ -67,7 +67,8 @@ test('an unobserved write of the expected value does not explain a cas mismatch'
 })
 
 test('the search visits sets of concurrent writes instead of their orders', () => {
-  // The history is not linearizable, so the search is exhaustive. 14 writes have 14! orders but only 2^14 subsets.
+  // The history is not linearizable, so the search is exhaustive. 14 writes have 14! orders but only 2^14
+  // subsets.
   const writes = Array.from({ length: 14 }, (_, client): Operation => {
     return { client, key: 'k', kind: 'write', input: client % 2, invoked: 0, returned: 100 }
   })

@@ -1,4 +1,7 @@
-/** Generates `interaction` scripts. Each script randomizes the action weights and omits some actions (swarm testing). */
+/**
+ * Generates `interaction` scripts. Each script randomizes the action weights and omits some actions (swarm
+ * testing).
+ */
 
 import { command, type Step } from '../script.ts'
 import { changeMembership } from './membership-steps.ts'

@@ -53,7 +53,10 @@ function propose(rng: Rng, model: ClusterModel, changes: readonly Change[]): Ste
   return command(words.join(' '), changes.map(([letter, id]) => `${letter}${id}`).join(' '))
 }
 
-/** Picks changes that fit the modeled configuration. Rarely removes the last voter, which makes etcd/raft panic. */
+/**
+ * Picks changes that fit the modeled configuration. Rarely removes the last voter, which makes etcd/raft
+ * panic.
+ */
 function plausibleChanges(rng: Rng, model: ClusterModel, addsMember: boolean): readonly Change[] {
   const count = rng.weighted<number>([
     [65, 1],

@@ -1,6 +1,6 @@
 /**
- * The generator's approximate model of the cluster, which biases it toward commands that have an effect. The model may
- * be wrong; the script then exercises a failure path instead.
+ * The generator's approximate model of the cluster, which biases it toward commands that have an effect. The
+ * model may be wrong; the script then exercises a failure path instead.
  */
 
 import type { Rng } from './rng.ts'

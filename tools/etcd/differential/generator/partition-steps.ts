@@ -58,7 +58,9 @@ function compactMissedEntries(rng: Rng, model: ClusterModel, isolated: readonly 
   return [command(`compact ${leader} ${committed + rng.int(1, uncommitted)}`)]
 }
 
-/** Splits the cluster in two, starts an election on the side without the leader, and lets the logs diverge. */
+/**
+ * Splits the cluster in two, starts an election on the side without the leader, and lets the logs diverge.
+ */
 export function split(rng: Rng, model: ClusterModel): readonly Step[] {
   const { leader: oldLeader } = model
   const sideA = rng.sample(allIds(model), rng.int(1, model.nodes - 1))

@@ -1,4 +1,6 @@
-/** Generates routine activity: proposals, Ready processing, message delivery and loss, ticks and compaction. */
+/**
+ * Generates routine activity: proposals, Ready processing, message delivery and loss, ticks and compaction.
+ */
 
 import { command, type Step } from '../script.ts'
 import {
@@ -129,7 +131,10 @@ export function compact(rng: Rng, model: ClusterModel): readonly Step[] {
   return [command(`compact ${id} ${bootstrapIndex + rng.int(1, length)}`)]
 }
 
-/** Sends a snapshot on behalf of the application. The Go harness skips the command unless the sender is a leader. */
+/**
+ * Sends a snapshot on behalf of the application. The Go harness skips the command unless the sender is a
+ * leader.
+ */
 export function sendSnapshot(rng: Rng, model: ClusterModel): readonly Step[] {
   const to = pickLikelyFollower(rng, model)
   const from = pickLikelyLeader(rng, model)

@@ -28,7 +28,8 @@ type coverage struct {
 	Learners    bool `json:"learners"`
 	// Snapshots is how many snapshots were installed.
 	Snapshots int `json:"snapshots"`
-	// SecondLeaderAt is the index of the first executed command after which two nodes had led the same term, or -1.
+	// SecondLeaderAt is the index of the first executed command after which two nodes had led the same term, or
+	// -1.
 	SecondLeaderAt int `json:"secondLeaderAt"`
 }
 
@@ -108,8 +109,8 @@ func (c *cluster) coverage() *coverage {
 	return &c.reached
 }
 
-// isInvalid reports whether a command would create input that quorate rejects and etcd/raft does not check. That
-// depends on the state of the cluster, which the generator can only estimate.
+// isInvalid reports whether a command would create input that quorate rejects and etcd/raft does not check.
+// That depends on the state of the cluster, which the generator can only estimate.
 func (c *cluster) isInvalid(d *datadriven.TestData) bool {
 	if (d.Cmd != "compact" && d.Cmd != "send-snapshot") || len(d.CmdArgs) != 2 {
 		return false
@@ -129,8 +130,8 @@ func (c *cluster) isInvalid(d *datadriven.TestData) bool {
 	return node.BasicStatus().RaftState != raft.StateLeader || len(snapshot.GetConfState().GetVoters()) == 0
 }
 
-// requireKnownNode stops the script at a propose-conf-change on a nonexistent node, because rafttest and the TypeScript
-// runner validate that command's arguments in a different order.
+// requireKnownNode stops the script at a propose-conf-change on a nonexistent node, because rafttest and the
+// TypeScript runner validate that command's arguments in a different order.
 func (c *cluster) requireKnownNode(d *datadriven.TestData) {
 	if d.Cmd != "propose-conf-change" || len(d.CmdArgs) == 0 {
 		return
@@ -140,8 +141,9 @@ func (c *cluster) requireKnownNode(d *datadriven.TestData) {
 	}
 }
 
-// takeContent removes the `content` option from add-nodes and returns it. rafttest defines the option, but its version
-// of datadriven cannot parse it. The value is the data of the bootstrap snapshot, which is never printed.
+// takeContent removes the `content` option from add-nodes and returns it. rafttest defines the option, but
+// its version of datadriven cannot parse it. The value is the data of the bootstrap snapshot, which is never
+// printed.
 func takeContent(d *datadriven.TestData) []byte {
 	i := slices.IndexFunc(d.CmdArgs, func(arg datadriven.CmdArg) bool { return arg.Key == "content" })
 	if d.Cmd != "add-nodes" || i < 0 {

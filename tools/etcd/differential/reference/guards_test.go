@@ -8,8 +8,8 @@ import (
 	"go.etcd.io/raft/v3/rafttest"
 )
 
-// A command that exceeds these numbers of storage calls, summed over all nodes, is considered livelocked. With
-// synchronous writes, every Ready counts as a write.
+// A command that exceeds these numbers of storage calls, summed over all nodes, is considered livelocked.
+// With synchronous writes, every Ready counts as a write.
 const (
 	maxReads  = 300_000
 	maxWrites = 20_000
@@ -53,8 +53,9 @@ func (s meteredStorage) Term(index uint64) (uint64, error) {
 	return s.Storage.Term(index)
 }
 
-// Snapshot stops the script where quorate would report a storage error. rafttest does not add an installed snapshot to
-// a node's History, so the snapshots that such a node creates can be outdated or lack a configuration.
+// Snapshot stops the script where quorate would report a storage error. rafttest does not add an installed
+// snapshot to a node's History, so the snapshots that such a node creates can be outdated or lack a
+// configuration.
 func (s meteredStorage) Snapshot() (*raftpb.Snapshot, error) {
 	snapshot, err := s.Storage.Snapshot()
 	first, _ := s.Storage.FirstIndex()

@@ -1,7 +1,8 @@
 // Package reference runs scripts on etcd/raft and returns the output of each command.
 //
-// It is built with `go test -c` because rafttest requires a *testing.T. It reads one JSON request per line from stdin
-// and writes one JSON response per line to stdout. Lines printed by the testing package never start with a brace.
+// It is built with `go test -c` because rafttest requires a *testing.T. It reads one JSON request per line
+// from stdin and writes one JSON response per line to stdout. Lines printed by the testing package never
+// start with a brace.
 package reference
 
 import (
@@ -42,7 +43,8 @@ type response struct {
 	Last bool `json:"last"`
 }
 
-// abort is the reason why the script stopped at the command after the last output. See reference.ts for the kinds.
+// abort is the reason why the script stopped at the command after the last output. See reference.ts for the
+// kinds.
 type abort struct {
 	Kind string `json:"kind"`
 	Text string `json:"text"`
@@ -119,7 +121,8 @@ func serve(t *testing.T, out *json.Encoder, req request) response {
 	return result
 }
 
-// runCommand runs one command and recovers from panics. t.Fatal exits the goroutine, so that case is stored in result.
+// runCommand runs one command and recovers from panics. t.Fatal exits the goroutine, so that case is stored
+// in result.
 func runCommand(t *testing.T, h handler, d *datadriven.TestData, result *response) (output string, aborted *abort) {
 	returned := false
 	defer func() {

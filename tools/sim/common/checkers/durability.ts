@@ -45,18 +45,19 @@ export class DurabilityChecker {
     if (m.type === 'MsgProp' || m.type === 'MsgReadIndex' || m.type === 'MsgPreVote') return
     // A granted pre-vote carries the candidate's next term, not the sender's term (thesis §9.6).
     if (m.type === 'MsgPreVoteResp' && !m.reject) return
-    // MsgTransferLeader promises nothing, and neither does a heartbeat response unless it extends a lease. A restarted
-    // node honors a lease only if it finds a hard state. If it responded before its first term was durable and then
-    // crashed, it would restart as a new node and could elect another leader during the lease (thesis §6.4.1).
+    // MsgTransferLeader promises nothing, and neither does a heartbeat response unless it extends a lease. A
+    // restarted node honors a lease only if it finds a hard state. If it responded before its first term was
+    // durable and then crashed, it would restart as a new node and could elect another leader during the
+    // lease (thesis §6.4.1).
     if (m.type === 'MsgTransferLeader') return
     if (m.type === 'MsgHeartbeatResp' && (m.context === null || !this.#usesLeases)) return
     this.#checkTerm(id, m, durable)
     if (m.type === 'MsgVoteResp' && !m.reject) this.#checkVote(id, m.to, m.term, durable)
     else if (m.type === 'MsgVote') {
       this.#checkVote(id, id, m.term, durable)
-      // A vote request can leave long after it was created, because it waits for a write. Meanwhile the candidate may
-      // have followed a new leader and truncated the entry that the request names. It can no longer win that election,
-      // so the entry need not be durable.
+      // A vote request can leave long after it was created, because it waits for a write. Meanwhile the
+      // candidate may have followed a new leader and truncated the entry that the request names. It can no
+      // longer win that election, so the entry need not be durable.
       const node = this.#logs.node(id)
       if (node?.role === 'candidate' && node.term === m.term)
         this.#checkDurable(id, m, m.lastLogIndex, m.lastLogTerm, durable)
@@ -72,9 +73,9 @@ export class DurabilityChecker {
   }
 
   /**
-   * Checks that a restart cannot undo an applied configuration. An operator may shut down a removed node as soon as
-   * the others show the change. If they then lost their commit index in a power failure, they would return to the old
-   * configuration and could need the removed node for a quorum.
+   * Checks that a restart cannot undo an applied configuration. An operator may shut down a removed node as
+   * soon as the others show the change. If they then lost their commit index in a power failure, they would
+   * return to the old configuration and could need the removed node for a quorum.
    */
   configured(id: NodeId, index: LogIndex): void {
     const durable = this.#context.durable(id)
@@ -167,8 +168,8 @@ export class DurabilityChecker {
 
   #checkAcknowledged(id: NodeId, m: Extract<PeerMessage, { type: 'MsgAppResp' }>, durable: LogImage): void {
     const node = this.#logs.node(id)
-    // An acknowledgment waits for a write, during which a leader of a later term can overwrite the entry. Only an
-    // acknowledgment in the node's current term can be compared with its log.
+    // An acknowledgment waits for a write, during which a leader of a later term can overwrite the entry.
+    // Only an acknowledgment in the node's current term can be compared with its log.
     if (m.reject || m.match === 0 || node?.term !== m.term) return
     const term = node.log.term(m.match)
     if (term !== null) this.#checkDurable(id, m, m.match, term, durable)

@@ -21,8 +21,9 @@ export interface SimulatedFileSystemOptions {
    */
   readonly random?: Random | undefined
   /**
-   * Decides when an asynchronous call happens. Invoke `run` once, after `schedule` has returned, to execute and complete
-   * the call. Until then the call is in flight. `run` does nothing after a crash or a power loss.
+   * Decides when an asynchronous call happens. Invoke `run` once, after `schedule` has returned, to execute
+   * and complete the call. Until then the call is in flight. `run` does nothing after a crash or a power
+   * loss.
    * @defaultValue runs each call in a microtask
    */
   readonly schedule?: ((call: FileCall, run: () => void) => void) | undefined
@@ -104,9 +105,9 @@ type Survives = (change: number, sector: number) => boolean
 /**
  * An in-memory {@link FileSystem} for testing `WalStorage`, and code built on it, under disk faults.
  *
- * It makes only the guarantees of POSIX. A write is durable after `sync`, or on completion if the file was opened as
- * `dsync`. A new, renamed or removed name is durable after `syncDirectory` of its directory. Anything else may be lost
- * in a power loss, in any order, and a write may be torn between 512-byte sectors.
+ * It makes only the guarantees of POSIX. A write is durable after `sync`, or on completion if the file was
+ * opened as `dsync`. A new, renamed or removed name is durable after `syncDirectory` of its directory.
+ * Anything else may be lost in a power loss, in any order, and a write may be torn between 512-byte sectors.
  *
  * The same options and calls always produce the same results.
  */
@@ -114,12 +115,13 @@ export class SimulatedFileSystem implements FileSystem {
   /** The value of {@link usedBytes} beyond which writes fail with ENOSPC. Overwriting always succeeds. */
   capacity: ByteCount = Infinity
   /**
-   * Runs before each call executes, with the POSIX path of the file that it concerns. Return an error code such as `'EIO'` or
-   * `'EMFILE'` to fail the call, a number of bytes to shorten a write, or `undefined` to let it proceed.
+   * Runs before each call executes, with the POSIX path of the file that it concerns. Return an error code
+   * such as `'EIO'` or `'EMFILE'` to fail the call, a number of bytes to shorten a write, or `undefined` to
+   * let it proceed.
    *
-   * A failed call has no effect, with three exceptions that follow Linux. A failed `close` releases the descriptor.
-   * After a failed `sync`, and after EIO from a write to a `dsync` file, the data is readable but only a random part of it is
-   * durable, and a later `sync` does not write the rest.
+   * A failed call has no effect, with three exceptions that follow Linux. A failed `close` releases the
+   * descriptor. After a failed `sync`, and after EIO from a write to a `dsync` file, the data is readable but
+   * only a random part of it is durable, and a later `sync` does not write the rest.
    */
   fault: ((call: FileCall, path: string) => string | number | undefined) | null = null
 
@@ -129,7 +131,10 @@ export class SimulatedFileSystem implements FileSystem {
   #unsynced: Change[] = []
   readonly #inFlight = new Set<{ readonly call: FileCall }>()
   readonly #descriptors = new Map<FileHandle, Descriptor>()
-  /** Descriptors are never reused, so a storage from before a crash cannot write to the files of its successor. */
+  /**
+   * Descriptors are never reused, so a storage from before a crash cannot write to the files of its
+   * successor.
+   */
   #nextDescriptor = 1
   readonly #locks = new Map<string, DirectoryLock>()
 
@@ -138,7 +143,10 @@ export class SimulatedFileSystem implements FileSystem {
     this.#options = withDefaults(options, () => ({ random: seededRandom(1), schedule: inMicrotask }))
   }
 
-  /** The space used by all files in bytes, including removed files that are still open. Extending a file with `truncate` uses none. */
+  /**
+   * The space used by all files in bytes, including removed files that are still open. Extending a file with
+   * `truncate` uses none.
+   */
   get usedBytes(): ByteCount {
     const targets = new Set(this.#names.values())
     for (const { target } of this.#descriptors.values()) targets.add(target)
@@ -158,8 +166,9 @@ export class SimulatedFileSystem implements FileSystem {
   }
 
   /**
-   * Simulates the death of the process. Descriptors and locks are released. Each call in flight may or may not take
-   * effect, and never completes. Unsynced data stays in the page cache, so a later power loss can still lose it.
+   * Simulates the death of the process. Descriptors and locks are released. Each call in flight may or may
+   * not take effect, and never completes. Unsynced data stays in the page cache, so a later power loss can
+   * still lose it.
    */
   crash(): void {
     for (const { call } of this.#inFlight) {
@@ -176,7 +185,9 @@ export class SimulatedFileSystem implements FileSystem {
     this.#locks.clear()
   }
 
-  /** Simulates a power loss: a {@link crash} in which each unsynced change is kept, lost or torn at random. */
+  /**
+   * Simulates a power loss: a {@link crash} in which each unsynced change is kept, lost or torn at random.
+   */
   powerLoss(): void {
     this.crash()
     this.#restore(this.#survivors(this.#unsynced, this.#randomSurvival()))
@@ -212,10 +223,11 @@ export class SimulatedFileSystem implements FileSystem {
   }
 
   /**
-   * Returns an independent file system, with default options, that holds only what is durable now. Open it to check what
-   * a node would recover after the worst power loss. It does not change this file system or draw random numbers.
-   * @param survives - selects unsynced data to include. It is called for each unsynced change, oldest first and numbered
-   * from 0, and for each sector if the change is a write. Writes in flight come last
+   * Returns an independent file system, with default options, that holds only what is durable now. Open it to
+   * check what a node would recover after the worst power loss. It does not change this file system or draw
+   * random numbers.
+   * @param survives - selects unsynced data to include. It is called for each unsynced change, oldest first
+   * and numbered from 0, and for each sector if the change is a write. Writes in flight come last
    */
   durableCopy(survives: (change: number, sector: number) => boolean = () => false): SimulatedFileSystem {
     const changes = [...this.#unsynced]
@@ -399,8 +411,8 @@ export class SimulatedFileSystem implements FileSystem {
     const bytes = this.#fitting(call)
     file.cached.write(position, bytes)
     file.durable.write(position, bytes)
-    // An earlier unsynced write may overlap this one. A simulated power loss can replay it onto the durable contents,
-    // which would undo this write. Copying the current bytes into the earlier write prevents that.
+    // An earlier unsynced write may overlap this one. A simulated power loss can replay it onto the durable
+    // contents, which would undo this write. Copying the current bytes into the earlier write prevents that.
     for (const change of this.#unsynced) {
       if (change.kind !== 'write' || change.file !== file) continue
       change.bytes.set(file.cached.view(change.position, change.position + change.bytes.length))
@@ -438,7 +450,9 @@ export class SimulatedFileSystem implements FileSystem {
       if (descriptor.target === file) this.#descriptors.set(handle, { ...descriptor, path: to })
   }
 
-  /** Names are stored as paths, so the entries of the directory become durable first, and then move with it. */
+  /**
+   * Names are stored as paths, so the entries of the directory become durable first, and then move with it.
+   */
   #renameDirectory(from: string, to: string): void {
     if (this.#names.has(to)) throw systemError('EEXIST', to)
     const moved = [...this.#names].filter(([path]) => `${path}/`.startsWith(`${from}/`))

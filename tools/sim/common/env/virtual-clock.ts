@@ -99,7 +99,9 @@ export class VirtualClock {
     return Math.max(this.#scheduler.now, this.#busyUntil)
   }
 
-  /** Returns whether the local time has been slowed down during the last `ms` milliseconds of virtual time. */
+  /**
+   * Returns whether the local time has been slowed down during the last `ms` milliseconds of virtual time.
+   */
   wasSlowWithin(ms: number): boolean {
     return this.#slowUntil > 0 && this.#slowUntil >= this.#scheduler.now - 1000 * ms
   }
@@ -162,15 +164,19 @@ export class VirtualClock {
     this.#pausedUntil = Math.max(this.#pausedUntil, this.#scheduler.now + Math.round(ms * 1000))
   }
 
-  /** Sets the speed of the local time: 1.1 is 10% fast. Timers that are already set may then be late, but never early. */
+  /**
+   * Sets the speed of the local time: 1.1 is 10% fast. Timers that are already set may then be late, but
+   * never early.
+   */
   setRate(rate: number): void {
     this.#offset += (this.#rate - rate) * this.reached
     this.#rate = rate
   }
 
   /**
-   * Multiplies the speed of the local time by `factor` for `ms` milliseconds, as on a starved virtual machine. Timers follow
-   * the local time, and the wall clock is corrected at the end. Has no effect during another slowdown.
+   * Multiplies the speed of the local time by `factor` for `ms` milliseconds, as on a starved virtual
+   * machine. Timers follow the local time, and the wall clock is corrected at the end. Has no effect during
+   * another slowdown.
    */
   slowDown(factor: number, ms: number): void {
     if (this.wasSlowWithin(0)) return

@@ -33,9 +33,9 @@ export class LivenessChecker {
     const { voters, votersOutgoing, learners } = sim.oracle.membership.latest
     const latest = formatConfState(sim.oracle.membership.latest)
     const members = new Set([...voters, ...votersOutgoing, ...learners])
-    // A member that has not applied a removal still uses the old configuration. It may need the removed node's vote to
-    // form a quorum, or its commit index to learn of the change. Stopping that node earlier could leave a correct
-    // cluster without a leader.
+    // A member that has not applied a removal still uses the old configuration. It may need the removed
+    // node's vote to form a quorum, or its commit index to learn of the change. Stopping that node earlier
+    // could leave a correct cluster without a leader.
     const isAppliedEverywhere = [...members].every((id) => {
       const view = sim.oracle.logs.node(id)
       return view !== undefined && formatConfState(view.confState) === latest

@@ -51,7 +51,9 @@ export class MembershipChecker {
     }
   }
 
-  /** Checks that an outdated configuration has not elected a second, independent leader (etcd-io/raft#456). */
+  /**
+   * Checks that an outdated configuration has not elected a second, independent leader (etcd-io/raft#456).
+   */
   #checkElected({ id, term, confState }: NodeView): void {
     this.#checkOverlap(
       confState,

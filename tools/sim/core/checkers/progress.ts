@@ -73,8 +73,8 @@ export class ProgressChecker {
     const term = node?.log.term(match) ?? null
     const durable = this.#context.disk(id)?.durable
     // A follower can acknowledge an entry and then have it overwritten by the leader of a later term. The
-    // acknowledgment may reach the old leader after that. Its match index is then wrong through no fault of its own,
-    // so the check applies only while the follower is in the leader's term.
+    // acknowledgment may reach the old leader after that. Its match index is then wrong through no fault of
+    // its own, so the check applies only while the follower is in the leader's term.
     if (term === null || durable === undefined || (durable.hardState?.term ?? 0) > (node?.term ?? 0)) return
     if (!durable.holds(match, term))
       violated(

@@ -3,8 +3,8 @@ import type { Entry, NodeId } from '../../../../src/core/types.ts'
 import type { CheckerContext } from './context.ts'
 
 /**
- * Checks that leaders append each call of `propose` at most once. The sessions of the state machine would hide
- * a second copy, but an application without sessions would execute it.
+ * Checks that leaders append each call of `propose` at most once. The sessions of the state machine would
+ * hide a second copy, but an application without sessions would execute it.
  *
  * A call is identified by its payload object, which neither the core nor the simulated network copies.
  */

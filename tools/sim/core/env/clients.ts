@@ -219,8 +219,8 @@ class Client {
     this.#attempt(operation, 1, (node, reply) => {
       const { committed, lastLeaderTerm } = this.#clients.cluster
       return node.read(this.#clients.nextReadId(), key, (response) => {
-        // A read must reflect everything committed before it arrived, even if no client has a response yet. This
-        // catches stale reads earlier than the linearizability check can.
+        // A read must reflect everything committed before it arrived, even if no client has a response yet.
+        // This catches stale reads earlier than the linearizability check can.
         if (response.status === 'done' && response.index < committed)
           world.violated(
             'ReadFreshness',

@@ -86,8 +86,8 @@ export class Disk implements LogReader {
     }
     const count = upTo - (this.#written - this.#pending.length)
     if (count <= 0) return
-    // A failed fsync may have discarded the records that it was writing, even if a later fsync succeeds. Recovery
-    // stops at the first missing record, so no record after that gap counts as durable.
+    // A failed fsync may have discarded the records that it was writing, even if a later fsync succeeds.
+    // Recovery stops at the first missing record, so no record after that gap counts as durable.
     const records = this.#pending.splice(0, count)
     if (!this.#hasHole) for (const record of records) this.#durable.apply(record)
   }

@@ -1,6 +1,7 @@
 /**
- * Disables safety rules of Raft, so that the visualizer can show why each is needed. The core has no such switches. This
- * file defeats its checks from outside, through the internal state that the `invariants` option receives.
+ * Disables safety rules of Raft, so that the visualizer can show why each is needed. The core has no such
+ * switches. This file defeats its checks from outside, through the internal state that the `invariants`
+ * option receives.
  */
 
 import type { RaftOptions } from '../../../../src/core/options.ts'

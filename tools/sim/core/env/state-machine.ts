@@ -98,9 +98,9 @@ export class SimStateMachine {
     const command = decodeCommand(bytes)
     const { client, serial } = command
     const session = this.#sessions.get(client)
-    // A client can retry a command while its first attempt is still uncommitted, so both copies can enter the log. A
-    // check at proposal time would not see the first copy in the session yet. At this point every replica has applied
-    // the same entries, so all of them skip the second copy (§8).
+    // A client can retry a command while its first attempt is still uncommitted, so both copies can enter the
+    // log. A check at proposal time would not see the first copy in the session yet. At this point every
+    // replica has applied the same entries, so all of them skip the second copy (§8).
     if (session !== undefined && session.serial >= serial)
       return { client, serial, result: session.result, isDuplicate: true }
     const result = this.#execute(command)

@@ -57,8 +57,8 @@ export class LeaderChurn {
     })
     for (const node of others) {
       node.withRaw((raw) => raw.forgetLeader())
-      // A node that has a leader ignores vote requests. Campaigning makes it forget the leader, so that it can vote
-      // for the next candidate.
+      // A node that has a leader ignores vote requests. Campaigning makes it forget the leader, so that it
+      // can vote for the next candidate.
       this.#schedule(rng.between(1, 15), () => node.withRaw((raw) => raw.campaign()))
     }
     // Within one election timeout, write through the new leader and read from the old one. If its lease was

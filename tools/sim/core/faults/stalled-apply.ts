@@ -1,6 +1,7 @@
 /**
  * Recovery scenario: the leader is lost while one voter's state machine is stalled, usually before a
- * configuration change. That voter cannot campaign, but a bare quorum that needs its vote must elect a leader.
+ * configuration change. That voter cannot campaign, but a bare quorum that needs its vote must elect a
+ * leader.
  */
 
 import { majoritySize } from '../../../../src/core/quorum/majority.ts'

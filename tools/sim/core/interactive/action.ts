@@ -23,7 +23,10 @@ export type Action =
       readonly changes: readonly ConfChangeSingle[]
       readonly transition: ConfChangeTransition
     }
-  /** Cuts all links between these nodes and the others, and restores the rest. An empty list ends the partition. */
+  /**
+   * Cuts all links between these nodes and the others, and restores the rest. An empty list ends the
+   * partition.
+   */
   | { readonly kind: 'partition'; readonly nodes: readonly NodeId[] }
   /** Sets an additional delay for every message. */
   | { readonly kind: 'delay'; readonly delay: Micros }

@@ -76,9 +76,9 @@ export function electionStarted(
     )
   if (s.pendingSnapshot !== null)
     fail(transition, s.id, `campaigns while snapshot ${s.pendingSnapshot} is not installed (§7)`)
-  // A change takes effect only when it is applied (ADR 0004). A server that campaigns with committed changes still
-  // unapplied counts votes in a configuration that may be two changes old. A quorum of that configuration need not
-  // overlap a quorum of the current one, so two servers could win the same term.
+  // A change takes effect only when it is applied (ADR 0004). A server that campaigns with committed changes
+  // still unapplied counts votes in a configuration that may be two changes old. A quorum of that
+  // configuration need not overlap a quorum of the current one, so two servers could win the same term.
   const change = s.log.nextChange(s.applied, s.commit)
   if (change !== undefined)
     fail(transition, s.id, `campaigns while the committed change at ${change.index} is not applied`)
@@ -188,9 +188,9 @@ function becomeLeader(state: ModelState, s: Server): void {
   const other = state.leaderships.get(term)
   if (other !== undefined)
     fail('Leader', id, `becomes leader of term ${term}, which node ${other.id} has led (§5.2)`)
-  // The other voters can form a quorum before the candidate's own vote is durable. If it led then and crashed, it
-  // would restart in the previous term, and could campaign in this term again and be granted the same votes. It could
-  // then write different entries at the same indexes and term (ADR 0009).
+  // The other voters can form a quorum before the candidate's own vote is durable. If it led then and
+  // crashed, it would restart in the previous term, and could campaign in this term again and be granted the
+  // same votes. It could then write different entries at the same indexes and term (ADR 0009).
   const hardState = s.disk.durable.hardState
   if (hardState === null || hardState.term !== term || hardState.vote !== id)
     fail('Leader', id, `becomes leader of term ${term}, but its own vote is not durable (figure 2)`)
@@ -228,9 +228,9 @@ export function steppedDown(s: Server, { reason }: TraceEventOf<'steppedDown'>):
         s.id,
         `steps down as removed, but is a voter of ${formatConfig(s.config)} (thesis §4.2.2)`,
       )
-    // The leader may be the only server that knows its removal is committed. If it left now, the others would keep the
-    // old configuration, in which they may need its vote. A server that stores a later entry also learns the commit
-    // index, so the leader waits until one more entry commits (ADR 0004).
+    // The leader may be the only server that knows its removal is committed. If it left now, the others would
+    // keep the old configuration, in which they may need its vote. A server that stores a later entry also
+    // learns the commit index, so the leader waits until one more entry commits (ADR 0004).
     if (s.log.term(s.commit) !== s.term || s.commit <= s.configIndex)
       fail(
         'StepDown',

@@ -179,9 +179,9 @@ function checkVoteRequest(state: ModelState, s: Server, m: MsgVote): void {
       `requests votes in term ${m.term} with last entry ${m.lastLogTerm}/${m.lastLogIndex}, but ${lastEntry === undefined ? 'did not campaign' : 'had ' + formatEntryId(lastEntry)} (§5.4.1)`,
     )
   checkVote(state, s, s.id, m.term)
-  // Voters judge a candidate by the last entry in its request. If the candidate crashes before that entry and its term
-  // are durable, it can restart and campaign in the same term with a shorter log. Delayed votes for the first request
-  // would then elect a leader that may lack committed entries (ADR 0008).
+  // Voters judge a candidate by the last entry in its request. If the candidate crashes before that entry and
+  // its term are durable, it can restart and campaign in the same term with a shorter log. Delayed votes for
+  // the first request would then elect a leader that may lack committed entries (ADR 0008).
   if (s.role === 'candidate' && s.term === m.term && !s.disk.durable.holds(lastEntry.index, lastEntry.term))
     fail(
       'RequestVote',

@@ -19,9 +19,9 @@ export function readRequested(s: Server, { context }: MsgReadIndex): void {
   if (s.leadership === null) return
   const { reads, commit } = s.leadership
   updateConfirmedRound(s, s.leadership)
-  // The network can duplicate a request, and the leader then responds twice. A response does not show which copy it
-  // answers. The client began its read before either copy arrived, so both responses are checked against the first
-  // arrival.
+  // The network can duplicate a request, and the leader then responds twice. A response does not show which
+  // copy it answers. The client began its read before either copy arrived, so both responses are checked
+  // against the first arrival.
   if (!reads.requests.has(context))
     reads.requests.set(context, { sent: reads.sent, commit, config: reads.configs.length - 1 })
 }

@@ -42,9 +42,9 @@ export function started(
       id,
       `starts with ${formatConfig(confState)}, but the configuration at ${applied} is ${formatConfig(config)} (thesis §4.1)`,
     )
-  // The disk can hold a snapshot whose term is above the stored term. A leader has existed in that term, so the server
-  // starts in it, without the vote that it cast in the earlier term. Term 1 is exempt, because the bootstrap snapshot
-  // has that term before any election (ADR 0009).
+  // The disk can hold a snapshot whose term is above the stored term. A leader has existed in that term, so
+  // the server starts in it, without the vote that it cast in the earlier term. Term 1 is exempt, because the
+  // bootstrap snapshot has that term before any election (ADR 0009).
   const stored = visible.hardState?.term ?? 0
   const term = log.lastTerm > 1 ? Math.max(stored, log.lastTerm) : stored
   const vote = term === stored ? (visible.hardState?.vote ?? null) : null

@@ -88,7 +88,9 @@ interface Reads {
   confirmed: number
   /** The configurations under which the leader has handled reads, oldest first. */
   readonly configs: ConfState[]
-  /** The last round sent, the commit index and the position in `configs` when each read arrived, by context. */
+  /**
+   * The last round sent, the commit index and the position in `configs` when each read arrived, by context.
+   */
   readonly requests: WeakMap<
     Uint8Array,
     { readonly sent: number; readonly commit: LogIndex; readonly config: number }

@@ -1,4 +1,7 @@
-/** The built-in application of machines. Members and clients watch, take a lock and run a job, and check what they observe. */
+/**
+ * The built-in application of machines. Members and clients watch, take a lock and run a job, and check what
+ * they observe.
+ */
 
 import { defineMachine } from '../../../../src/machines/api/definition.ts'
 import { PositionError } from '../../../../src/machines/api/errors.ts'
@@ -93,7 +96,8 @@ export function machinesApplication(seed: number): Application {
 /** The code of each member and each client. */
 function run(member: Member, process: MemberProcess): Promise<unknown> {
   const { rng } = process.world
-  // Members start earlier and have shorter round trips, so a client that competes with them rarely gets a lease.
+  // Members start earlier and have shorter round trips, so a client that competes with them rarely gets a
+  // lease.
   const isLeftToClients = rng.fork('leases of clients').below(2) === 0
   const leases = isLeftToClients && process.client === undefined ? [] : [takeLocks, runJob]
   return Promise.all([watchFromStart, watch, followMap, ...leases].map((task) => task(member, process)))
@@ -144,7 +148,10 @@ async function watch(
     }
 }
 
-/** A watcher without a position must skip the replay of a process that has just started, but not its first command. */
+/**
+ * A watcher without a position must skip the replay of a process that has just started, but not its first
+ * command.
+ */
 async function watchFromStart(
   { machines, signal, random }: Member,
   { world, cluster }: MemberProcess,

@@ -1,4 +1,7 @@
-/** The connections between one client and the members, on virtual time. Like TCP, they lose messages only by breaking. */
+/**
+ * The connections between one client and the members, on virtual time. Like TCP, they lose messages only by
+ * breaking.
+ */
 
 import type { ClientTransport } from '../../../../src/client/member-connection.ts'
 import type { Channel, ChannelListener } from '../../../../src/client/protocol.ts'
@@ -10,7 +13,10 @@ export interface Server {
   readonly clock: VirtualClock
 }
 
-/** Returns the delay of a message in milliseconds, or breaks the connection. Neither end is told that it was `cut`. */
+/**
+ * Returns the delay of a message in milliseconds, or breaks the connection. Neither end is told that it was
+ * `cut`.
+ */
 export type Route = (message: string, direction: 'request' | 'response') => number | 'cut' | 'reset'
 
 /** As in the TCP transport. */
@@ -19,7 +25,10 @@ const maxSilentPings = 4
 
 export class ClientNetwork implements ClientTransport {
   route: Route = () => 1
-  /** The member's end of the latest connection. Raising its `queuedBytes` makes the client appear to read slowly. */
+  /**
+   * The member's end of the latest connection. Raising its `queuedBytes` makes the client appear to read
+   * slowly.
+   */
   memberEnd: { queuedBytes: number; offer?: Channel['offer'] } = { queuedBytes: 0 }
   readonly #time: VirtualTime
   readonly #clock: VirtualClock

@@ -1,6 +1,7 @@
 /**
- * Checks that a leader appends no stale effect without a reason. The replicas skip such an effect and its command is evaluated
- * again, so most bugs of the evaluator cost only time, and no other check would reveal them.
+ * Checks that a leader appends no stale effect without a reason. The replicas skip such an effect and its
+ * command is evaluated again, so most bugs of the evaluator cost only time, and no other check would reveal
+ * them.
  */
 
 import type { LogIndex } from '../../../../src/core/types.ts'
@@ -17,8 +18,8 @@ export class EffectChain {
   }
 
   /**
-   * @param fate - `expired` if the client session of the command had ended while the effect was in flight. The leader cannot
-   * foresee that, so the effects that it computes until it applies that entry are stale
+   * @param fate - `expired` if the client session of the command had ended while the effect was in flight.
+   * The leader cannot foresee that, so the effects that it computes until it applies that entry are stale
    */
   step(
     index: LogIndex,

@@ -1,4 +1,7 @@
-/** Records each evaluation of a command, so that the checkers know the call and the release from which an effect has come. */
+/**
+ * Records each evaluation of a command, so that the checkers know the call and the release from which an
+ * effect has come.
+ */
 
 /* oxlint-disable no-restricted-globals, no-restricted-properties -- this file replaces them with seeded values */
 
@@ -26,7 +29,9 @@ export interface Evaluated extends Inputs {
   readonly machines: Machines
 }
 
-/** Calls a synchronous function with `Math.random` and `Date.now` replaced, so that a seed replays exactly. */
+/**
+ * Calls a synchronous function with `Math.random` and `Date.now` replaced, so that a seed replays exactly.
+ */
 export function withInputs<T>({ seed, now }: Inputs, run: () => T): T {
   const original = [Math.random, Date.now] as const
   let calls = 0

@@ -1,4 +1,6 @@
-/** Follows a map on every member and client, and checks that all have the same contents at the same position. */
+/**
+ * Follows a map on every member and client, and checks that all have the same contents at the same position.
+ */
 
 import type { Machine } from '../../../../src/machines/api/definition.ts'
 import type { MapClient } from '../../../../src/machines/built-in/map.ts'

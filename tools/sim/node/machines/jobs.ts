@@ -1,4 +1,7 @@
-/** The job of the built-in application, and the checks of its attempts, its records and its response to wrong clocks. */
+/**
+ * The job of the built-in application, and the checks of its attempts, its records and its response to wrong
+ * clocks.
+ */
 
 import { jsonCodec } from '../../../../src/common/codecs.ts'
 import { CommandRejectedError } from '../../../../src/common/errors.ts'
@@ -79,7 +82,10 @@ function factsIn(log: CommandLog) {
 
 interface Attempt extends Omit<JobRun, 'signal'> {
   readonly clock: VirtualClock
-  /** Set by a listener. Reading `signal.aborted` from another process would check the lease on behalf of a paused one. */
+  /**
+   * Set by a listener. Reading `signal.aborted` from another process would check the lease on behalf of a
+   * paused one.
+   */
   isAborted: boolean
 }
 
@@ -92,7 +98,8 @@ function checkAttempt({ world, clock, cluster }: MachineProcess, { signal, ...ru
   world.cover(done.has(slot) ? 'slot repeated' : 'slot run')
   if (attempt > limits.maxAttempts) world.violated('JobAttempts', `the slot ${slot} got attempt ${attempt}`)
   for (const other of others) {
-    // A slot may start again from its first attempt only after a large backward step. A trigger may coincide with a slot.
+    // A slot may start again from its first attempt only after a large backward step. A trigger may coincide
+    // with a slot.
     if (other.slot === slot && other.token <= token && other.attempt >= attempt) {
       if (hasGoneBack) world.exempt('jobs: slots not checked after a large backward step')
       else if (triggers.has(slot)) world.exempt('jobs: slot of an unknown schedule not checked')
@@ -116,7 +123,10 @@ function checkAttempt({ world, clock, cluster }: MachineProcess, { signal, ...ru
   attemptsOf.set(cluster(), [...others, current])
 }
 
-/** Checks, during a run of `slot`, that the slot before it is on record, and that the records of completed slots are true. */
+/**
+ * Checks, during a run of `slot`, that the slot before it is on record, and that the records of completed
+ * slots are true.
+ */
 function checkRecords({ world, cluster }: MachineProcess, job: JobInfo, slot: number, everyMs: number): void {
   const { done, triggers, starts } = factsIn(cluster())
   const { history, current } = job
@@ -141,13 +151,19 @@ function checkRecords({ world, cluster }: MachineProcess, job: JobInfo, slot: nu
   world.violated('NoLostSlot', `the slot ${slot} ran, but the slot ${previous} is not on record`)
 }
 
-/** Each member keeps cancelling the job and scheduling it again, sometimes with another interval, as during a rollout. */
+/**
+ * Each member keeps cancelling the job and scheduling it again, sometimes with another interval, as during a
+ * rollout.
+ */
 export async function runJob(
   { machines: { jobs, slots }, signal, sleep, random }: Member,
   process: MemberProcess,
 ): Promise<void> {
   const { world, clock, stall, client } = process
-  /** The fault phase has only a few runs, so most of them provoke a timeout, the loss of their lease or a stop. */
+  /**
+   * The fault phase has only a few runs, so most of them provoke a timeout, the loss of their lease or a
+   * stop.
+   */
   const work = async (run: JobRun): Promise<void> => {
     const kind = client !== undefined && random.between(0, 1) === 0 ? 'closing' : random.pick(runKinds)
     if (kind === 'short') return sleep(random.pick([1, 1, 200]))
@@ -195,8 +211,8 @@ function ignoreTemporary(error: unknown): void {
 }
 
 /**
- * Once the clocks are correct again, the job must continue at the true time. The faults rarely produce a long sequence of wrong
- * clocks, so a new job then sees all clocks go ahead and behind, and be corrected.
+ * Once the clocks are correct again, the job must continue at the true time. The faults rarely produce a long
+ * sequence of wrong clocks, so a new job then sees all clocks go ahead and behind, and be corrected.
  */
 export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   const { attached, machines } = machine as unknown as SimulatedMachines
@@ -209,9 +225,10 @@ export async function checkJobResumes(machine: AnyStateMachine): Promise<void> {
   let previous = { slot: -Infinity, endedAt: -Infinity }
   const isOnTime = (slot: number, maxLateMs = 0): boolean =>
     clocks.isCorrectAt(time.now) && slot - now() < 2 * slotMs && now() - slot < 2 * slotMs + maxLateMs
-  // With slow links or disks, a run takes about as long as the interval, and the job may never clear its backlog. A slot may
-  // therefore be late if it directly follows the previous one. Two commands separate them, of up to a lease each, because a
-  // leader with a small `maxPendingBytes` refuses them while a renewal is in flight.
+  // With slow links or disks, a run takes about as long as the interval, and the job may never clear its
+  // backlog. A slot may therefore be late if it directly follows the previous one. Two commands separate
+  // them, of up to a lease each, because a leader with a small `maxPendingBytes` refuses them while a renewal
+  // is in flight.
   const isBacklog = (slot: number): boolean =>
     slot === previous.slot + slotMs && time.now - previous.endedAt < 2 * limits.ttlMs
   const isCurrent = (slot: number): boolean => isOnTime(slot, isBacklog(slot) ? maxBacklogMs : 0)

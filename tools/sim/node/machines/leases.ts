@@ -7,8 +7,9 @@ import type { World } from '../world.ts'
 const maxSkew = 5
 
 /**
- * Checks that a holder whose lease has just passed on notices that, at the latest when its process resumes. A slowdown extends
- * only a lease that was last renewed before the slowdown ended, and such a lease is over `ttlMs` later.
+ * Checks that a holder whose lease has just passed on notices that, at the latest when its process resumes. A
+ * slowdown extends only a lease that was last renewed before the slowdown ended, and such a lease is over
+ * `ttlMs` later.
  * @param clock - that of the earlier of the two holders
  */
 export function checkLeaseEnded(

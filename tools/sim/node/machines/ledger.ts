@@ -1,6 +1,6 @@
 /**
- * The machine of the built-in application that changes between releases. Its commands fail halfway and use random numbers, so
- * that the serial model can check their rollback and their effects.
+ * The machine of the built-in application that changes between releases. Its commands fail halfway and use
+ * random numbers, so that the serial model can check their rollback and their effects.
  */
 
 import { CommandRejectedError } from '../../../../src/common/errors.ts'
@@ -102,8 +102,9 @@ interface Versions {
 }
 
 /**
- * Returns the migrations of the next release. A sixth of the runs have none. With two, the rollout skips a release. The ledger
- * runs on the old data if it has the `minVersion` 1, and is otherwise paused until one or both migrations have run.
+ * Returns the migrations of the next release. A sixth of the runs have none. With two, the rollout skips a
+ * release. The ledger runs on the old data if it has the `minVersion` 1, and is otherwise paused until one or
+ * both migrations have run.
  */
 export function ledgerVersions(seed: number): Versions {
   const pick = <T>(choice: number, items: readonly T[]): T =>
@@ -130,7 +131,10 @@ function addBonus(
   return step < 30 ? String(step + 1) : undefined
 }
 
-/** The next release charges a fee, adds a field, and starts with other accounts. None of that needs its migrations. */
+/**
+ * The next release charges a fee, adds a field, and starts with other accounts. None of that needs its
+ * migrations.
+ */
 export function ledger(release: 'previous' | 'next', versions: Versions = {}): Machine<Client> {
   const isNext = release === 'next'
   return defineMachine({

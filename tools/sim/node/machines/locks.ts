@@ -1,4 +1,7 @@
-/** Takes exclusive and shared locks on every member and client, releases some by force, and checks what the holders observe. */
+/**
+ * Takes exclusive and shared locks on every member and client, releases some by force, and checks what the
+ * holders observe.
+ */
 
 import type { Machine } from '../../../../src/machines/api/definition.ts'
 import { LockLostError } from '../../../../src/machines/api/errors.ts'
@@ -21,7 +24,10 @@ type Member = SimulatedMember<{ locks: Machine<LocksClient> }>
 interface Holder {
   readonly token: number
   readonly mode: LockMode
-  /** Set by a listener. Reading `signal.aborted` from another process would check the lease on behalf of a paused holder. */
+  /**
+   * Set by a listener. Reading `signal.aborted` from another process would check the lease on behalf of a
+   * paused holder.
+   */
   isAborted: boolean
   readonly clock: VirtualClock
 }

@@ -1,4 +1,7 @@
-/** Follows the attempts of migrations in the log, checks that each was confirmed, and records how rollbacks meet them. */
+/**
+ * Follows the attempts of migrations in the log, checks that each was confirmed, and records how rollbacks
+ * meet them.
+ */
 
 import type { Term } from '../../../../src/core/types.ts'
 import { decodeEffect } from '../../../../src/machines/replica/effect.ts'
@@ -8,8 +11,8 @@ import { evaluationOf } from '../observed-machine.ts'
 import type { World } from '../world.ts'
 
 /**
- * Situations that a large batch of runs must reach. A rollback that loses the race with a completion is only counted, because
- * 1,000 seeds may have none. test/machines/rollback.test.ts forces it.
+ * Situations that a large batch of runs must reach. A rollback that loses the race with a completion is only
+ * counted, because 1,000 seeds may have none. test/machines/rollback.test.ts forces it.
  */
 export const migrationCoverage: readonly string[] = [
   'migration repeated after a rollback',

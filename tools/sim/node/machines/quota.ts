@@ -1,4 +1,7 @@
-/** Observes refusals at `maxDataBytes`. The serial model and `RefusedNeverApplied` check that they change nothing. */
+/**
+ * Observes refusals at `maxDataBytes`. The serial model and `RefusedNeverApplied` check that they change
+ * nothing.
+ */
 
 import { RefusedError } from '../../../../src/common/errors.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
@@ -8,7 +11,10 @@ import type { World } from '../world.ts'
 /** Situations that a large batch of runs must reach. */
 export const quotaCoverage: readonly string[] = ['command refused at the quota']
 
-/** Returns whether a text reports a migration that has failed at the quota. The serial model checks that it was allowed to. */
+/**
+ * Returns whether a text reports a migration that has failed at the quota. The serial model checks that it
+ * was allowed to.
+ */
 export function isQuotaFailure(text: string): boolean {
   return text.includes('has failed: it would grow the data')
 }

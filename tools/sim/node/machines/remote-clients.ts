@@ -1,6 +1,6 @@
 /**
- * Runs the code of members also in clients, which are not members. They pause, crash, close and lose their connections while
- * the members that serve them suffer all the other faults.
+ * Runs the code of members also in clients, which are not members. They pause, crash, close and lose their
+ * connections while the members that serve them suffer all the other faults.
  */
 
 import { type Client, startClient } from '../../../../src/client/client.ts'
@@ -54,7 +54,10 @@ type Code<M extends Machines> = (member: SimulatedMember<M>, process: MemberProc
 const clientsPerCluster = 2
 const serversOf = new WeakMap<CommandLog, Map<string, Server>>()
 
-/** Lets clients use a member. The first member of a cluster that becomes ready also starts the clients of that cluster. */
+/**
+ * Lets clients use a member. The first member of a cluster that becomes ready also starts the clients of that
+ * cluster.
+ */
 export async function serveClients<M extends WithMarks>(
   machines: M,
   code: Code<M>,

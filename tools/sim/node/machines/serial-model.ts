@@ -1,7 +1,8 @@
 /**
- * The specification of machines: each command runs on a copy of the whole state, which replaces the state if the command
- * returns. All replicas have the same bugs in their tables, transactions and timers, so comparing them cannot reveal those.
- * The model must therefore share no code with them. It imports `BufferedTable` only to recognize the result of `table()`.
+ * The specification of machines: each command runs on a copy of the whole state, which replaces the state if
+ * the command returns. All replicas have the same bugs in their tables, transactions and timers, so comparing
+ * them cannot reveal those. The model must therefore share no code with them. It imports `BufferedTable` only
+ * to recognize the result of `table()`.
  */
 
 import { jsonCodec } from '../../../../src/common/codecs.ts'
@@ -112,7 +113,10 @@ export class SerialModel {
     }
   }
 
-  /** Fires the timer that has been due for the longest time, where retries come last. Returns false if none is due. */
+  /**
+   * Fires the timer that has been due for the longest time, where retries come last. Returns false if none is
+   * due.
+   */
   #fireTimer(name: string, machine: ResolvedMachine, entry: ApplyContext): boolean {
     const stored = this.#stored.get(name) as Stored
     const lateMs = ([index, dueAt]: Timer): number => entry[index === 'retries' ? 'elapsed' : index] - dueAt
@@ -137,7 +141,10 @@ export class SerialModel {
     return true
   }
 
-  /** A migration takes effect at its last step, as if it had run then. Returns the outcome that the step must have had. */
+  /**
+   * A migration takes effect at its last step, as if it had run then. Returns the outcome that the step must
+   * have had.
+   */
   #migrate(
     name: string,
     machine: ResolvedMachine,

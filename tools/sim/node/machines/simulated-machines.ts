@@ -54,7 +54,10 @@ export interface MachineProcess {
 export interface MemberProcess extends MachineProcess {
   /** Delays the member's commands of the next `ms` milliseconds until then, as a partition would. */
   readonly stall: (ms: number) => void
-  /** Lets a client suffer a fault while it holds a lease. Members lack this, because the nemesis accounts for their faults. */
+  /**
+   * Lets a client suffer a fault while it holds a lease. Members lack this, because the nemesis accounts for
+   * their faults.
+   */
   readonly client?: { pause(ms: number): void; close(): void }
 }
 
@@ -63,7 +66,9 @@ export interface ServingProcess extends MemberProcess {
   readonly serving: ServingMember
 }
 
-/** Runs the code of a member at each start. An exception fails the run, unless it is that of a failed call. */
+/**
+ * Runs the code of a member at each start. An exception fails the run, unless it is that of a failed call.
+ */
 export type OnNodeStarted = (member: SimulatedMember<Machines>, process: ServingProcess) => unknown
 
 /** The only exception of a command or a timer handler that does not fail a run. */
@@ -114,7 +119,9 @@ export class SimulatedMachines extends MachineSet {
     return this.allInstances.get(name)?.dataVersion ?? 1
   }
 
-  /** Returns those events of the latest command that are retained, and that a watcher can therefore receive. */
+  /**
+   * Returns those events of the latest command that are retained, and that a watcher can therefore receive.
+   */
   eventsOf(revision: number): EmittedEvents {
     const events = new Map<string, [string, unknown][]>()
     for (const [name, { history }] of this.allInstances)

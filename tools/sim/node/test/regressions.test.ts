@@ -21,7 +21,9 @@ interface Scenario {
   readonly ready: (...computers: Computer[]) => Promise<void>
 }
 
-/** Runs a script on three named initial members, without random faults and with all checks of the simulator. */
+/**
+ * Runs a script on three named initial members, without random faults and with all checks of the simulator.
+ */
 async function runScript(
   script: (scenario: Scenario, ...initialMembers: [Computer, Computer, Computer]) => Promise<void>,
   machine: MachineKind = 'sync',

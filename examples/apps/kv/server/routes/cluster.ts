@@ -4,7 +4,9 @@ import type { Membership } from '../../api.ts'
 import { notReadyError } from '../errors.ts'
 import { announcedAddress, type Service } from '../service.ts'
 
-/** Registers the routes for readiness, discovery and snapshots. The `quorate` command administers the cluster. */
+/**
+ * Registers the routes for readiness, discovery and snapshots. The `quorate` command administers the cluster.
+ */
 export const clusterRoutes: FastifyPluginCallback<{ service: Service }> = (app, { service }, done) => {
   const { node } = service
 

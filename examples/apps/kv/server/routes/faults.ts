@@ -10,7 +10,9 @@ const body = strictObject({
   delayMs: { type: 'integer', minimum: 0, maximum: maxDelayMs },
 })
 
-/** Registers `/faults`. While the node is failed or paused, all other routes except `/events` respond with 503. */
+/**
+ * Registers `/faults`. While the node is failed or paused, all other routes except `/events` respond with 503.
+ */
 export function addFaultRoutes(app: FastifyInstance, injector: FaultInjector): void {
   app.addHook('onRequest', ({ routeOptions: { url } }, _reply, done) => {
     const fault = (['failed', 'paused'] as const).find((name) => injector.faults[name])

@@ -58,7 +58,10 @@ export function startContainer(cluster: TestCluster, id: number, container: Cont
   return cluster.startProcess(id, args, env)
 }
 
-/** Runs the image's `quorate` executable in the environment of a container, and returns its output. Rejects if it fails. */
+/**
+ * Runs the image's `quorate` executable in the environment of a container, and returns its output. Rejects if
+ * it fails.
+ */
 export async function execQuorate(cluster: TestCluster, id: number, container: Container): Promise<string> {
   const { args, env } = localize(cluster, id, container)
   const file = join(

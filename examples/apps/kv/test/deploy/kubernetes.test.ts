@@ -47,7 +47,9 @@ const { replicas, serviceName, template } = statefulSet
 const [container] = template.spec.containers
 const maxReplicas = replicas + 1
 
-/** Resolves the environment and substitutes it in the arguments, as the kubelet does at every container start. */
+/**
+ * Resolves the environment and substitutes it in the arguments, as the kubelet does at every container start.
+ */
 function podOf(cluster: TestCluster, id: number): Container {
   const fields: Record<string, string> = { 'metadata.name': containerName(id), 'metadata.namespace': 'demo' }
   const env: Record<string, string> = {}
@@ -161,8 +163,8 @@ test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes
   // A rolling update starts at the highest ordinal.
   for (const id of all.toReversed()) await restart(id, terminate)
 
-  // Lose the volume of an initial member while it is the leader, and then that of a pod that joined. After a slow restart,
-  // one pod may have lost its vote.
+  // Lose the volume of an initial member while it is the leader, and then that of a pod that joined. After a
+  // slow restart, one pod may have lost its vote.
   const leader = ((await status(1))['voters'] as string[]).includes(containerName(1)) ? 1 : 2
   // A transfer must finish within one election timeout, which can fail on a loaded machine.
   await eventually(() => quorate('transfer-leader', containerName(leader)).then(() => true))

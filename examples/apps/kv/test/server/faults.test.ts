@@ -8,7 +8,10 @@ import { FaultInjector } from '../../server/faults/injector.ts'
 import { eventually, expectExit, TestCluster } from '../support/cluster.ts'
 
 describe('FaultInjector', () => {
-  /** Returns a wrapped transport, a function that simulates an arrival, and the senders of the delivered messages. */
+  /**
+   * Returns a wrapped transport, a function that simulates an arrival, and the senders of the delivered
+   * messages.
+   */
   async function start() {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
     onTestFinished(() => void vi.useRealTimers())

@@ -44,7 +44,9 @@ export async function run(...args: string[]): Promise<RunResult> {
   return { code: await command.exited, output: command.output }
 }
 
-/** Runs a command as `npm run kv` does, which `soak` and `chaos` require, with its own temporary directory. */
+/**
+ * Runs a command as `npm run kv` does, which `soak` and `chaos` require, with its own temporary directory.
+ */
 export async function runFromSource(
   commandLine: string,
   TMPDIR: string = temporaryDirectory(),

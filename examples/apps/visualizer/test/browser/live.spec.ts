@@ -22,7 +22,8 @@ async function openLive(hosts: string): Promise<Page> {
     viewport: { width: 1000, height: 640 },
   })
   onTestFinished(() => page.context().close())
-  // Headless Chromium paints in software. At the full frame rate, it takes the CPU time that the cluster needs.
+  // Headless Chromium paints in software. At the full frame rate, it takes the CPU time that the cluster
+  // needs.
   await page.evaluate('requestAnimationFrame = (draw) => setTimeout(() => draw(performance.now()), 200)')
   return page
 }
@@ -143,7 +144,8 @@ test('fails, delays and pauses a cluster that runs with --faults', async () => {
   // A write takes at least one delayed round trip, however busy the machine is.
   expect(performance.now() - start).toBeGreaterThan(395)
 
-  // The pause is longer than any election timeout, but starts no election because the nodes' clocks are paused too.
+  // The pause is longer than any election timeout, but starts no election because the nodes' clocks are
+  // paused too.
   const { term } = await readHeader(page)
   await button(page, 'Pause cluster').click()
   await expect.poll(() => page.locator('.node[data-state="paused"]').count(), pollOptions).toBe(3)

@@ -1,4 +1,5 @@
-// Command raftpb encodes and decodes values with etcd's raftpb package, for tools/etcd/differential/raftpb.ts.
+// Command raftpb encodes and decodes values with etcd's raftpb package, for
+// tools/etcd/differential/raftpb.ts.
 //
 //	raftpb cases      prints hand-written cases and the traffic of an etcd/raft cluster
 //	raftpb exchange   answers one JSON request per line of stdin
