@@ -333,8 +333,8 @@ clusterTest('the input of the schemas is bounded before any of them runs', async
   const counted = z.unknown().refine(() => ++runs > 0)
   const bounded = defineMachine({
     state,
-    commands: { put: (_, __: unknown, ___: unknown, ____?: unknown) => {} },
-    queries: { find: (_, __: unknown) => {} },
+    commands: { put: (_context, _first: unknown, _second: unknown, _third?: unknown) => {} },
+    queries: { find: (_context, _filter: unknown) => {} },
     schemas: { put: [counted, counted], find: [counted] },
   })
   const on = await start(cluster, { bounded, values: map({ schema: z.array(z.object({})) }) })
@@ -342,7 +342,7 @@ clusterTest('the input of the schemas is bounded before any of them runs', async
   const numbers = (length: number) => Array.from({ length }, (_, i) => i)
   const tooLarge = {
     code: 'ERR_INVALID_ARGUMENT',
-    message: expect.stringMatching(/2,500.*50,000.*smaller batches/),
+    message: expect.stringMatching(/2,500.*50,000.*smaller batches/) as string,
   }
 
   for (const [first, second] of [

@@ -127,7 +127,7 @@ test.each(['{', '\xff', 'null', '{}', '{"index":"1"}'])('refuses the backup head
   const header = Buffer.from(text, 'latin1')
   const crc = encodeUint32(crc32(header))
   const backup = [Buffer.from('QRTB\x03'), encodeUint32(header.length), header, crc, encodeUint32(0), crc]
-  const error = { code: 'ERR_BACKUP', message: expect.stringContaining('its header') }
+  const error = { code: 'ERR_BACKUP', message: expect.stringContaining('its header') as string }
 
   await expect(verifyBackup(backup)).rejects.toMatchObject(error)
   await expect(restoreBackup({ storage: new MemStorage(), backup })).rejects.toMatchObject(error)

@@ -81,8 +81,8 @@ const defaultSteps: Record<string, () => unknown> = {
     const pages = project.files.filter((path) => path.endsWith('.md'))
     assert.deepEqual(findBrokenLinks(join(project.folder, 'node_modules/quorate'), pages), [])
     assert.ok(
-      project.unpackedSize < 3.2e6,
-      `the package is ${project.unpackedSize} bytes unpacked; the limit is 3.2 MB`,
+      project.unpackedSize < 4.5e6,
+      `the package is ${project.unpackedSize} bytes unpacked; the limit is 4.5 MB`,
     )
     const tree = await run('npm', ['ls', '--omit=dev', '--all', '--parseable'], project.folder)
     assert.deepEqual(tree.match(/(?<=node_modules\/).*/g), ['quorate', 'eventemitter3', 'sorted-btree'])

@@ -34,6 +34,6 @@ export function findExcessiveArgument(args: readonly unknown[]): number | null {
 }
 
 function childrenOf(value: object): Iterable<unknown> {
-  if (value instanceof Map) return [...value.keys(), ...value.values()]
+  if (value instanceof Map) return [...value.keys(), ...value.values()] as unknown[]
   return Array.isArray(value) || value instanceof Set ? value : Object.values(value)
 }

@@ -46,7 +46,7 @@ export const warningShare = 0.8
  */
 export const fullShare = 0.95
 
-export const fullAdvice: string = `Delete data that you do not need. ${quotaAdvice}`
+export const fullAdvice: string = 'Delete data that you do not need. ' + quotaAdvice
 
 export function describeUsage(member: string, share: string, maxDataBytes: number): string {
   return `The data of the machines uses ${share} of the quota of ${member}, which is ${maxDataBytes} bytes. At the quota, the leader refuses commands that add data.`

@@ -96,7 +96,7 @@ clusterTest('any member describes all members, also without a quorum', async (cl
         { name: 'n1', role: 'voter', ...alive },
         { name: 'n2', role: 'voter', ...alive },
         { name: 'n3', role: 'voter', isAlive: false, health: null, lagEntries: 7 },
-        ...learners.map(({ name }) => ({ name, role: 'learner', ...alive })),
+        ...Array.from(learners, ({ name }) => ({ name, role: 'learner', ...alive })),
       ],
     })
 

@@ -193,7 +193,9 @@ export class VoterChecks {
   /** Checks that each `voterCount` is the initial one, or that it follows from a request of the operator. */
   #checkDeclarations(history: History): void {
     const { histories, hasOperatorMistake } = this.#deployment
-    const requested = this.#requests.flatMap((change) => ('voterCount' in change ? change.voterCount : []))
+    const requested = new Set(
+      this.#requests.flatMap((change) => ('voterCount' in change ? change.voterCount : [])),
+    )
     const counts = [...history.system.voterCounts].sort(([a], [b]) => a - b)
     // A mistake may create a cluster with other initial members, and a recovered cluster inherits its count.
     let inherited = hasOperatorMistake
@@ -201,7 +203,7 @@ export class VoterChecks {
       : [this.#initialCount]
 
     for (const [index, count] of counts) {
-      if (!inherited.includes(count) && !requested.includes(count))
+      if (!inherited.includes(count) && !requested.has(count))
         this.#world.violated(
           'ConfigAgreement',
           `the \`voterCount\` became ${count} by itself at index ${index}`,
