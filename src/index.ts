@@ -5,12 +5,12 @@
  * - {@link Storage} and {@link Transport} are the pluggable interfaces. {@link MemStorage} and
  *   {@link MemTransport} implement them in memory.
  *
- * This entry point loads nothing else. For a complete cluster member, use `openNode` from `quorate/node`, or
- * `RaftNode` from `quorate/cluster`.
+ * This entry point loads nothing else. For a complete cluster member, use `openNode` from
+ * `quorate-raft/node`, or `RaftNode` from `quorate-raft/cluster`.
  *
  * @example
  * ```ts
- * import { MemStorage, RawNode } from 'quorate'
+ * import { MemStorage, RawNode } from 'quorate-raft'
  *
  * // A cluster of one node, so there are no messages to send.
  * const storage = MemStorage.bootstrap({ voters: [1] })
@@ -37,7 +37,7 @@
  * hello
  * ```
  *
- * @module quorate
+ * @module quorate-raft
  */
 
 export { RawNode } from './core/raw-node.ts'

@@ -1,6 +1,6 @@
 /** A cluster of RawNodes in one thread. Messages are passed by reference, so only the core is measured. */
 
-import { type Entry, MemStorage, RawNode, type PeerMessage } from 'quorate'
+import { type Entry, MemStorage, RawNode, type PeerMessage } from 'quorate-raft'
 import { withDeviations } from '../../src/core/deviations.ts'
 import type { Workload } from './protocol.ts'
 import { newPayload, StateMachine } from './state-machine.ts'

@@ -6,8 +6,8 @@
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { defineMachine, map } from 'quorate/machines'
-import { openNode } from 'quorate/node'
+import { defineMachine, map } from 'quorate-raft/machines'
+import { openNode } from 'quorate-raft/node'
 import { freeAddresses } from '../node/workspace.ts'
 import { respond } from '../worker.ts'
 

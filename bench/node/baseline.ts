@@ -35,7 +35,7 @@ export function bundleAt(ref: string, name: string, path: string, isCurrent = fa
     buildSync({
       entryPoints: [join(directory, path)],
       outfile: bundlePath(name),
-      // Its `paths` resolve `quorate` to the extracted source.
+      // Its `paths` resolve `quorate-raft` to the extracted source.
       tsconfig: join(directory, 'tsconfig.json'),
       bundle: true,
       packages: 'external',

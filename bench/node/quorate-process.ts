@@ -1,8 +1,8 @@
 /** One quorate node with default options. See protocol.ts for the requests and responses. */
 
 import { randomUUID } from 'node:crypto'
-import { bytesCodec } from 'quorate/cluster'
-import { openNode } from 'quorate/node'
+import { bytesCodec } from 'quorate-raft/cluster'
+import { openNode } from 'quorate-raft/node'
 import { nextObject, nextPayload, offer, runFor } from './load.ts'
 import type { Status } from './protocol.ts'
 import { serve, settings, versions } from './serve.ts'

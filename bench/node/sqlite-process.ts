@@ -10,7 +10,7 @@
 import { randomBytes } from 'node:crypto'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { openNode } from 'quorate/node'
+import { openNode } from 'quorate-raft/node'
 import { type Application, SqliteStateMachine } from '../../examples/sqlite/sqlite-state-machine.ts'
 import { serve, settings } from './serve.ts'
 

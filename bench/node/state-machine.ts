@@ -1,4 +1,4 @@
-import type { StateMachine } from 'quorate/cluster'
+import type { StateMachine } from 'quorate-raft/cluster'
 import type { State } from './protocol.ts'
 
 const neverNotified = new Int32Array(new SharedArrayBuffer(4))

@@ -3,9 +3,9 @@
  * service.ts for the requests.
  */
 
-import { connect } from 'quorate/client'
-import { locks, map } from 'quorate/machines'
-import { openNode } from 'quorate/node'
+import { connect } from 'quorate-raft/client'
+import { locks, map } from 'quorate-raft/machines'
+import { openNode } from 'quorate-raft/node'
 import { settings, versions } from '../node/serve.ts'
 import { serveApplication } from './service.ts'
 

@@ -1,6 +1,6 @@
-import type { TransportMessage } from 'quorate'
-import type { ClusterTransportHandler, MinimalClusterTransport } from 'quorate/cluster'
-import { decodeMessage, encodeMessage } from 'quorate/codec'
+import type { TransportMessage } from 'quorate-raft'
+import type { ClusterTransportHandler, MinimalClusterTransport } from 'quorate-raft/cluster'
+import { decodeMessage, encodeMessage } from 'quorate-raft/codec'
 
 type Body =
   | { type: 'message'; data: Uint8Array }

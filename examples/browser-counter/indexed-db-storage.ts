@@ -5,8 +5,8 @@ import {
   MemStorage,
   type Snapshot,
   type WriteBatch,
-} from 'quorate'
-import { decodeEntry, decodeSnapshot, encodeEntry, encodeSnapshot } from 'quorate/codec'
+} from 'quorate-raft'
+import { decodeEntry, decodeSnapshot, encodeEntry, encodeSnapshot } from 'quorate-raft/codec'
 
 /** Returns everything but the entries. Each write stores it again, which suits only small snapshots. */
 function stateOf(log: MemStorage) {

@@ -3,7 +3,7 @@
  * heartbeats.
  */
 
-import { RaftNode } from 'quorate/cluster'
+import { RaftNode } from 'quorate-raft/cluster'
 import { BroadcastTransport } from './broadcast-transport.ts'
 import { IndexedDbStorage } from './indexed-db-storage.ts'
 

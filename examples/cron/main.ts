@@ -1,5 +1,5 @@
-import { map, scheduler } from 'quorate/machines'
-import { openNode } from 'quorate/node'
+import { map, scheduler } from 'quorate-raft/machines'
+import { openNode } from 'quorate-raft/node'
 
 const { NAME: name = 'a', DIRECTORY: directory = '.data/cron/a', MEMBERS = '{}' } = process.env
 const members = JSON.parse(MEMBERS) as Record<string, string>

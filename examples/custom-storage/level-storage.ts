@@ -6,8 +6,8 @@ import {
   MemStorage,
   type Snapshot,
   type WriteBatch,
-} from 'quorate'
-import { decodeEntry, decodeSnapshot, encodeEntry, encodeSnapshot } from 'quorate/codec'
+} from 'quorate-raft'
+import { decodeEntry, decodeSnapshot, encodeEntry, encodeSnapshot } from 'quorate-raft/codec'
 
 type Database = ClassicLevel<string, Uint8Array>
 type Operation = { type: 'put'; key: string; value: Uint8Array } | { type: 'del'; key: string }

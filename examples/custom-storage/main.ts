@@ -1,6 +1,6 @@
 /** Appends one command to a cluster of one node, and prints the commands of all runs. */
 
-import { bootstrapBatch, RawNode } from 'quorate'
+import { bootstrapBatch, RawNode } from 'quorate-raft'
 import { LevelStorage } from './level-storage.ts'
 
 const [directory = '.data/custom-storage'] = process.argv.slice(2)

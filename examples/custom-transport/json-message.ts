@@ -1,6 +1,6 @@
 /** Encodes messages as JSON, with byte arrays as `{ "$bytes": base64 }`. */
 
-import type { TransportMessage } from 'quorate'
+import type { TransportMessage } from 'quorate-raft'
 
 export function toJson(messages: readonly TransportMessage[]): string {
   return JSON.stringify(messages, function (this: Record<string, unknown>, key, value: unknown) {

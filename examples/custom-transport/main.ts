@@ -1,7 +1,7 @@
 /** Replicates one write across three nodes over HTTP. */
 
 import { createServer } from 'node:net'
-import { MemStorage, type NodeId, RawNode } from 'quorate'
+import { MemStorage, type NodeId, RawNode } from 'quorate-raft'
 import { HttpTransport } from './http-transport.ts'
 
 const ids: readonly NodeId[] = [1, 2, 3]

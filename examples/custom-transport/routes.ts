@@ -1,4 +1,4 @@
-import type { PeerMessage } from 'quorate'
+import type { PeerMessage } from 'quorate-raft'
 
 /** One path for each RPC in the Raft paper. */
 export const routes = ['/raft/RequestVote', '/raft/AppendEntries', '/raft/InstallSnapshot'] as const

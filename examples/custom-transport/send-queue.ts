@@ -1,4 +1,4 @@
-import type { TransportMessage } from 'quorate'
+import type { TransportMessage } from 'quorate-raft'
 
 /** Messages beyond this limit are dropped. Raft tolerates message loss. */
 const maxPending = 1000

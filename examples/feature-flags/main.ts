@@ -1,8 +1,8 @@
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { json } from 'node:stream/consumers'
-import { map, PositionError } from 'quorate/machines'
-import { openNode } from 'quorate/node'
+import { map, PositionError } from 'quorate-raft/machines'
+import { openNode } from 'quorate-raft/node'
 
 const { NAME = 'a', PORT = '3401', DIRECTORY = '.data/feature-flags/a', MEMBERS = '{}' } = process.env
 const machines = {

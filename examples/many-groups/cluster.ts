@@ -1,4 +1,4 @@
-import type { NodeId } from 'quorate'
+import type { NodeId } from 'quorate-raft'
 import type { Replica } from './replica.ts'
 import { Server } from './server.ts'
 

@@ -1,4 +1,4 @@
-import { MemStorage, type NodeId, type PeerMessage, type Random, RawNode } from 'quorate'
+import { MemStorage, type NodeId, type PeerMessage, type Random, RawNode } from 'quorate-raft'
 
 /** The log is compacted once it has this many applied entries. */
 const maxAppliedEntries = 100

@@ -1,4 +1,4 @@
-import { type NodeId, type PeerMessage, seededRandom } from 'quorate'
+import { type NodeId, type PeerMessage, seededRandom } from 'quorate-raft'
 import { Replica } from './replica.ts'
 
 /**

@@ -1,5 +1,5 @@
 import type { BatchObservableCallback, Meter, Observable } from '@opentelemetry/api'
-import type { Metrics } from 'quorate/cluster'
+import type { Metrics } from 'quorate-raft/cluster'
 
 /**
  * Reports the metrics of a node through an OpenTelemetry meter. Each collection reads the current values.

@@ -1,5 +1,5 @@
 import { Counter, Gauge, register, type Registry, Summary } from 'prom-client'
-import type { FollowerMetrics, JobMetrics, Latency, MachineMetrics, Metrics } from 'quorate/cluster'
+import type { FollowerMetrics, JobMetrics, Latency, MachineMetrics, Metrics } from 'quorate-raft/cluster'
 
 /**
  * Adds the metrics of a node to a prom-client registry. Each scrape reads the current values.

@@ -1,4 +1,4 @@
-import type { NodeId } from 'quorate'
+import type { NodeId } from 'quorate-raft'
 import { type Outcome, RequestError } from './requests.ts'
 
 export const encode = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value))

@@ -1,6 +1,6 @@
 /** Initializes or runs one node. README.md lists the environment variables. */
 
-import { TcpTransport } from 'quorate/tcp'
+import { TcpTransport } from 'quorate-raft/tcp'
 import { createHttpServer } from './http.ts'
 import { Replica } from './replica.ts'
 import { clusterName, initStorage, openStorage } from './storage.ts'

@@ -4,7 +4,7 @@
  */
 
 import { setTimeout } from 'node:timers/promises'
-import type { LogIndex, NodeId, Status } from 'quorate'
+import type { LogIndex, NodeId, Status } from 'quorate-raft'
 import type { Replica } from './replica.ts'
 import { RequestError } from './requests.ts'
 

@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises'
-import type { AsyncStorage, Entry, RawNode, Ready, Snapshot, Transport } from 'quorate'
+import type { AsyncStorage, Entry, RawNode, Ready, Snapshot, Transport } from 'quorate-raft'
 
 export interface Application {
   restore(snapshot: Snapshot): void

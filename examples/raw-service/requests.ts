@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import type { LogIndex } from 'quorate'
+import type { LogIndex } from 'quorate-raft'
 
 const maxPending = 1024
 const timeoutMs = 3000

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import { bootstrapBatch, type NodeId, type RawNode } from 'quorate'
-import { WalStorage } from 'quorate/wal'
+import { bootstrapBatch, type NodeId, type RawNode } from 'quorate-raft'
+import { WalStorage } from 'quorate-raft/wal'
 import { decode, encode, Machine } from './machine.ts'
 
 const cluster = 'raw-service'

@@ -1,7 +1,7 @@
 /** The demo command, independent of `process` so that tests can call it directly. */
 
 import { Argument, Command, CommanderError, Option } from 'commander'
-import { RaftError } from 'quorate'
+import { RaftError } from 'quorate-raft'
 import { integerArg, seedArg } from '../arguments.ts'
 import { ExpectationError } from './expect.ts'
 import { formatTable } from './format.ts'

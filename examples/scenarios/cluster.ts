@@ -1,7 +1,7 @@
 /** An in-memory cluster: nodes, a network and a shared logical clock. */
 
-import { MemStorage, type NodeId, type Random, type RaftOptions, seededRandom } from 'quorate'
-import { invariants } from 'quorate/testing'
+import { MemStorage, type NodeId, type Random, type RaftOptions, seededRandom } from 'quorate-raft'
+import { invariants } from 'quorate-raft/testing'
 import { Elections } from './elections.ts'
 import { EventFeed, type Events } from './events.ts'
 import { ExpectationError } from './expect.ts'

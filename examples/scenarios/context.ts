@@ -1,6 +1,6 @@
 /** Steps shared by the scenarios: narration, checks, elections and writes. */
 
-import type { LogIndex, NodeId, Term } from 'quorate'
+import type { LogIndex, NodeId, Term } from 'quorate-raft'
 import type { Cluster } from './cluster.ts'
 import { type Command, formatCommand } from './command.ts'
 import { ExpectationError, waitUntil } from './expect.ts'

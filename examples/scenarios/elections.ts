@@ -1,6 +1,6 @@
 /** Records the candidates, votes and winner of each term from trace events. */
 
-import type { ElectionReason, NodeId, Term, TraceEvent } from 'quorate'
+import type { ElectionReason, NodeId, Term, TraceEvent } from 'quorate-raft'
 
 export interface Election {
   readonly term: Term

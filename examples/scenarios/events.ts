@@ -1,7 +1,7 @@
 /** Cluster events as plain data. `--json` prints these objects, one per line. */
 
 import { EventEmitter } from 'eventemitter3'
-import type { ElectionReason, LogIndex, NodeId, PeerMessage, RoleName, Term, TraceEvent } from 'quorate'
+import type { ElectionReason, LogIndex, NodeId, PeerMessage, RoleName, Term, TraceEvent } from 'quorate-raft'
 import type { LossReason } from './network.ts'
 
 /** Fields common to all events. `term` is the node's term at that tick. */

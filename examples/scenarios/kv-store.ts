@@ -1,6 +1,6 @@
 /** The replicated state machine: a string map and a list of texts, with no knowledge of Raft (§2). */
 
-import type { StateMachine } from 'quorate/cluster'
+import type { StateMachine } from 'quorate-raft/cluster'
 import { type Command, CommandError, decodeCommand } from './command.ts'
 
 /** The stored value or text (`null` after a delete), or the reason the command was rejected. */

@@ -1,6 +1,6 @@
 /** Converts network activity to cluster events. */
 
-import type { Entry, HeartbeatContext, NodeId, PeerMessage } from 'quorate'
+import type { Entry, HeartbeatContext, NodeId, PeerMessage } from 'quorate-raft'
 import type { EventFeed, EventBase } from './events.ts'
 import type { NetworkObserver } from './network.ts'
 

@@ -3,7 +3,7 @@
  * in the same tick arrive in the order they were sent.
  */
 
-import type { NodeId, PeerMessage } from 'quorate'
+import type { NodeId, PeerMessage } from 'quorate-raft'
 
 export type LossReason = 'dropped' | 'muted' | 'partitioned' | 'stopped'
 

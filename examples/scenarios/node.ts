@@ -14,7 +14,7 @@ import {
   RawNode,
   type Status,
   type TransferResult,
-} from 'quorate'
+} from 'quorate-raft'
 import { type Command, encodeCommand } from './command.ts'
 import { KvStore } from './kv-store.ts'
 import { type Read, PendingReads } from './reads.ts'

@@ -1,6 +1,6 @@
 /** Tracks linearizable reads until the leader confirms them and the store catches up (thesis §6.4). */
 
-import type { DropReason, LogIndex, NodeId, ReadIndexResult, ReadState } from 'quorate'
+import type { DropReason, LogIndex, NodeId, ReadIndexResult, ReadState } from 'quorate-raft'
 import type { KvStore } from './kv-store.ts'
 
 /**

@@ -4,9 +4,9 @@
 
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { MemNetwork, MemStorage, MemTransport } from 'quorate'
-import { bytesCodec, RaftNode } from 'quorate/cluster'
-import { WalStorage } from 'quorate/wal'
+import { MemNetwork, MemStorage, MemTransport } from 'quorate-raft'
+import { bytesCodec, RaftNode } from 'quorate-raft/cluster'
+import { WalStorage } from 'quorate-raft/wal'
 import { type Command, encodeCommand, formatCommand } from './command.ts'
 import { ExpectationError } from './expect.ts'
 import { type ApplyResult, KvStore } from './kv-store.ts'

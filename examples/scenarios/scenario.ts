@@ -1,6 +1,6 @@
 /** The scenario interface and runner. */
 
-import { RaftError } from 'quorate'
+import { RaftError } from 'quorate-raft'
 import { Cluster, type ClusterOptions } from './cluster.ts'
 import { ScenarioContext } from './context.ts'
 import type { Events } from './events.ts'

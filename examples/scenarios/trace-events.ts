@@ -1,6 +1,6 @@
 /** Converts the core's trace events to cluster events. */
 
-import type { Entry, Trace, TraceEvent } from 'quorate'
+import type { Entry, Trace, TraceEvent } from 'quorate-raft'
 import { CommandError, formatCommand, decodeCommand } from './command.ts'
 import type { ClusterEvent, EventFeed } from './events.ts'
 

@@ -14,6 +14,6 @@ RUN npx esbuild member=member.mjs web=web.mjs quorate=src/cli/main.ts \
 FROM node:24-slim
 WORKDIR /app
 COPY --from=build /build/out /build/package.json ./
-RUN ln -s /app/quorate.mjs /usr/local/bin/quorate
+RUN ln -s /app/quorate.mjs /usr/local/bin/quorate-raft
 ENV QUORATE_CLUSTER=shop QUORATE_ENDPOINTS=127.0.0.1:7100
 USER node

@@ -83,7 +83,7 @@ spec:
             - { name: DATA, value: /data }
             - name: CLUSTER_SECRET
               valueFrom: { secretKeyRef: { name: shop, key: secret } }
-            # For the `quorate` command.
+            # For the `quorate-raft` command.
             - { name: QUORATE_SECRET, value: $(CLUSTER_SECRET) }
           # A rolling update waits for each pod to catch up.
           readinessProbe:

@@ -1,5 +1,5 @@
 import { createServer } from 'node:http'
-import { openNode } from 'quorate/node'
+import { openNode } from 'quorate-raft/node'
 import { members, settings } from './settings.mjs'
 
 const { NAME, DATA, PORT } = process.env

@@ -1,4 +1,4 @@
-import { map } from 'quorate/machines'
+import { map } from 'quorate-raft/machines'
 
 export const members = JSON.parse(process.env.MEMBERS)
 export const settings = {

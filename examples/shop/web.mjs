@@ -1,5 +1,5 @@
 import { createServer } from 'node:http'
-import { connect } from 'quorate/client'
+import { connect } from 'quorate-raft/client'
 import { members, settings } from './settings.mjs'
 
 const client = await connect({ ...settings, endpoints: Object.values(members) })

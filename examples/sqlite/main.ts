@@ -1,9 +1,9 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import Fastify, { LogController } from 'fastify'
-import { OptionsError, UsageError } from 'quorate'
-import { CommandRejectedError, OutcomeUnknownError, RefusedError } from 'quorate/cluster'
-import { openNode } from 'quorate/node'
+import { OptionsError, UsageError } from 'quorate-raft'
+import { CommandRejectedError, OutcomeUnknownError, RefusedError } from 'quorate-raft/cluster'
+import { openNode } from 'quorate-raft/node'
 import { bank } from './bank.ts'
 import { SqliteStateMachine } from './sqlite-state-machine.ts'
 

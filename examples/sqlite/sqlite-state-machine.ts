@@ -8,7 +8,7 @@ import {
   CommandRejectedError,
   type DurableStateMachine,
   type SnapshotView,
-} from 'quorate/cluster'
+} from 'quorate-raft/cluster'
 
 /** All the SQL of an application. It must be deterministic, and the same on every node. */
 export interface Application {

@@ -1,4 +1,4 @@
-import { startTestCluster } from 'quorate/testing'
+import { startTestCluster } from 'quorate-raft/testing'
 import { expect, onTestFinished, test } from 'vitest'
 import { queue } from './queue.ts'
 

@@ -4,8 +4,8 @@
  * idempotent.
  */
 
-import { CommandRejectedError } from 'quorate/cluster'
-import { defineMachine, type Table, table } from 'quorate/machines'
+import { CommandRejectedError } from 'quorate-raft/cluster'
+import { defineMachine, type Table, table } from 'quorate-raft/machines'
 
 const leaseMs = 30_000
 const firstBackoffMs = 1000

@@ -190,7 +190,9 @@ export const clusterCommands: Commands = {
       const sentences = [`The number of voters is set to ${count}. The voters are now: ${voters.join(', ')}.`]
       if (voters.length < count) sentences.push('The leader promotes learners once enough are stable.')
       if (voters.length > count)
-        sentences.push('The leader has not demoted the rest yet, so do not stop any. See `quorate status`.')
+        sentences.push(
+          'The leader has not demoted the rest yet, so do not stop any. See `quorate-raft status`.',
+        )
       return {
         json: { voterCount: count, voters },
         lines: wrap(sentences.join(' ')),

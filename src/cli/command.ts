@@ -1,4 +1,4 @@
-/** The options of the `quorate` command, and the shape of a subcommand. */
+/** The options of the `quorate-raft` command, and the shape of a subcommand. */
 
 import type { Terminal } from './terminal.ts'
 

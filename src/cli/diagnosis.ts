@@ -120,7 +120,7 @@ export function diagnose({ views }: Survey, unconfirmed: readonly string[]): Dia
   const findings = [
     ...Array.from(withoutDirectory, (name) => ({
       problem: `The directory of ${name} was deleted or moved, so its backups fail and a restart loses its data.`,
-      nextStep: `If it was moved, move it back. Otherwise run \`quorate backup FILE\`, and then restart ${name} ${startEmpty}. If that backup fails, stop all writes and export the data through the application first.`,
+      nextStep: `If it was moved, move it back. Otherwise run \`quorate-raft backup FILE\`, and then restart ${name} ${startEmpty}. If that backup fails, stop all writes and export the data through the application first.`,
     })),
     ...copies.map((copy) => ofCopy(copy, members)),
     ...unconfirmed.map((name) => ({
@@ -208,7 +208,7 @@ function ofRolledBackLeader({ leader }: Reached, views: readonly Reached[]): Fin
   return [
     {
       problem: `The data of ${rolledBack.join(', ')} was rolled back, and ${leader} leads without ${names}. Each side may have writes that the other lacks.`,
-      nextStep: `Save both sides with \`quorate backup FILE --local --endpoints ADDRESS\`. To keep the data of ${name}, stop all members, and run \`quorate recover DIRECTORY\` there. To keep the data of ${leader}, start ${names} ${startEmpty}.`,
+      nextStep: `Save both sides with \`quorate-raft backup FILE --local --endpoints ADDRESS\`. To keep the data of ${name}, stop all members, and run \`quorate-raft recover DIRECTORY\` there. To keep the data of ${leader}, start ${names} ${startEmpty}.`,
     },
   ]
 }
@@ -226,7 +226,7 @@ function ofRollback(views: readonly Reached[], members: readonly MemberStatus[])
   const shutOut = voters.filter(({ health }) => health === 'shut-out').map(({ name }) => name)
   if (shutOut.length === 0 || voters.length - shutOut.length >= majoritySize(voters.length)) return []
   const { name } = newestOf(views)
-  const recovery = `all members, and run \`quorate recover DIRECTORY\` on ${name}`
+  const recovery = `all members, and run \`quorate-raft recover DIRECTORY\` on ${name}`
   const absent = members
     .map((member) => member.name)
     .filter((one) => !views.some((view) => view.name === one))
@@ -247,7 +247,7 @@ function ofVoterCount({ members, voterCount, mostVoters }: Reached): Finding[] {
   return [
     {
       problem: `The cluster has only ${length} of its ${voterCount} voters.`,
-      nextStep: `Start more members. If that number is intended, run \`quorate voters ${length}\`.`,
+      nextStep: `Start more members. If that number is intended, run \`quorate-raft voters ${length}\`.`,
     },
   ]
 }
@@ -278,7 +278,7 @@ function withoutLeader(best: Reached, members: readonly MemberStatus[]): Finding
   const down = voters.filter(({ isAlive }) => !isAlive).map(({ name }) => name)
   if (voters.length - down.length < majoritySize(voters.length)) {
     const recovery =
-      'first save each survivor with `quorate backup FILE --local --endpoints ADDRESS`, because a stop may discard its disk. Then stop the survivors, compare them with `quorate inspect DIRECTORY`, and run `quorate recover DIRECTORY` on the one with the latest log. If no disk is left, run `quorate restore FILE DIRECTORY --name NAME` instead'
+      'first save each survivor with `quorate-raft backup FILE --local --endpoints ADDRESS`, because a stop may discard its disk. Then stop the survivors, compare them with `quorate-raft inspect DIRECTORY`, and run `quorate-raft recover DIRECTORY` on the one with the latest log. If no disk is left, run `quorate-raft restore FILE DIRECTORY --name NAME` instead'
     return [
       {
         problem: `The quorum is lost: ${down.length} of ${plural(voters.length, 'voter')} are missing (${down.join(', ')}).`,
@@ -319,7 +319,7 @@ function ofMember(
     return [
       {
         problem: `${name} has been down for ${formatDuration(silenceMs)}.${isLast ? ' One more failure stops the cluster.' : ''}`,
-        nextStep: `Start it again. If its disk is lost, start it under the same name ${startEmpty}, and remove nothing. If it is gone for good, ${replace} \`quorate member remove ${name}\`.`,
+        nextStep: `Start it again. If its disk is lost, start it under the same name ${startEmpty}, and remove nothing. If it is gone for good, ${replace} \`quorate-raft member remove ${name}\`.`,
       },
     ]
   }
@@ -388,7 +388,7 @@ function ofMachine({ name, failingTimers, migration }: MachineStatus): Finding[]
 
 function ofJobs({ failingJobs }: Reached): Finding[] {
   const findings = failingJobs.map(({ name, problem, error }) => {
-    const command = (verb: string): string => `\`quorate job ${verb} ${name}\``
+    const command = (verb: string): string => `\`quorate-raft job ${verb} ${name}\``
     const ifDeleted = `If no member schedules the job any more, run ${command('remove')}.`
     return problem === 'failed'
       ? {
@@ -400,7 +400,7 @@ function ofJobs({ failingJobs }: Reached): Finding[] {
           nextStep: `${command('show')} shows whether a run is still in progress. ${ifDeleted}`,
         }
   })
-  const rest = { problem: 'More jobs have failed or are overdue.', nextStep: 'Run `quorate job list`.' }
+  const rest = { problem: 'More jobs have failed or are overdue.', nextStep: 'Run `quorate-raft job list`.' }
   return findings.length > maxJobFindings ? [...findings.slice(0, maxJobFindings), rest] : findings
 }
 
@@ -412,7 +412,8 @@ function ofVersions(view: Reached): Finding[] {
     return [
       {
         problem: `All members run version ${version}, but that upgrade is not in effect.`,
-        nextStep: 'If `holdVersion` is set, run `quorate activate` once you no longer need to roll back.',
+        nextStep:
+          'If `holdVersion` is set, run `quorate-raft activate` once you no longer need to roll back.',
       },
     ]
   // The operator may be rolling back, and must not be told to deploy the faulty release again.
@@ -423,7 +424,7 @@ function ofVersions(view: Reached): Finding[] {
   return [
     {
       problem: `The upgrade to version ${version} cannot be activated until these members run it: ${blockedBy.join(', ')}.`,
-      nextStep: `${restart} If one is gone for good, run \`quorate member remove NAME\`.`,
+      nextStep: `${restart} If one is gone for good, run \`quorate-raft member remove NAME\`.`,
     },
   ]
 }

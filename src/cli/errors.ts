@@ -21,7 +21,7 @@ export function usageError(message: string): CommandError {
   return new CommandError('ERR_INVALID_ARGUMENT', message, exitCodes.cannotRun)
 }
 
-const checkStatus = 'Run `quorate status`'
+const checkStatus = 'Run `quorate-raft status`'
 
 /**
  * The advice for an operator, by `reason` or else by `code`. The library's own advice names methods and
@@ -31,7 +31,7 @@ const advice: Readonly<Record<string, string>> = {
   starting: 'Retry in a moment, or pass another member in --endpoints',
   timeout: checkStatus,
   'quorum-at-risk': 'Nothing has changed. Restore the unreachable voters first',
-  'too-many-voters': 'To have more voters, run `quorate voters COUNT`',
+  'too-many-voters': 'To have more voters, run `quorate-raft voters COUNT`',
   'transferee-not-ready': `${checkStatus}, and retry when a voter is ready`,
   'version-blocked': 'Upgrade, start or remove those members',
   ERR_OUTCOME_UNKNOWN: `The change may still take effect. ${checkStatus}; the command is safe to repeat`,

@@ -19,12 +19,12 @@ function sectionLines(title: string, commands: Commands): string[] {
 }
 
 export function usageOf(name: string, { args, requiredOptions = [] }: Command): string {
-  return ['quorate', name, ...args, ...requiredOptions.map(flag)].join(' ')
+  return ['quorate-raft', name, ...args, ...requiredOptions.map(flag)].join(' ')
 }
 
 export function generalHelp(sections: Readonly<Record<string, Commands>>): string[] {
   return [
-    'Usage: quorate COMMAND [OPTIONS]',
+    'Usage: quorate-raft COMMAND [OPTIONS]',
     '',
     'Shows and operates the cluster of any service that embeds quorate.',
     ...Object.entries(sections).flatMap(([title, commands]) => sectionLines(title, commands)),
@@ -40,7 +40,7 @@ export function generalHelp(sections: Readonly<Record<string, Commands>>): strin
       'The exit code is 0 for success, 1 if the command failed or found a problem, and 2 if it could not run.',
     ),
     '',
-    'Run `quorate COMMAND --help` for an example, and `quorate --version`.',
+    'Run `quorate-raft COMMAND --help` for an example, and `quorate-raft --version`.',
   ]
 }
 
@@ -54,6 +54,6 @@ export function commandHelp(name: string, command: Command): string[] {
     ...optionLines([...command.options, 'json']),
     '',
     style('bold', 'Example'),
-    `  quorate ${command.example}`,
+    `  quorate-raft ${command.example}`,
   ]
 }

@@ -68,7 +68,10 @@ export const lockCommands: Commands = {
       const lock = `the lock ${printable(name)}`
       if (holders.length === 0) {
         const condition = values.token === undefined ? '' : ` with the token ${values.token}`
-        throw new CommandError('ERR_REFUSED', `Nobody holds ${lock}${condition}. See \`quorate lock list\``)
+        throw new CommandError(
+          'ERR_REFUSED',
+          `Nobody holds ${lock}${condition}. See \`quorate-raft lock list\``,
+        )
       }
 
       const members = [...new Set(holders.map(({ member }) => printable(member)))].join(', ')

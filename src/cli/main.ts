@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The `quorate` executable. */
+/** The `quorate-raft` executable. */
 
 import { run } from './run.ts'
 

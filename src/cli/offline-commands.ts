@@ -90,7 +90,7 @@ export const offlineCommands: Commands = {
       if (identity === null || !isIntact)
         throw new CommandError(
           'ERR_WAL_CORRUPT',
-          `The data in ${path} is damaged. See \`quorate inspect ${path}\``,
+          `The data in ${path} is damaged. See \`quorate-raft inspect ${path}\``,
         )
       const name = identity.node
       const directory =

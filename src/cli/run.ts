@@ -1,4 +1,4 @@
-/** Parses the arguments of the `quorate` command, runs a subcommand, and prints its outcome. */
+/** Parses the arguments of the `quorate-raft` command, runs a subcommand, and prints its outcome. */
 
 import { parseArgs } from 'node:util'
 import { packageVersion } from '../common/package-version.ts'
@@ -38,7 +38,7 @@ export async function run(argv: readonly string[], io: Io, signal: AbortSignal):
       ? new CommandError('ABORT_ERR', 'Interrupted', exitCodes.interrupted)
       : toCommandError(thrown)
     if (argv.includes('--json')) terminal.print([JSON.stringify({ error: { code, message } })])
-    io.stderr.write(`quorate: ${message.replaceAll(/\s*\n\s*/g, ' ')}\n`)
+    io.stderr.write(`quorate-raft: ${message.replaceAll(/\s*\n\s*/g, ' ')}\n`)
     return exitCode
   }
 }
@@ -61,7 +61,7 @@ async function dispatch(argv: readonly string[], terminal: Terminal): Promise<nu
     const related = Object.keys(commands).filter((key) => key.startsWith(`${words[0]} `))
     const advice =
       equivalents[findIn(equivalents) ?? ''] ??
-      (related.length > 0 ? `Use ${related.join(', ')}` : 'See `quorate --help`')
+      (related.length > 0 ? `Use ${related.join(', ')}` : 'See `quorate-raft --help`')
     if (words.length > 0 && !(wantsHelp && related.length > 0))
       throw usageError(`There is no command "${words.slice(0, 2).join(' ')}". ${advice}`)
     terminal.print(generalHelp(sections))
@@ -76,7 +76,7 @@ async function dispatch(argv: readonly string[], terminal: Terminal): Promise<nu
   // Scripts may pass --yes to every command.
   const foreign = Object.keys(given).find((option) => !['json', 'yes', ...command.options].includes(option))
   if (foreign !== undefined)
-    throw usageError(`${name} has no option --${foreign}. See \`quorate ${name} --help\``)
+    throw usageError(`${name} has no option --${foreign}. See \`quorate-raft ${name} --help\``)
   const isComplete =
     args.length >= command.args.filter((arg) => !arg.startsWith('[')).length &&
     (command.requiredOptions ?? []).every((option) => given[option] !== undefined)
@@ -110,6 +110,6 @@ function parse(argv: readonly string[]): {
       },
     })
   } catch (error) {
-    throw usageError(`${(error as Error).message.split(/\.\s/)[0]}. See \`quorate --help\``)
+    throw usageError(`${(error as Error).message.split(/\.\s/)[0]}. See \`quorate-raft --help\``)
   }
 }

@@ -1,4 +1,4 @@
-/** Formats the output of `quorate status`, in 80 columns. */
+/** Formats the output of `quorate-raft status`, in 80 columns. */
 
 import type { MemberStatus } from '../node/operations/cluster-status.ts'
 import { isDown, type Reached, type Survey } from './client.ts'
@@ -99,7 +99,7 @@ function describePackages(view: Reached, members: readonly MemberStatus[]): stri
 
   const { formatLevel } = nextActivationOf(view)
   if (formatLevel > view.formatLevel && view.blockedBy.length === 0) {
-    const advice = 'Run `quorate activate` once you no longer need to roll back the package.'
+    const advice = 'Run `quorate-raft activate` once you no longer need to roll back the package.'
     lines.push('', ...wrap(`All members support format level ${formatLevel}. ${advice}`))
   }
   return lines

@@ -1,7 +1,7 @@
 import { type ClusterVersion, nextActivation } from '../node/api/cluster-version.ts'
 import type { ClusterStatus } from '../node/operations/cluster-status.ts'
 
-/** Returns what `quorate activate` would put into effect. */
+/** Returns what `quorate-raft activate` would put into effect. */
 export function nextActivationOf(
   status: Pick<ClusterStatus, 'version' | 'formatLevel' | 'members'>,
 ): ClusterVersion {

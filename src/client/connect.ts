@@ -87,8 +87,8 @@ const optionNames = [
  *
  * @example
  * ```ts
- * import { map } from 'quorate/machines'
- * import { connect } from 'quorate/client'
+ * import { map } from 'quorate-raft/machines'
+ * import { connect } from 'quorate-raft/client'
  *
  * const client = await connect({
  *   endpoints: ['10.0.0.1:7100', '10.0.0.2:7100', '10.0.0.3:7100'],

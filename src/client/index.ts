@@ -6,8 +6,8 @@
  *
  * @example
  * ```ts
- * import { connect, OutcomeUnknownError } from 'quorate/client'
- * import { map } from 'quorate/machines'
+ * import { connect, OutcomeUnknownError } from 'quorate-raft/client'
+ * import { map } from 'quorate-raft/machines'
  *
  * const client = await connect({
  *   endpoints: ['127.0.0.1:7100'],
@@ -24,7 +24,7 @@
  * ```
  *
  * @experimental
- * @module quorate/client
+ * @module quorate-raft/client
  */
 
 export { connect, type ConnectOptions } from './connect.ts'

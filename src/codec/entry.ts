@@ -87,7 +87,7 @@ export function readEntry(reader: ByteReader): Entry {
  * @throws CodecError if the entry is invalid
  * @example
  * ```ts
- * import { encodeEntry } from 'quorate/codec'
+ * import { encodeEntry } from 'quorate-raft/codec'
  *
  * const bytes = encodeEntry({ type: 'EntryNormal', index: 2, term: 1, data: Uint8Array.of(7) })
  * ```
@@ -101,7 +101,7 @@ export function encodeEntry(entry: Entry): Uint8Array {
  * @throws CodecError if the input is malformed
  * @example
  * ```ts
- * import { decodeEntry, encodeEntry } from 'quorate/codec'
+ * import { decodeEntry, encodeEntry } from 'quorate-raft/codec'
  *
  * const bytes = encodeEntry({ type: 'EntryNormal', index: 2, term: 1, data: Uint8Array.of(7) })
  * const entry = decodeEntry(bytes)
@@ -189,7 +189,7 @@ function readConfChangeV2(reader: ByteReader): ConfChangeV2 {
  * @throws CodecError if the change is invalid
  * @example
  * ```ts
- * import { encodeConfChange } from 'quorate/codec'
+ * import { encodeConfChange } from 'quorate-raft/codec'
  *
  * const bytes = encodeConfChange({ version: 1, type: 'AddNode', nodeId: 4, context: null })
  * ```
@@ -204,7 +204,7 @@ export function encodeConfChange(change: ConfChange): Uint8Array {
  * @throws CodecError if the input is malformed
  * @example
  * ```ts
- * import { decodeConfChange, encodeConfChange } from 'quorate/codec'
+ * import { decodeConfChange, encodeConfChange } from 'quorate-raft/codec'
  *
  * const bytes = encodeConfChange({ version: 1, type: 'AddNode', nodeId: 4, context: null })
  * const confChange = decodeConfChange(bytes)
@@ -219,7 +219,7 @@ export function decodeConfChange(bytes: Uint8Array): ConfChangeV1 {
  * @throws CodecError if the input is malformed
  * @example
  * ```ts
- * import { decodeConfChangeV2, encodeConfChange } from 'quorate/codec'
+ * import { decodeConfChangeV2, encodeConfChange } from 'quorate-raft/codec'
  *
  * const changes = [{ type: 'AddNode', nodeId: 4 }] as const
  * const bytes = encodeConfChange({ version: 2, transition: 'auto', changes, context: null })

@@ -4,13 +4,13 @@
  *
  * @example
  * ```ts
- * import { decodeMessage, encodeMessage } from 'quorate/codec'
+ * import { decodeMessage, encodeMessage } from 'quorate-raft/codec'
  *
  * const bytes = encodeMessage({ type: 'MsgTimeoutNow', from: 1, to: 2, term: 3 })
  * const message = decodeMessage(bytes)
  * ```
  *
- * @module quorate/codec
+ * @module quorate-raft/codec
  */
 
 export { CodecError } from './codec-error.ts'

@@ -36,7 +36,7 @@ const maxPooledSize = 8 * 1024
  *
  * @example
  * ```ts
- * import { MessageCodec } from 'quorate/codec'
+ * import { MessageCodec } from 'quorate-raft/codec'
  *
  * const codec = new MessageCodec({ cluster: 'orders' })
  * const decoded = codec.decode(codec.encode({ type: 'MsgTimeoutNow', from: 1, to: 2, term: 3 }))
@@ -129,7 +129,7 @@ const defaultCodec = new MessageCodec()
  * @throws CodecError if it is not a valid peer message
  * @example
  * ```ts
- * import { encodeMessage } from 'quorate/codec'
+ * import { encodeMessage } from 'quorate-raft/codec'
  *
  * const bytes = encodeMessage({ type: 'MsgTimeoutNow', from: 1, to: 2, term: 3 })
  * ```
@@ -143,7 +143,7 @@ export function encodeMessage(message: TransportMessage): Uint8Array {
  * @throws CodecError if the input is malformed
  * @example
  * ```ts
- * import { decodeMessage, encodeMessage } from 'quorate/codec'
+ * import { decodeMessage, encodeMessage } from 'quorate-raft/codec'
  *
  * const bytes = encodeMessage({ type: 'MsgTimeoutNow', from: 1, to: 2, term: 3 })
  * const message = decodeMessage(bytes)

@@ -42,7 +42,7 @@ function putHardState(bytes: Uint8Array, start: number, state: HardState): numbe
  * @throws CodecError if the state is invalid
  * @example
  * ```ts
- * import { encodeHardState } from 'quorate/codec'
+ * import { encodeHardState } from 'quorate-raft/codec'
  *
  * const bytes = encodeHardState({ term: 3, vote: 1, commit: 12 })
  * ```
@@ -56,7 +56,7 @@ export function encodeHardState(state: HardState): Uint8Array {
  * @throws CodecError if the input is malformed
  * @example
  * ```ts
- * import { decodeHardState, encodeHardState } from 'quorate/codec'
+ * import { decodeHardState, encodeHardState } from 'quorate-raft/codec'
  *
  * const bytes = encodeHardState({ term: 3, vote: 1, commit: 12 })
  * const hardState = decodeHardState(bytes)
@@ -126,8 +126,8 @@ function readConfState(reader: ByteReader, state: MutableConfState): void {
  * @throws CodecError if the state is invalid
  * @example
  * ```ts
- * import { bootstrapBatch } from 'quorate'
- * import { encodeConfState } from 'quorate/codec'
+ * import { bootstrapBatch } from 'quorate-raft'
+ * import { encodeConfState } from 'quorate-raft/codec'
  *
  * const { snapshot: initial } = bootstrapBatch({ voters: [1, 2, 3] })
  * const bytes = encodeConfState(initial.confState)
@@ -142,8 +142,8 @@ export function encodeConfState(state: ConfState): Uint8Array {
  * @throws CodecError if the input is malformed
  * @example
  * ```ts
- * import { bootstrapBatch } from 'quorate'
- * import { decodeConfState, encodeConfState } from 'quorate/codec'
+ * import { bootstrapBatch } from 'quorate-raft'
+ * import { decodeConfState, encodeConfState } from 'quorate-raft/codec'
  *
  * const { snapshot: initial } = bootstrapBatch({ voters: [1, 2, 3] })
  * const bytes = encodeConfState(initial.confState)
@@ -221,8 +221,8 @@ export function readSnapshot(reader: ByteReader, snapshot: MutableSnapshot): voi
  * @throws CodecError if the snapshot is invalid
  * @example
  * ```ts
- * import { bootstrapBatch } from 'quorate'
- * import { encodeSnapshot } from 'quorate/codec'
+ * import { bootstrapBatch } from 'quorate-raft'
+ * import { encodeSnapshot } from 'quorate-raft/codec'
  *
  * const { snapshot: initial } = bootstrapBatch({ voters: [1, 2, 3] })
  * const bytes = encodeSnapshot(initial)
@@ -237,8 +237,8 @@ export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
  * @throws CodecError if the input is malformed
  * @example
  * ```ts
- * import { bootstrapBatch } from 'quorate'
- * import { decodeSnapshot, encodeSnapshot } from 'quorate/codec'
+ * import { bootstrapBatch } from 'quorate-raft'
+ * import { decodeSnapshot, encodeSnapshot } from 'quorate-raft/codec'
  *
  * const { snapshot: initial } = bootstrapBatch({ voters: [1, 2, 3] })
  * const bytes = encodeSnapshot(initial)

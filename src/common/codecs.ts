@@ -58,7 +58,7 @@ export const pooledBytesCodec: Codec<Uint8Array> = {
  *
  * @example
  * ```ts
- * import { jsonCodec } from 'quorate/cluster'
+ * import { jsonCodec } from 'quorate-raft/cluster'
  *
  * const codec = jsonCodec<Map<string, bigint>>()
  * const copy = codec.decode(codec.encode(new Map([['total', 1n]])))

@@ -253,7 +253,7 @@ function saysNotApplied(error: unknown): boolean {
  *
  * @example
  * ```ts
- * import { CommandRejectedError } from 'quorate/cluster'
+ * import { CommandRejectedError } from 'quorate-raft/cluster'
  *
  * function withdraw(balance: number, amount: number): number {
  *   if (amount > balance)

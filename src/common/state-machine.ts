@@ -70,7 +70,7 @@ export interface SnapshotView {
  *
  * @example
  * ```ts
- * import type { StateMachine } from 'quorate/cluster'
+ * import type { StateMachine } from 'quorate-raft/cluster'
  *
  * class Counter implements StateMachine<number, number, void, number> {
  *   value = 0
@@ -182,7 +182,7 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
  * @example
  * ```ts
  * import Database from 'better-sqlite3'
- * import type { DurableStateMachine, StateMachine } from 'quorate/cluster'
+ * import type { DurableStateMachine, StateMachine } from 'quorate-raft/cluster'
  *
  * const db = new Database('data/app.db')
  * db.exec('CREATE TABLE IF NOT EXISTS raft (key TEXT PRIMARY KEY, value BLOB)')

@@ -131,7 +131,7 @@ export interface RaftOptions {
   readonly trace?: Trace | undefined
   /**
    * Checks the node's invariants after every call, which slows it down. Pass `invariants` from
-   * `quorate/testing`.
+   * `quorate-raft/testing`.
    * @defaultValue no checks
    */
   readonly invariants?: InvariantCheck | undefined

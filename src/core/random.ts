@@ -14,7 +14,7 @@ export type Random = () => number
  * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `seed` is not a safe integer
  * @example
  * ```ts
- * import { MemStorage, RawNode, seededRandom } from 'quorate'
+ * import { MemStorage, RawNode, seededRandom } from 'quorate-raft'
  *
  * const raw = new RawNode({ id: 1, storage: new MemStorage(), random: seededRandom(42) })
  * ```

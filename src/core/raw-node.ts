@@ -115,7 +115,7 @@ export type TransferResult =
  *
  * @example
  * ```ts
- * import { MemStorage, RawNode } from 'quorate'
+ * import { MemStorage, RawNode } from 'quorate-raft'
  *
  * const nodes = [1, 2, 3].map((id) => {
  *   const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })

@@ -359,7 +359,7 @@ export function frozenConfChange(change: ConfChange): ConfChange {
  * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `entry` is malformed
  * @example
  * ```ts
- * import { entrySize } from 'quorate'
+ * import { entrySize } from 'quorate-raft'
  *
  * const size = entrySize({ type: 'EntryNormal', index: 2, term: 1, data: Uint8Array.of(7) })
  * ```

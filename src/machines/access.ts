@@ -1,5 +1,5 @@
 /**
- * Gives the `quorate` command and clients access to the machines of a member, by their names and without
+ * Gives the `quorate-raft` command and clients access to the machines of a member, by their names and without
  * their types.
  */
 

@@ -1,4 +1,4 @@
-/** The errors that the users of a node catch, for `quorate/cluster` and `quorate/node`. */
+/** The errors that the users of a node catch, for `quorate-raft/cluster` and `quorate-raft/node`. */
 
 export {
   InvariantError,

@@ -1,12 +1,12 @@
 /**
  * {@link RaftNode} runs a cluster member on any storage and transport, in Node.js and browsers. It drives a
  * `RawNode`, and replicates a {@link StateMachine}. For a member on the included log and TCP, use `openNode`
- * from `quorate/node`.
+ * from `quorate-raft/node`.
  *
  * @example
  * ```ts
- * import { MemNetwork, MemStorage, MemTransport } from 'quorate'
- * import { RaftNode } from 'quorate/cluster'
+ * import { MemNetwork, MemStorage, MemTransport } from 'quorate-raft'
+ * import { RaftNode } from 'quorate-raft/cluster'
  *
  * let total = 0
  * const node = await RaftNode.start({
@@ -27,7 +27,7 @@
  * 5
  * ```
  *
- * @module quorate/cluster
+ * @module quorate-raft/cluster
  */
 
 export { type ChangeOptions, RaftNode } from './raft-node.ts'

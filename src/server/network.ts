@@ -64,9 +64,9 @@ export interface NetworkOptions {
    */
   readonly insecure?: boolean | undefined
   /**
-   * Whether the `quorate` command may operate the cluster through this member's port, with the same `secret`
-   * or a certificate from the same CA. With `'read-only'`, it can only show the cluster and its data, and
-   * take backups.
+   * Whether the `quorate-raft` command may operate the cluster through this member's port, with the same
+   * `secret` or a certificate from the same CA. With `'read-only'`, it can only show the cluster and its
+   * data, and take backups.
    * @defaultValue true
    */
   readonly admin?: boolean | 'read-only' | undefined
@@ -83,7 +83,7 @@ export interface NetworkOptions {
    *
    * A replacement defines the form of the addresses in `members` and `join`. It must authenticate peers and
    * reject other clusters itself. Its `stop` may be called before `start`, and more than once. With a
-   * replacement, `advertise` and `tls` must be omitted, and `listen` opens a port only for the `quorate`
+   * replacement, `advertise` and `tls` must be omitted, and `listen` opens a port only for the `quorate-raft`
    * command, to which `secret`, `insecure`, `admin` and `tcp` apply.
    */
   readonly transport?: ClusterTransport | ((tcp: ClusterTransport) => ClusterTransport) | undefined
@@ -108,7 +108,7 @@ export async function resolveAddresses(
   options: NetworkOptions,
   recordedPeers: readonly string[] | null,
 ): Promise<Pick<TcpOptions, 'listen' | 'advertise'>> {
-  // The port for the `quorate` command is not published.
+  // The port for the `quorate-raft` command is not published.
   if (isObject(options.transport)) return { listen: bare(parse('listen', options.listen, false)) }
   const { members = {}, join = [] } = options
   if (!isObject(members) || Array.isArray(members))

@@ -33,7 +33,7 @@ export interface StorageOptions {
  * @example
  * ```ts
  * import { createReadStream } from 'node:fs'
- * import { restoreBackup } from 'quorate/node'
+ * import { restoreBackup } from 'quorate-raft/node'
  *
  * await restoreBackup({ name: 'app-0', directory: './data', backup: createReadStream('app.backup') })
  * ```
@@ -68,7 +68,7 @@ export async function restoreBackup(
  *
  * @example
  * ```ts
- * import { recoverCluster } from 'quorate/node'
+ * import { recoverCluster } from 'quorate-raft/node'
  *
  * await recoverCluster({ name: 'app-0', directory: './data', acceptDataLoss: true })
  * ```
@@ -105,7 +105,7 @@ export async function recoverCluster(
  *
  * @example
  * ```ts
- * import { inspectLog } from 'quorate/node'
+ * import { inspectLog } from 'quorate-raft/node'
  *
  * const { lastTerm, lastIndex } = await inspectLog({ name: 'app-0', directory: './data' })
  * ```

@@ -163,7 +163,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
 
 interface Network {
   readonly transport: ClusterTransport
-  /** Serves the `quorate` command if `transport` replaces TCP. */
+  /** Serves the `quorate-raft` command if `transport` replaces TCP. */
   readonly adminPort?: TcpTransport
   /** Whether the transport listens on a free loopback port, because the options give it no address. */
   readonly usesDefaultAddress: boolean
@@ -181,7 +181,7 @@ async function createNetwork(
   const isReplaced = custom !== undefined && typeof custom !== 'function'
   if (isReplaced) {
     if (!isObject(custom)) throw new OptionsError('transport', 'a transport or a function', custom)
-    // A port for the `quorate` command would not learn which certificates the cluster has revoked.
+    // A port for the `quorate-raft` command would not learn which certificates the cluster has revoked.
     for (const option of listen === undefined ? tcpOptionNames : (['advertise', 'tls'] as const))
       if (options[option] !== undefined)
         throw new OptionsError(option, 'omitted with `transport`', redacted, 'It applies only to TCP')

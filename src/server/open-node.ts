@@ -30,7 +30,7 @@ export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = ne
  *
  * @example
  * ```ts
- * import { openNode } from 'quorate/node'
+ * import { openNode } from 'quorate-raft/node'
  *
  * let total = 0
  * const node = await openNode({

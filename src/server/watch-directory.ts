@@ -12,7 +12,7 @@ const intervalMs = 2000
 export function watchDirectory(node: StartedNode, path: string, isLost: () => boolean): void {
   if (node.lifecycle.hasStopped()) return
   const { clock, log } = node.config
-  const message = `the directory ${path} or its lock file was deleted or moved, so a restart may lose this node's data; run \`quorate status\` for advice`
+  const message = `the directory ${path} or its lock file was deleted or moved, so a restart may lose this node's data; run \`quorate-raft status\` for advice`
   const check = (): void => {
     const hasLostDirectory = isLost()
     node.reports.provide('hasLostDirectory', () => hasLostDirectory || undefined)

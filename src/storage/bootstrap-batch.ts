@@ -25,7 +25,7 @@ export interface InitialMembership {
  * twice
  * @example
  * ```ts
- * import { bootstrapBatch, RawNode, type Storage } from 'quorate'
+ * import { bootstrapBatch, RawNode, type Storage } from 'quorate-raft'
  *
  * declare const storage: Storage
  *

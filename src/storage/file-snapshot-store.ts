@@ -76,7 +76,7 @@ export function* listSnapshots(directory: string): FileSteps<string[]> {
  *
  * @example
  * ```ts
- * import { FileSnapshotStore } from 'quorate/wal'
+ * import { FileSnapshotStore } from 'quorate-raft/wal'
  *
  * const store = await FileSnapshotStore.open({ directory: 'data/snapshots' })
  * const ref = await store.save([Buffer.from('first chunk'), Buffer.from('second chunk')])

@@ -52,7 +52,7 @@ class MemLog implements LogBounds {
  *
  * @example
  * ```ts
- * import { MemStorage } from 'quorate'
+ * import { MemStorage } from 'quorate-raft'
  *
  * const initialMember = MemStorage.bootstrap({ voters: [1, 2, 3] })
  * const joiningMember = new MemStorage()

@@ -35,9 +35,9 @@ export interface WriteBatch {
  *
  * The payloads of entries and snapshots are shared with the node in both directions. A storage may keep them,
  * but must never modify, reuse or transfer them. Each may be a view of a larger `ArrayBuffer`, all of which a
- * structured clone would copy, so store them encoded by `quorate/codec`.
+ * structured clone would copy, so store them encoded by `quorate-raft/codec`.
  *
- * Use `storageSuite` from `quorate/testing` to test an implementation.
+ * Use `storageSuite` from `quorate-raft/testing` to test an implementation.
  */
 export interface Storage extends LogReader {
   /** Where `RaftNode` keeps snapshot data. If absent, the data is inline in `Snapshot.data`. */

@@ -6,15 +6,15 @@
  *
  * @example
  * ```ts
- * import { map } from 'quorate/machines'
- * import { startTestCluster } from 'quorate/testing'
+ * import { map } from 'quorate-raft/machines'
+ * import { startTestCluster } from 'quorate-raft/testing'
  *
  * const cluster = await startTestCluster({ size: 5, machines: { flags: map<boolean>() } })
  * await cluster.restartNode((await cluster.leader()).name)
  * await cluster.stop()
  * ```
  *
- * @module quorate/testing
+ * @module quorate-raft/testing
  */
 
 export {

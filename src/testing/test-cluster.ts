@@ -121,7 +121,7 @@ interface Release {
  *
  * @example
  * ```ts
- * import { startTestCluster } from 'quorate/testing'
+ * import { startTestCluster } from 'quorate-raft/testing'
  *
  * class Counter {
  *   value = 0

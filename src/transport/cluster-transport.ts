@@ -29,7 +29,7 @@ export interface ClusterTransportHandler extends TransportHandler {
  * `start`, `send`, `request` and `stop` are stable. The experimental members and the second call of `start`,
  * through which named nodes form a cluster, may change in a minor release.
  *
- * Use `transportSuite` from `quorate/testing` to test an implementation.
+ * Use `transportSuite` from `quorate-raft/testing` to test an implementation.
  */
 export interface ClusterTransport extends Transport {
   /**

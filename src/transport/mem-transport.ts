@@ -32,7 +32,7 @@ export interface MemTransportOptions {
  *
  * @example
  * ```ts
- * import { MemNetwork, MemTransport } from 'quorate'
+ * import { MemNetwork, MemTransport } from 'quorate-raft'
  *
  * const network = new MemNetwork()
  * const transport = new MemTransport(network) // one per node
@@ -154,7 +154,7 @@ export class MemNetwork {
  *
  * @example
  * ```ts
- * import { MemNetwork, MemTransport } from 'quorate'
+ * import { MemNetwork, MemTransport } from 'quorate-raft'
  *
  * const network = new MemNetwork()
  * const transports = ['a', 'b', 'c'].map((address) => new MemTransport(network, { address }))

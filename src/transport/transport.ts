@@ -40,8 +40,8 @@ export interface TransportHandler {
  *   instead of the message.
  * - `send` never calls the handler synchronously.
  *
- * This is all that a `RawNode` needs. A `RaftNode` needs a `ClusterTransport`, from `quorate/cluster`.
- * Use `transportSuite` from `quorate/testing` to test an implementation.
+ * This is all that a `RawNode` needs. A `RaftNode` needs a `ClusterTransport`, from `quorate-raft/cluster`.
+ * Use `transportSuite` from `quorate-raft/testing` to test an implementation.
  */
 export interface Transport {
   /** Starts sending and receiving messages as node `self`. */

@@ -1,12 +1,12 @@
-/** Who may use the `quorate` command, and what a member does with hostile requests. */
+/** Who may use the `quorate-raft` command, and what a member does with hostile requests. */
 
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import { join } from 'node:path'
-import { MemNetwork, MemTransport } from 'quorate'
-import type { TlsFiles } from 'quorate/node'
-import { TcpTransport } from 'quorate/tcp'
+import { MemNetwork, MemTransport } from 'quorate-raft'
+import type { TlsFiles } from 'quorate-raft/node'
+import { TcpTransport } from 'quorate-raft/tcp'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Client } from '../../src/cli/client.ts'
 import { Terminal } from '../../src/cli/terminal.ts'
@@ -88,7 +88,7 @@ test('beside another transport, the port serves only the command', async () => {
   await member.open({ transport: new MemTransport(new MemNetwork(), { address: 'a' }) })
   expect(await quorate('member', 'list', ...at(member))).toMatchObject({ code: 0 })
   const joiner = await Member.create('b', { join: [member.address] })
-  await expect(joiner.open()).rejects.toThrow('serves only the quorate command')
+  await expect(joiner.open()).rejects.toThrow('serves only the quorate-raft command')
 })
 
 test('a service can make the command read-only, or turn it off', async () => {

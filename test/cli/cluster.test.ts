@@ -1,11 +1,11 @@
-/** The `quorate` command against nodes on real sockets. */
+/** The `quorate-raft` command against nodes on real sockets. */
 
 import { readdirSync, statSync, truncateSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { stripVTControlCharacters } from 'node:util'
-import { restoreBackup } from 'quorate/node'
+import { restoreBackup } from 'quorate-raft/node'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { commands } from '../../src/cli/run.ts'
 import { decodeBackup, encodeBackup } from '../../src/node/snapshots/backup-format.ts'
@@ -55,7 +55,7 @@ test('status names the next step as members fail, and works without a quorum', a
   expect((await run('status')).code).toBe(1)
   const degraded = await untilStatus(
     run,
-    'start a member with another name, and then run `quorate member remove c`',
+    'start a member with another name, and then run `quorate-raft member remove c`',
   )
   expect(degraded).toMatchObject({
     code: 1,
@@ -70,7 +70,7 @@ test('status names the next step as members fail, and works without a quorum', a
   await nodes[1].stop({ transfer: false })
   const { out } = await untilStatus(run, 'The quorum is lost: 2 of 3 voters are missing (b, c)')
   expect(flat(out)).toMatch(
-    /^UNAVAILABLE.* a at \S+: no leader in term \d+; hears from nobody .*quorate recover/,
+    /^UNAVAILABLE.* a at \S+: no leader in term \d+; hears from nobody .*quorate-raft recover/,
   )
   expect(JSON.parse((await run('status --json')).out)).toMatchObject({
     verdict: 'unavailable',
@@ -91,7 +91,7 @@ test('moves the leadership, removes the leader after a confirmation, and logs bo
     )
   expect(await run('member remove x --yes')).toMatchObject({
     code: 1,
-    error: 'quorate: No member is named x. The members are a, b, c\n',
+    error: 'quorate-raft: No member is named x. The members are a, b, c\n',
   })
   expect(await run('member remove a')).toMatchObject({
     code: 2,
@@ -139,7 +139,7 @@ test('activates a version that is held back', async () => {
   const member = await Member.create('a')
   await (await member.open()).stop()
   const node = await member.open({ stateMachine: { ...counter(), version: 2 }, holdVersion: 1 })
-  await untilStatus(at(member), 'quorate activate')
+  await untilStatus(at(member), 'quorate-raft activate')
   expect(await at(member)('activate --yes')).toMatchObject({ code: 0, out: 'Activated version 2.\n' })
   expect(node.status().version).toBe(2)
 })
@@ -235,7 +235,11 @@ test.each([
     }
   })
   const result = await at(member)(`backup ${folder}/app.backup`, { signal: controller.signal })
-  expect(result).toMatchObject({ code, out: '', error: expect.stringMatching(/^quorate: .*\n$/) as string })
+  expect(result).toMatchObject({
+    code,
+    out: '',
+    error: expect.stringMatching(/^quorate-raft: .*\n$/) as string,
+  })
   expect(readdirSync(folder)).toEqual([])
   if (code === 130) expect((await node.propose(1)).result).toBe(8)
 })
@@ -259,7 +263,7 @@ test.each([
   ['status --timeout soon', 'number of seconds'],
   ['status --local', 'status has no option --local'],
   ['member', 'Use member list, member promote, member remove, member revoke'],
-  ['restore app.backup data', 'Usage: quorate restore FILE DIRECTORY --name NAME'],
+  ['restore app.backup data', 'Usage: quorate-raft restore FILE DIRECTORY --name NAME'],
   ['status --endpoints CLOSED', 'ECONNREFUSED'],
   ['status --endpoints HTTP', 'did not send a quorate handshake'],
 ])('refuses `%s` in one line', async (line, expected) => {
@@ -276,7 +280,7 @@ test.each([
   expect(result).toMatchObject({
     code: 2,
     out: '',
-    error: expect.stringMatching(/^quorate: .*\n$/) as string,
+    error: expect.stringMatching(/^quorate-raft: .*\n$/) as string,
   })
   expect(result.error).toContain(expected)
   expect(result.error).not.toContain('hunter2')
@@ -287,7 +291,7 @@ test('has help with an example for each command, in 80 columns', async () => {
   expect(widest(general.out)).toBeLessThanOrEqual(80)
   for (const name of Object.keys(commands)) {
     const { code, out } = await quorate(...name.split(' '), '--help')
-    expect([code, general.out.includes(name), out.includes(`Example\n  quorate ${name}`)]).toEqual([
+    expect([code, general.out.includes(name), out.includes(`Example\n  quorate-raft ${name}`)]).toEqual([
       0,
       true,
       true,

@@ -1,4 +1,4 @@
-/** The advice of the `quorate` command for a process whose data was cloned or rolled back. */
+/** The advice of the `quorate-raft` command for a process whose data was cloned or rolled back. */
 
 import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'

@@ -2,9 +2,9 @@
 
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { TransportMessage } from 'quorate'
-import type { ClusterTransport } from 'quorate/cluster'
-import type { TlsFiles } from 'quorate/node'
+import type { TransportMessage } from 'quorate-raft'
+import type { ClusterTransport } from 'quorate-raft/cluster'
+import type { TlsFiles } from 'quorate-raft/node'
 import { describe, expect, test, vi } from 'vitest'
 import { bootstrapCluster, interceptInput, Member, secret, untilMembers } from '../server/nodes.ts'
 import { TestCa } from '../support/certificates.ts'

@@ -1,8 +1,11 @@
-/** Members with faults that a test can switch, and an operator who follows the advice of `quorate status`. */
+/**
+ * Members with faults that a test can switch, and an operator who follows the advice of
+ * `quorate-raft status`.
+ */
 
 import { rmSync } from 'node:fs'
-import type { TransportMessage } from 'quorate'
-import type { ClusterTransport } from 'quorate/cluster'
+import type { TransportMessage } from 'quorate-raft'
+import type { ClusterTransport } from 'quorate-raft/cluster'
 import { expect, onTestFinished, vi } from 'vitest'
 import { systemClock } from '../../src/common/clock.ts'
 import {
@@ -179,7 +182,8 @@ export class Deployment {
    * placeholders.
    */
   follow(name: string, values: Readonly<Record<string, string | string[]>> = {}): Promise<string> {
-    const line = new RegExp(`\`quorate (${name}[^\`]*)\``).exec(this.#advice)?.[1] ?? expect.unreachable(name)
+    const line =
+      new RegExp(`\`quorate-raft (${name}[^\`]*)\``).exec(this.#advice)?.[1] ?? expect.unreachable(name)
     return this.run(
       line.replaceAll(/\b[A-Z]{2,}\b/g, (word) => {
         const value = values[word]

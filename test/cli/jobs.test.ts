@@ -1,6 +1,6 @@
 /** The commands for jobs, and their reports in the status, against members on real sockets. */
 
-import { type MachineNode, scheduler } from 'quorate/machines'
+import { type MachineNode, scheduler } from 'quorate-raft/machines'
 import { expect, test, vi } from 'vitest'
 import { systemClock } from '../../src/common/clock.ts'
 import { Member } from '../server/nodes.ts'
@@ -65,8 +65,8 @@ test('the status names a failed job until it succeeds, and the member stays read
     'DEGRADED',
     'The job invoices has failed: invalid recipient',
     "Correct the cause, which the members' logs show.",
-    'The next successful run clears this report; `quorate job trigger invoices` starts one.',
-    'If no member schedules the job any more, run `quorate job remove invoices`.',
+    'The next successful run clears this report; `quorate-raft job trigger invoices` starts one.',
+    'If no member schedules the job any more, run `quorate-raft job remove invoices`.',
   )
   expect((await run('health')).code).toBe(0)
   isBroken = false
@@ -84,9 +84,9 @@ test('the status names overdue jobs until they are removed', async () => {
   await expectOutput(
     'status',
     'The job old-0 is overdue.',
-    '`quorate job show old-0` shows whether a run is still in progress.',
-    'If no member schedules the job any more, run `quorate job remove old-0`.',
-    'More jobs have failed or are overdue. Next: Run `quorate job list`.',
+    '`quorate-raft job show old-0` shows whether a run is still in progress.',
+    'If no member schedules the job any more, run `quorate-raft job remove old-0`.',
+    'More jobs have failed or are overdue. Next: Run `quorate-raft job list`.',
   )
   await expectOutput('job show old-0', 'Next slot')
   for (const name of names) await run(`job remove ${name} --yes`)

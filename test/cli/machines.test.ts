@@ -2,7 +2,7 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { defineMachine, locks, type MachineNode, map, table } from 'quorate/machines'
+import { defineMachine, locks, type MachineNode, map, table } from 'quorate-raft/machines'
 import { expect, test, vi } from 'vitest'
 import { bootstrapCluster, Member } from '../server/nodes.ts'
 import { quorate } from '../support/command.ts'

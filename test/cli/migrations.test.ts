@@ -1,6 +1,6 @@
 /** The reports about machines in the status, against a member on real sockets. */
 
-import { defineMachine, type MachineNode, type Machines, table } from 'quorate/machines'
+import { defineMachine, type MachineNode, type Machines, table } from 'quorate-raft/machines'
 import { expect, test, vi } from 'vitest'
 import { Member } from '../server/nodes.ts'
 import { quorate } from '../support/command.ts'

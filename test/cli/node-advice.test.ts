@@ -1,8 +1,8 @@
-/** Brings nodes into each situation that `quorate status` has advice for, and follows that advice. */
+/** Brings nodes into each situation that `quorate-raft status` has advice for, and follows that advice. */
 
 import { chownSync, cpSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { WalStorage } from 'quorate/wal'
+import { WalStorage } from 'quorate-raft/wal'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { readMetadata } from '../../src/node/cluster/metadata.ts'
 import { LeaderAdmin } from '../../src/node/operations/leader-admin.ts'
@@ -122,7 +122,7 @@ describe('a member that is not ready', () => {
       expect(out).toContain('b has been stopped. Next: Start it again.')
       expect(out).toContain(`have not heard from it recently. Next: ${checkAgain}`)
     }, 30_000)
-    const advice = `${startAgain} If it is gone for good, run \`quorate member remove b\`.`
+    const advice = `${startAgain} If it is gone for good, run \`quorate-raft member remove b\`.`
     await cluster.untilAdvice('b has been down', advice)
     await b.start()
     await cluster.untilHealthy()
@@ -171,7 +171,7 @@ test('a cluster that has lost a voter is degraded until it has enough members, o
   const [, , c] = await cluster.bootstrap('a', 'b', 'c')
   expect(await cluster.run('member remove c')).toContain('c is running. It will be removed')
   await c.stop()
-  const advice = 'Start more members. If that number is intended, run `quorate voters 2`.'
+  const advice = 'Start more members. If that number is intended, run `quorate-raft voters 2`.'
   await cluster.untilAdvice('only 2 of its 3 voters', advice)
   await cluster.follow('voters')
   await cluster.untilHealthy()
@@ -240,12 +240,12 @@ test('members whose volumes were restored from different times are recovered fro
   await b.stop()
   await cluster.untilAdvice(
     'the data of a, c was rolled back',
-    'Start b, whose data may be newer, and check again. Only if that data is gone for good, stop all members, and run `quorate recover DIRECTORY` on c.',
+    'Start b, whose data may be newer, and check again. Only if that data is gone for good, stop all members, and run `quorate-raft recover DIRECTORY` on c.',
   )
   await b.start()
   await cluster.untilAdvice(
     'b has the newest copy',
-    'Stop all members, and run `quorate recover DIRECTORY` on b.',
+    'Stop all members, and run `quorate-raft recover DIRECTORY` on b.',
   )
   expect((await cluster.run('status')).split('Next:')).toHaveLength(2)
   await Promise.all(machines.map((machine) => machine.stop()))
@@ -279,7 +279,7 @@ test.each(['older', 'newer'])(
     const leader = a.instance.clusterStatus().leader
     await cluster.untilAdvice(
       'The data of a, b was rolled back',
-      `Save both sides with \`quorate backup FILE --local --endpoints ADDRESS\`. To keep the data of c, stop all members, and run \`quorate recover DIRECTORY\` there. To keep the data of ${leader}, start c with an empty directory, and with a running member in \`join\`.`,
+      `Save both sides with \`quorate-raft backup FILE --local --endpoints ADDRESS\`. To keep the data of c, stop all members, and run \`quorate-raft recover DIRECTORY\` there. To keep the data of ${leader}, start c with an empty directory, and with a running member in \`join\`.`,
     )
     for (const { member } of [a, c])
       await cluster.follow('backup', { FILE: join(temporaryDirectory(), 'backup'), ADDRESS: member.address })
@@ -303,7 +303,7 @@ test('a member without its directory keeps serving, and the advice restores it',
   const [a, c] = await cluster.bootstrap('a', 'c', 'd')
   await a.instance.transferLeadership('a')
   const problem = 'The directory of c was deleted or moved'
-  const advice = 'If it was moved, move it back. Otherwise run `quorate backup FILE`, and then restart c'
+  const advice = 'If it was moved, move it back. Otherwise run `quorate-raft backup FILE`, and then restart c'
   const moved = join(temporaryDirectory(), 'moved')
   renameSync(c.member.directory, moved)
   await cluster.untilAdvice(problem, advice)
@@ -395,7 +395,7 @@ test('a voter that is gone for good is replaced', async () => {
   await c.stop()
   await cluster.untilAdvice(
     'c has been down',
-    `${startAgain} If it is gone for good, start a member with another name, and then run \`quorate member remove c\`.`,
+    `${startAgain} If it is gone for good, start a member with another name, and then run \`quorate-raft member remove c\`.`,
   )
   await cluster.join('d')
   await cluster.follow('member remove')
@@ -430,7 +430,7 @@ test('a lost quorum returns with its voters, or is recovered from a survivor', a
   const [a, b, c] = await cluster.bootstrap('a', 'b', 'c')
   await a.instance.propose(7)
   const advice =
-    'Start them again or restore their network; nothing is lost then. If their disks are gone for good, first save each survivor with `quorate backup FILE --local --endpoints ADDRESS`, because a stop may discard its disk. Then stop the survivors, compare them with `quorate inspect DIRECTORY`, and run `quorate recover DIRECTORY` on the one with the latest log. If no disk is left, run `quorate restore FILE DIRECTORY --name NAME` instead.'
+    'Start them again or restore their network; nothing is lost then. If their disks are gone for good, first save each survivor with `quorate-raft backup FILE --local --endpoints ADDRESS`, because a stop may discard its disk. Then stop the survivors, compare them with `quorate-raft inspect DIRECTORY`, and run `quorate-raft recover DIRECTORY` on the one with the latest log. If no disk is left, run `quorate-raft restore FILE DIRECTORY --name NAME` instead.'
   await Promise.all([b.stop(), c.stop()])
   await cluster.untilAdvice('The quorum is lost', advice)
   await Promise.all([b.start(), c.start()])
@@ -525,13 +525,13 @@ test('an upgrade is completed and activated', async () => {
   await a.restart(upgraded())
   await cluster.untilAdvice(
     'until these members run it',
-    'Upgrade them one at a time. If one is gone for good, run `quorate member remove NAME`.',
+    'Upgrade them one at a time. If one is gone for good, run `quorate-raft member remove NAME`.',
   )
   await b.restart(upgraded())
   await cluster.follow('member remove', { NAME: 'c' })
   await cluster.untilAdvice(
     'All members run version 2',
-    'If `holdVersion` is set, run `quorate activate` once you no longer need to roll back.',
+    'If `holdVersion` is set, run `quorate-raft activate` once you no longer need to roll back.',
   )
   await cluster.follow('activate')
   await cluster.untilHealthy()
@@ -556,7 +556,7 @@ test('a member whose rejoin was interrupted is removed, so that an upgrade is ac
 
   await cluster.untilAdvice(
     'until these members run it: b',
-    'Upgrade them one at a time. If one is gone for good, run `quorate member remove NAME`.',
+    'Upgrade them one at a time. If one is gone for good, run `quorate-raft member remove NAME`.',
   )
   await cluster.follow('member remove', { NAME: 'b' })
   expect(a.instance.clusterStatus().blockedBy).toEqual([])

@@ -1,4 +1,4 @@
-/** Follows the steps that `quorate recover` and `quorate restore` print, on real sockets. */
+/** Follows the steps that `quorate-raft recover` and `quorate-raft restore` print, on real sockets. */
 
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,6 @@
-/** The requests through which the `quorate` command reaches machines. */
+/** The requests through which the `quorate-raft` command reaches machines. */
 
-import { defineMachine, map } from 'quorate/machines'
+import { defineMachine, map } from 'quorate-raft/machines'
 import { expect, test } from 'vitest'
 import type { Invocation, Values } from '../../src/cli/command.ts'
 import { connect } from '../../src/cli/connect.ts'

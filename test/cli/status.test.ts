@@ -1,4 +1,4 @@
-/** Checks the output of `quorate status` for states that are too brief to catch in a running cluster. */
+/** Checks the output of `quorate-raft status` for states that are too brief to catch in a running cluster. */
 
 import { expect, test } from 'vitest'
 import type { Reached, Survey } from '../../src/cli/client.ts'
@@ -161,6 +161,6 @@ test('an upgrade of the package is shown, and leaves the cluster healthy', () =>
     })
 
   expect(statusWith(voter, ['b'])).toMatch(/HEALTHY.*Package versions: a 1.1.0, b 1.0.0$/)
-  expect(statusWith(upgraded, [])).toMatch(/HEALTHY.*support format level 2. Run `quorate activate`/)
+  expect(statusWith(upgraded, [])).toMatch(/HEALTHY.*support format level 2. Run `quorate-raft activate`/)
   expect(statusWith(upgraded, [])).not.toContain('Package versions')
 })

@@ -1,6 +1,6 @@
 /** The calls of a client at the limits of sessions and idempotency keys. */
 
-import { defineMachine } from 'quorate/machines'
+import { defineMachine } from 'quorate-raft/machines'
 import { describe, expect } from 'vitest'
 import { z } from 'zod'
 import { withInternals } from '../../src/node/api/internals.ts'

@@ -1,7 +1,7 @@
 /** Clients of a cluster on virtual time. */
 
-import { seededRandom } from 'quorate'
-import type { MachineNode, Machines } from 'quorate/machines'
+import { seededRandom } from 'quorate-raft'
+import type { MachineNode, Machines } from 'quorate-raft/machines'
 import { startClient } from '../../src/client/client.ts'
 import { defaultLimits } from '../../src/node/api/internals.ts'
 import { ClientNetwork, type Server } from '../../tools/sim/node/machines/client-network.ts'

@@ -1,8 +1,8 @@
 /** Members and clients do not grow while they wait. */
 
 import { once } from 'node:events'
-import { locks, map, scheduler } from 'quorate/machines'
-import { startTestCluster } from 'quorate/testing'
+import { locks, map, scheduler } from 'quorate-raft/machines'
+import { startTestCluster } from 'quorate-raft/testing'
 import { expect, onTestFinished, test } from 'vitest'
 import { countObjects } from '../support/gc.ts'
 

@@ -1,5 +1,5 @@
-import { RefusedError } from 'quorate/cluster'
-import { defineMachine } from 'quorate/machines'
+import { RefusedError } from 'quorate-raft/cluster'
+import { defineMachine } from 'quorate-raft/machines'
 import { describe, expect } from 'vitest'
 import { start } from '../machines/cluster.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'

@@ -4,9 +4,9 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { connect } from 'quorate/client'
-import { defineMachine, locks } from 'quorate/machines'
-import { openNode } from 'quorate/node'
+import { connect } from 'quorate-raft/client'
+import { defineMachine, locks } from 'quorate-raft/machines'
+import { openNode } from 'quorate-raft/node'
 
 const counter = defineMachine({
   state: () => ({ total: 0 }),

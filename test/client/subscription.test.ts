@@ -1,4 +1,4 @@
-import { locks, map } from 'quorate/machines'
+import { locks, map } from 'quorate-raft/machines'
 import { expect } from 'vitest'
 import type { ClientNetwork } from '../../tools/sim/node/machines/client-network.ts'
 import { start, take } from '../machines/cluster.ts'

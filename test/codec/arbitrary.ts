@@ -13,7 +13,7 @@ import type {
   PeerMessage,
   ProposedEntry,
   Snapshot,
-} from 'quorate'
+} from 'quorate-raft'
 
 const maxSafe = Number.MAX_SAFE_INTEGER
 

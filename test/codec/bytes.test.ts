@@ -1,5 +1,5 @@
-import type { Entry, PeerMessage } from 'quorate'
-import { CodecError, decodeEntry, decodeMessage, encodeEntry, encodeMessage } from 'quorate/codec'
+import type { Entry, PeerMessage } from 'quorate-raft'
+import { CodecError, decodeEntry, decodeMessage, encodeEntry, encodeMessage } from 'quorate-raft/codec'
 import { describe, expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../src/codec/bytes.ts'
 import { entriesOf, entry } from '../support/entries.ts'

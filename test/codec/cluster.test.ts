@@ -1,5 +1,5 @@
-import type { PeerMessage } from 'quorate'
-import { MessageCodec, type MessageCodecOptions } from 'quorate/codec'
+import type { PeerMessage } from 'quorate-raft'
+import { MessageCodec, type MessageCodecOptions } from 'quorate-raft/codec'
 import { expect, test } from 'vitest'
 import { Cluster } from '../support/cluster.ts'
 import { SafetyChecker } from '../support/safety.ts'

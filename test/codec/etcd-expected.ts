@@ -1,6 +1,6 @@
 /** The expected decoding of the cases in golden/etcd.jsonl, by name. */
 
-import type { ConfChangeV2, Entry, MsgAppResp, PeerMessage, Snapshot } from 'quorate'
+import type { ConfChangeV2, Entry, MsgAppResp, PeerMessage, Snapshot } from 'quorate-raft'
 import { bytes } from '../support/entries.ts'
 
 const route = { from: 1, to: 2 }

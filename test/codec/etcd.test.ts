@@ -13,7 +13,7 @@ import {
   encodeHardState,
   encodeMessage,
   encodeSnapshot,
-} from 'quorate/codec'
+} from 'quorate-raft/codec'
 import { describe, expect, test } from 'vitest'
 import { bytes } from '../support/entries.ts'
 import { canonical, jointChange, snapshot, nonCanonical } from './etcd-expected.ts'

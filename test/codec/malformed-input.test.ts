@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import type { Entry } from 'quorate'
+import type { Entry } from 'quorate-raft'
 import {
   CodecError,
   decodeConfChange,
@@ -12,7 +12,7 @@ import {
   encodeEntry,
   encodeMessage,
   MessageCodec,
-} from 'quorate/codec'
+} from 'quorate-raft/codec'
 import { describe, expect, test } from 'vitest'
 import { everyMessage } from '../../src/testing/transport-suite/messages.ts'
 import { entriesOf, entry as makeEntry } from '../support/entries.ts'

@@ -1,5 +1,5 @@
-import { OptionsError, type PeerMessage } from 'quorate'
-import { CodecError, decodeMessage, encodeMessage, MessageCodec } from 'quorate/codec'
+import { OptionsError, type PeerMessage } from 'quorate-raft'
+import { CodecError, decodeMessage, encodeMessage, MessageCodec } from 'quorate-raft/codec'
 import { describe, expect, test } from 'vitest'
 import { difference } from '../../src/testing/assert.ts'
 import { everyMessage } from '../../src/testing/transport-suite/messages.ts'

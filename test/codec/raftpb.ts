@@ -15,8 +15,8 @@ import type {
   ProposedEntry,
   Snapshot,
   TransportMessage,
-} from 'quorate'
-import * as codec from 'quorate/codec'
+} from 'quorate-raft'
+import * as codec from 'quorate-raft/codec'
 import { everyMessage } from '../../src/testing/transport-suite/messages.ts'
 import { canonical, snapshot } from './etcd-expected.ts'
 import { hex, unhex } from './helpers.ts'

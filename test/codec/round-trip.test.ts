@@ -1,6 +1,6 @@
 import { deepStrictEqual } from 'node:assert'
 import fc from 'fast-check'
-import type { PeerMessage } from 'quorate'
+import type { PeerMessage } from 'quorate-raft'
 import {
   decodeConfChange,
   decodeConfChangeV2,
@@ -15,7 +15,7 @@ import {
   encodeHardState,
   encodeMessage,
   encodeSnapshot,
-} from 'quorate/codec'
+} from 'quorate-raft/codec'
 import { describe, expect, test } from 'vitest'
 import { entrySize } from '../../src/core/entry-size.ts'
 import { everyMessage } from '../../src/testing/transport-suite/messages.ts'

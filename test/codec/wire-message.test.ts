@@ -5,7 +5,7 @@ import {
   decodeHardState,
   decodeMessage,
   encodeEntry,
-} from 'quorate/codec'
+} from 'quorate-raft/codec'
 import { describe, expect, test } from 'vitest'
 import { padVarint, unhex, varint } from './helpers.ts'
 

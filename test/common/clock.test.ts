@@ -1,5 +1,5 @@
-import { MemNetwork, MemStorage, MemTransport } from 'quorate'
-import { RaftNode } from 'quorate/cluster'
+import { MemNetwork, MemStorage, MemTransport } from 'quorate-raft'
+import { RaftNode } from 'quorate-raft/cluster'
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../src/common/clock.ts'
 import { fill } from '../node/helpers.ts'

@@ -1,7 +1,7 @@
 import { deepStrictEqual } from 'node:assert'
 import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
-import { jsonCodec } from 'quorate/cluster'
+import { jsonCodec } from 'quorate-raft/cluster'
 import { expect, onTestFinished, test, vi } from 'vitest'
 
 const codec = jsonCodec<unknown>()

@@ -1,4 +1,4 @@
-import type { Logger } from 'quorate/cluster'
+import type { Logger } from 'quorate-raft/cluster'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { OutcomeUnknownError, StateMachineError } from '../../src/common/errors.ts'
 import { createLog } from '../../src/common/logger.ts'

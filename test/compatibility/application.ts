@@ -1,7 +1,7 @@
 /** The application that wrote the fixtures. Changing it invalidates them. */
 
-import { CommandRejectedError, type StateMachine } from 'quorate/cluster'
-import { defineMachine, locks, map, scheduler, table } from 'quorate/machines'
+import { CommandRejectedError, type StateMachine } from 'quorate-raft/cluster'
+import { defineMachine, locks, map, scheduler, table } from 'quorate-raft/machines'
 
 /** Appends each command to a list, and returns the length of the list. */
 export function list(): StateMachine<unknown, number, void, unknown[]> {

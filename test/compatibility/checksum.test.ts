@@ -4,7 +4,7 @@
  * update these values.
  */
 
-import { defineMachine, table } from 'quorate/machines'
+import { defineMachine, table } from 'quorate-raft/machines'
 import { expect, test } from 'vitest'
 import { MachineSet } from '../../src/machines/machine-set.ts'
 

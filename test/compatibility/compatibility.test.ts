@@ -4,9 +4,9 @@ import { cpSync, createReadStream, readdirSync, readFileSync, statSync } from 'n
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { gunzipSync } from 'node:zlib'
-import { decodeMessage, encodeMessage } from 'quorate/codec'
-import { inspectLog, openNode, recoverCluster, restoreBackup } from 'quorate/node'
-import { WalStorage } from 'quorate/wal'
+import { decodeMessage, encodeMessage } from 'quorate-raft/codec'
+import { inspectLog, openNode, recoverCluster, restoreBackup } from 'quorate-raft/node'
+import { WalStorage } from 'quorate-raft/wal'
 import { describe, expect, test } from 'vitest'
 import { decodeMessage as decodeClientMessage } from '../../src/client/protocol.ts'
 import { systemClock } from '../../src/common/clock.ts'
@@ -149,7 +149,7 @@ describe.each(['node', 'host'])(
       ['inspect', [], { code, message }],
       ['recover', [], { code, message }],
       ['restore', [backup, '--name', 'a'], { code, message }],
-    ])('by `quorate %s`', async (command, args, error) => {
+    ])('by `quorate-raft %s`', async (command, args, error) => {
       const directory = copyFixture('unsupported', kind)
       const before = filesIn(directory)
       const { code: exitCode, out } = await quorate(command, ...args, directory, '--yes', '--json')

@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
-import type { RaftNode } from 'quorate/cluster'
-import type { openNode, recoverCluster, restoreBackup } from 'quorate/node'
+import type { RaftNode } from 'quorate-raft/cluster'
+import type { openNode, recoverCluster, restoreBackup } from 'quorate-raft/node'
 import { supportedFormatLevel } from '../../src/node/api/cluster-version.ts'
 
 export interface Release {

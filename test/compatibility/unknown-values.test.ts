@@ -1,6 +1,6 @@
 /** Members and clients whose peers send what a later minor version may add. */
 
-import { defineMachine } from 'quorate/machines'
+import { defineMachine } from 'quorate-raft/machines'
 import { afterEach, describe, expect, vi } from 'vitest'
 import { z } from 'zod'
 import {

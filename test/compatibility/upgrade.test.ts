@@ -1,8 +1,8 @@
 /** Runs this release of quorate together with an artificial next one. */
 
 import { buffer } from 'node:stream/consumers'
-import { MemStorage } from 'quorate'
-import { openNode, verifyBackup } from 'quorate/node'
+import { MemStorage } from 'quorate-raft'
+import { openNode, verifyBackup } from 'quorate-raft/node'
 import { describe, expect, test } from 'vitest'
 import manifest from '../../package.json' with { type: 'json' }
 import { supportedFormatLevel } from '../../src/node/api/cluster-version.ts'
@@ -127,7 +127,7 @@ describe('an upgrade of quorate', () => {
     await expect(cluster.start(2, { name: 'b', join: ['host-1'] })).rejects.toMatchObject(tooOld)
     expect(node.members()).toHaveLength(1)
     await expect(restoreBackup(new MemStorage(), { backup: node.backup() })).rejects.toMatchObject(tooOld)
-    // A scheduled `quorate backup` verifies its file, and may be upgraded later than the members.
+    // A scheduled `quorate-raft backup` verifies its file, and may be upgraded later than the members.
     expect(await verifyBackup(node.backup())).toMatchObject({ formatLevel: nextLevel })
   })
 

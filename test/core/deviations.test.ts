@@ -1,4 +1,4 @@
-import { MemStorage, OptionsError, RawNode } from 'quorate'
+import { MemStorage, OptionsError, RawNode } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { deviationsOf, etcdCompat } from '../../src/core/deviations.ts'
 

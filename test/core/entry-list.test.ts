@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import type { Entry } from 'quorate'
+import type { Entry } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { EntryList } from '../../src/core/entry-list.ts'
 import { entriesOf, termsOf } from '../support/entries.ts'

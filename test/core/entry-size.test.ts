@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import type { ConfChange, Entry } from 'quorate'
+import type { ConfChange, Entry } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { countWithin, entriesSize, entrySize, payloadSize, payloadsSize } from '../../src/core/entry-size.ts'
 import { entry } from '../support/entries.ts'

@@ -10,7 +10,7 @@ import {
   ReadyMisuseError,
   StorageError,
   UsageError,
-} from 'quorate'
+} from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import {
   asRaftError,

@@ -1,5 +1,5 @@
-import { MemStorage, OptionsError, type RaftOptions, seededRandom } from 'quorate'
-import { invariants } from 'quorate/testing'
+import { MemStorage, OptionsError, type RaftOptions, seededRandom } from 'quorate-raft'
+import { invariants } from 'quorate-raft/testing'
 import { describe, expect, test } from 'vitest'
 import { allDeviations } from '../../src/core/deviations.ts'
 import { resolveOptions } from '../../src/core/options.ts'

@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import { seededRandom } from 'quorate'
+import { seededRandom } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 
 function sequence(seed: number, count: number): number[] {

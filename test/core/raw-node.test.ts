@@ -1,5 +1,5 @@
 import { runInNewContext } from 'node:vm'
-import { type ConfChange, type ConfChangeEntry, LogLostError, MemStorage, RawNode } from 'quorate'
+import { type ConfChange, type ConfChangeEntry, LogLostError, MemStorage, RawNode } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { bytes, confState, entriesOf } from '../support/entries.ts'
 import { catchError } from '../support/invalid-input.ts'

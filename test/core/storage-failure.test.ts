@@ -3,7 +3,7 @@
  * rethrows.
  */
 
-import { type LogReader, MemStorage, RawNode, StorageError } from 'quorate'
+import { type LogReader, MemStorage, RawNode, StorageError } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { emptyConfState } from '../../src/core/conf-state.ts'
 import { bytes, confState, entriesOf, entry, snapshotAt } from '../support/entries.ts'

@@ -1,4 +1,4 @@
-import { MemStorage, type Message, MessageError } from 'quorate'
+import { MemStorage, type Message, MessageError } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { describeValue } from '../../src/core/errors.ts'
 import { bytes, confState, entry, snapshotAt } from '../support/entries.ts'

@@ -10,7 +10,7 @@ import {
   type RaftOptions,
   RawNode,
   UsageError,
-} from 'quorate'
+} from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { emptyConfState } from '../../src/core/conf-state.ts'
 import { changeConfig } from '../../src/core/confchange/changer.ts'

@@ -1,4 +1,6 @@
-/** A temporary project with every snippet as a file, and with a build of `quorate` in its node_modules. */
+/**
+ * A temporary project with every snippet as a file, and with a build of `quorate-raft` in its node_modules.
+ */
 
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -33,10 +35,10 @@ export function useProject(edit: (code: string) => string = (code) => code): str
 
     const paths = [...readSource('tsconfig.json').matchAll(/"quorate(.*)": \["(.+)"\]/g)]
     const entryPoints = paths.map(([, path, source = '']) => ({ in: source, out: `.${path}/index` }))
-    const outdir = join(project, 'node_modules/quorate')
+    const outdir = join(project, 'node_modules/quorate-raft')
     buildSync({ ...buildOptions, absWorkingDir: repository, entryPoints, outdir, splitting: true })
     const exports = { '.': './index.js', './*': './*/index.js' }
-    write('node_modules/quorate/package.json', JSON.stringify({ type: 'module', exports }))
+    write('node_modules/quorate-raft/package.json', JSON.stringify({ type: 'module', exports }))
   })
   return project
 }

@@ -10,11 +10,11 @@ const project = useProject()
 
 /** The variables that a fragment in a Markdown file may use without declaring them. */
 const context = `
-  declare const node: import('quorate/cluster').RaftNode<unknown, unknown, unknown, unknown>
-  declare const stateMachine: import('quorate/cluster').StateMachine<unknown, unknown, unknown, unknown>
-  declare const raw: import('quorate').RawNode
-  declare const storage: import('quorate').Storage
-  declare const transport: import('quorate').MemTransport`
+  declare const node: import('quorate-raft/cluster').RaftNode<unknown, unknown, unknown, unknown>
+  declare const stateMachine: import('quorate-raft/cluster').StateMachine<unknown, unknown, unknown, unknown>
+  declare const raw: import('quorate-raft').RawNode
+  declare const storage: import('quorate-raft').Storage
+  declare const transport: import('quorate-raft').MemTransport`
 
 function runNode(args: readonly string[], cwd: string) {
   const { status, stdout, stderr } = spawnSync(process.execPath, args, {

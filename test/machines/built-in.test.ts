@@ -1,4 +1,4 @@
-import { type Lock, locks, type MachineNode, map } from 'quorate/machines'
+import { type Lock, locks, type MachineNode, map } from 'quorate-raft/machines'
 import { describe, expect } from 'vitest'
 import { range } from '../node/helpers.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'

@@ -4,7 +4,7 @@ import {
   type Machines,
   type MapClient,
   type MapUpdate,
-} from 'quorate/machines'
+} from 'quorate-raft/machines'
 import type { MachineAccess } from '../../src/machines/access.ts'
 import { accessMachines } from '../../src/machines/machine-set.ts'
 import type { NodeOptions, NodeCluster } from '../support/node-cluster.ts'

@@ -1,6 +1,6 @@
 /** What a failed release leaves behind, how it is reported, and how it is corrected. */
 
-import { defineMachine, type Machines, type Migration, type Table, table } from 'quorate/machines'
+import { defineMachine, type Machines, type Migration, type Table, table } from 'quorate-raft/machines'
 import { expect } from 'vitest'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { running, start } from './cluster.ts'

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
-import { CommandRejectedError } from 'quorate/cluster'
-import { defineMachine, map, table, type MachineNode } from 'quorate/machines'
+import { CommandRejectedError } from 'quorate-raft/cluster'
+import { defineMachine, map, table, type MachineNode } from 'quorate-raft/machines'
 import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import { inNewSession } from '../node/sessions.ts'

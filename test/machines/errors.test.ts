@@ -1,7 +1,7 @@
 /** Exceptions in the code of a machine, and what errors reveal in a log. */
 
 import { inspect } from 'node:util'
-import { CommandRejectedError, defineMachine, HandlerError, map, table } from 'quorate/machines'
+import { CommandRejectedError, defineMachine, HandlerError, map, table } from 'quorate-raft/machines'
 import { describe, expect } from 'vitest'
 import { z } from 'zod'
 import { connectTo } from '../client/cluster.ts'

@@ -1,5 +1,5 @@
 import { getEventListeners } from 'node:events'
-import { type Followed, map, type MapClient } from 'quorate/machines'
+import { type Followed, map, type MapClient } from 'quorate-raft/machines'
 import { expect } from 'vitest'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest } from '../support/node-cluster.ts'

@@ -1,4 +1,4 @@
-import { type JobRun, type Lock, locks, type MachineClients, scheduler } from 'quorate/machines'
+import { type JobRun, type Lock, locks, type MachineClients, scheduler } from 'quorate-raft/machines'
 import { describe, expect } from 'vitest'
 import { clusterTest } from '../support/node-cluster.ts'
 import { aborted, start } from './cluster.ts'

@@ -1,6 +1,6 @@
 /** Modes, queries, forced releases and the order of requests. Leases are tested in built-in.test.ts. */
 
-import { type HeldLock, type LockMode, locks, type LocksClient } from 'quorate/machines'
+import { type HeldLock, type LockMode, locks, type LocksClient } from 'quorate-raft/machines'
 import { describe, expect } from 'vitest'
 import { RefusedError } from '../../src/common/errors.ts'
 import { range } from '../node/helpers.ts'

@@ -1,5 +1,5 @@
 import { inspect } from 'node:util'
-import { map } from 'quorate/machines'
+import { map } from 'quorate-raft/machines'
 import { expect } from 'vitest'
 import { RefusedError } from '../../src/common/errors.ts'
 import { connectTo } from '../client/cluster.ts'

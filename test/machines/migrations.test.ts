@@ -1,4 +1,11 @@
-import { defineMachine, type MachineNode, map, type Migration, type Table, table } from 'quorate/machines'
+import {
+  defineMachine,
+  type MachineNode,
+  map,
+  type Migration,
+  type Table,
+  table,
+} from 'quorate-raft/machines'
 import { expect } from 'vitest'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'

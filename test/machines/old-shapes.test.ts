@@ -6,7 +6,7 @@ import {
   type Machines,
   ResultOutdatedError,
   type Watched,
-} from 'quorate/machines'
+} from 'quorate-raft/machines'
 import { expect, test } from 'vitest'
 import { concatChunks } from '../../src/common/chunks.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'

@@ -1,4 +1,4 @@
-import { defineMachine, type Machines } from 'quorate/machines'
+import { defineMachine, type Machines } from 'quorate-raft/machines'
 import { expect } from 'vitest'
 import { withInternals } from '../../src/node/api/internals.ts'
 import { outcomeOf } from '../node/helpers.ts'

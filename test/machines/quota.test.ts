@@ -1,6 +1,14 @@
 /** `maxDataBytes`, and the estimate of memory that it limits. */
 
-import { defineMachine, locks, map, type Migration, scheduler, type Table, table } from 'quorate/machines'
+import {
+  defineMachine,
+  locks,
+  map,
+  type Migration,
+  scheduler,
+  type Table,
+  table,
+} from 'quorate-raft/machines'
 import { expect, test } from 'vitest'
 import { systemClock } from '../../src/common/clock.ts'
 import { MachineSet } from '../../src/machines/machine-set.ts'

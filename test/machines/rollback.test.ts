@@ -8,7 +8,7 @@ import {
   type Migration,
   type Table,
   table,
-} from 'quorate/machines'
+} from 'quorate-raft/machines'
 import { expect, test } from 'vitest'
 import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { connectTo } from '../client/cluster.ts'

@@ -1,7 +1,7 @@
 /** What operations cost on a network with latency, in virtual time. */
 
 import { readFileSync } from 'node:fs'
-import { defineMachine, type Followed, locks, map, table } from 'quorate/machines'
+import { defineMachine, type Followed, locks, map, table } from 'quorate-raft/machines'
 import { expect } from 'vitest'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'

@@ -1,5 +1,5 @@
-import { type JobInfo, type JobRun, locks, type ScheduleOptions, scheduler } from 'quorate/machines'
-import { startTestCluster } from 'quorate/testing'
+import { type JobInfo, type JobRun, locks, type ScheduleOptions, scheduler } from 'quorate-raft/machines'
+import { startTestCluster } from 'quorate-raft/testing'
 import { describe, expect, test } from 'vitest'
 import { concatChunks } from '../../src/common/chunks.ts'
 import { restoreBackup } from '../../src/node/operations/restore.ts'

@@ -10,8 +10,8 @@ import {
   OptionsError,
   type StandardSchema,
   UsageError,
-} from 'quorate/machines'
-import { startTestCluster } from 'quorate/testing'
+} from 'quorate-raft/machines'
+import { startTestCluster } from 'quorate-raft/testing'
 import * as v from 'valibot'
 import { expect, expectTypeOf, test } from 'vitest'
 import { z } from 'zod'

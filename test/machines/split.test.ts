@@ -3,7 +3,7 @@
  * data.
  */
 
-import { locks, map, scheduler } from 'quorate/machines'
+import { locks, map, scheduler } from 'quorate-raft/machines'
 import { describe, expect, vi } from 'vitest'
 import { concatChunks } from '../../src/common/chunks.ts'
 import { recoverCluster } from '../../src/node/operations/recover.ts'

@@ -1,6 +1,6 @@
 /** What happens to stored data when a release edits `state()`. */
 
-import { defineMachine, type Machines, map, type Migration, type Table, table } from 'quorate/machines'
+import { defineMachine, type Machines, map, type Migration, type Table, table } from 'quorate-raft/machines'
 import { expect } from 'vitest'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'

@@ -1,6 +1,6 @@
 /** The time that `stop` and `close` take if the application or the cluster does not respond. */
 
-import { locks, type MachineNode, scheduler } from 'quorate/machines'
+import { locks, type MachineNode, scheduler } from 'quorate-raft/machines'
 import { describe, expect } from 'vitest'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'

@@ -5,7 +5,7 @@ import {
   type Machines,
   type Table,
   table,
-} from 'quorate/machines'
+} from 'quorate-raft/machines'
 import { expect, onTestFinished, test } from 'vitest'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { running } from './cluster.ts'

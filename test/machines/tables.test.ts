@@ -1,7 +1,14 @@
 import { inspect } from 'node:util'
 import fc from 'fast-check'
-import { CommandRejectedError, type SnapshotView } from 'quorate/cluster'
-import { type CommandContext, defineMachine, map, type Table, table, type TableRange } from 'quorate/machines'
+import { CommandRejectedError, type SnapshotView } from 'quorate-raft/cluster'
+import {
+  type CommandContext,
+  defineMachine,
+  map,
+  type Table,
+  table,
+  type TableRange,
+} from 'quorate-raft/machines'
 import { expect, test, vi } from 'vitest'
 import { concatChunks } from '../../src/common/chunks.ts'
 import { MachineSet } from '../../src/machines/machine-set.ts'

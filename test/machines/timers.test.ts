@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import { defineMachine, table, type TimerOptions } from 'quorate/machines'
+import { defineMachine, table, type TimerOptions } from 'quorate-raft/machines'
 import { expect, test } from 'vitest'
 import { MachineSet } from '../../src/machines/machine-set.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'

@@ -2,8 +2,8 @@
 
 import { deepStrictEqual } from 'node:assert'
 import fc from 'fast-check'
-import { CommandRejectedError, HandlerError, RefusedError } from 'quorate/cluster'
-import { defineMachine, type MachineNode, map, table } from 'quorate/machines'
+import { CommandRejectedError, HandlerError, RefusedError } from 'quorate-raft/cluster'
+import { defineMachine, type MachineNode, map, table } from 'quorate-raft/machines'
 import { expect, test } from 'vitest'
 import { MachineSet } from '../../src/machines/machine-set.ts'
 import { encodeEffect } from '../../src/machines/replica/effect.ts'

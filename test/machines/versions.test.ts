@@ -1,6 +1,6 @@
 /** Which data and which callers a release of a machine runs for. */
 
-import { defineMachine, type MachineNode, type Machines, map, table } from 'quorate/machines'
+import { defineMachine, type MachineNode, type Machines, map, table } from 'quorate-raft/machines'
 import { expect } from 'vitest'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'

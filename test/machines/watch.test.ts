@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events'
-import { defineMachine, type MachineNode, map } from 'quorate/machines'
-import { startTestCluster } from 'quorate/testing'
+import { defineMachine, type MachineNode, map } from 'quorate-raft/machines'
+import { startTestCluster } from 'quorate-raft/testing'
 import { describe, expect } from 'vitest'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { start, take } from './cluster.ts'

@@ -1,6 +1,6 @@
 /** Scenarios and assertions that several RaftNode test files share. */
 
-import type { NodeId, TransportMessage } from 'quorate'
+import type { NodeId, TransportMessage } from 'quorate-raft'
 import { deferred } from '../../src/common/async.ts'
 import { encodeRequest } from '../../src/node/cluster/request-envelope.ts'
 import type { RpcRequest } from '../../src/node/cluster/rpc.ts'

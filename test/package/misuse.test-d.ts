@@ -22,9 +22,9 @@ import type {
   Storage,
   Term,
   Transport,
-} from 'quorate'
-import { type ClusterTransport, RaftNode, type StateMachine } from 'quorate/cluster'
-import { openNode } from 'quorate/node'
+} from 'quorate-raft'
+import { type ClusterTransport, RaftNode, type StateMachine } from 'quorate-raft/cluster'
+import { openNode } from 'quorate-raft/node'
 import type { Role } from '../../src/core/raft/role.ts'
 import type { ProgressState } from '../../src/core/tracker/progress.ts'
 

@@ -6,8 +6,8 @@
 import cluster from 'node:cluster'
 import { once } from 'node:events'
 import { join } from 'node:path'
-import { openNode } from 'quorate/node'
-import { TcpTransport } from 'quorate/tcp'
+import { openNode } from 'quorate-raft/node'
+import { TcpTransport } from 'quorate-raft/tcp'
 
 /** The address of a member that started, or else its error. */
 export interface Outcome {

@@ -3,9 +3,9 @@
  * as JSON. Usage: `heap-process DIRECTORY`
  */
 
-import type { RefusedError } from 'quorate/cluster'
-import { map } from 'quorate/machines'
-import { openNode } from 'quorate/node'
+import type { RefusedError } from 'quorate-raft/cluster'
+import { map } from 'quorate-raft/machines'
+import { openNode } from 'quorate-raft/node'
 
 const node = await openNode({ name: 'a', directory: process.argv[2]!, machines: { docs: map<string>() } })
 const { docs } = node.machines

@@ -1,8 +1,8 @@
 /** Members on real sockets and directories, which are stopped when the current test finishes. */
 
-import type { TransportMessage } from 'quorate'
-import type { ClusterTransport, RaftNode, StateMachine } from 'quorate/cluster'
-import { openNode, type OpenNodeOptions } from 'quorate/node'
+import type { TransportMessage } from 'quorate-raft'
+import type { ClusterTransport, RaftNode, StateMachine } from 'quorate-raft/cluster'
+import { openNode, type OpenNodeOptions } from 'quorate-raft/node'
 import { onTestFinished } from 'vitest'
 import type { FileSystem } from '../../src/storage/fs/file-system.ts'
 import { nodeFileSystem } from '../../src/storage/fs/node-fs.ts'

@@ -1,4 +1,4 @@
-import { bootstrapBatch, type InitialMembership, MemStorage, RawNode } from 'quorate'
+import { bootstrapBatch, type InitialMembership, MemStorage, RawNode } from 'quorate-raft'
 import { expect, test } from 'vitest'
 
 test.each([{ voters: [1] }, { voters: [2, 1], learners: [3] }, { voters: [1], learners: undefined }])(

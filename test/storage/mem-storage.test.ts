@@ -2,7 +2,7 @@
  * What is specific to `MemStorage`. The storage suite checks the contract, in test/testing/suites.test.ts.
  */
 
-import { MemStorage, type Snapshot, UsageError } from 'quorate'
+import { MemStorage, type Snapshot, UsageError } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { bytes, confState, entriesOf, entry, snapshotAt } from '../support/entries.ts'
 import { countRetained } from '../support/gc.ts'

@@ -1,4 +1,4 @@
-import type { WriteBatch } from 'quorate'
+import type { WriteBatch } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { checkBatch, type LogBounds } from '../../src/storage/validate.ts'
 import { confState, entriesOf, entry, snapshotAt } from '../support/entries.ts'

@@ -1,4 +1,4 @@
-import type { TcpTlsOptions } from 'quorate/tcp'
+import type { TcpTlsOptions } from 'quorate-raft/tcp'
 import { generate } from 'selfsigned'
 
 const algorithms = { keyType: 'ec', curve: 'P-256', algorithm: 'sha256' } as const

@@ -18,8 +18,8 @@ import {
   type RawNode,
   type Ready,
   type Snapshot,
-} from 'quorate'
-import { invariants } from 'quorate/testing'
+} from 'quorate-raft'
+import { invariants } from 'quorate-raft/testing'
 import { bytes, commands, confChange } from './entries.ts'
 import { type CrashPoint, type NodeOptions, type Observer, Server } from './server.ts'
 

@@ -1,4 +1,4 @@
-/** Runs the `quorate` command in this process. */
+/** Runs the `quorate-raft` command in this process. */
 
 import { PassThrough } from 'node:stream'
 import { run } from '../../src/cli/run.ts'

@@ -1,5 +1,5 @@
 import { deserialize, serialize } from 'node:v8'
-import type { DurableStateMachine } from 'quorate/cluster'
+import type { DurableStateMachine } from 'quorate-raft/cluster'
 import { ListMachine } from './node-cluster.ts'
 
 export interface Contents {

@@ -12,7 +12,7 @@ import type {
   NodeId,
   Snapshot,
   Term,
-} from 'quorate'
+} from 'quorate-raft'
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()

@@ -1,6 +1,6 @@
 /** LogReaders that violate the storage contract. */
 
-import type { LogReader } from 'quorate'
+import type { LogReader } from 'quorate-raft'
 
 /** Returns a reader that delegates to `storage`, except for `overrides`. */
 export function readerOf(storage: LogReader, overrides: Partial<LogReader> = {}): LogReader {

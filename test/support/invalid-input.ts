@@ -4,7 +4,7 @@
  */
 
 import { deepStrictEqual } from 'node:assert/strict'
-import type { RaftError } from 'quorate'
+import type { RaftError } from 'quorate-raft'
 import { expect } from 'vitest'
 import { describeValue } from '../../src/core/errors.ts'
 import { bytes } from './entries.ts'

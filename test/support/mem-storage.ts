@@ -1,6 +1,6 @@
 /** MemStorage fixtures. */
 
-import { type HardState, MemStorage, type NodeId, type Term, type WriteBatch } from 'quorate'
+import { type HardState, MemStorage, type NodeId, type Term, type WriteBatch } from 'quorate-raft'
 import { entriesOf, snapshotAt } from './entries.ts'
 
 /** The hard state of {@link filled}. */

@@ -1,6 +1,6 @@
 /** Message builders. The defaults match a log that holds only the bootstrap snapshot (index 1, term 1). */
 
-import type { LogIndex, Message, NodeId, Snapshot, Term } from 'quorate'
+import type { LogIndex, Message, NodeId, Snapshot, Term } from 'quorate-raft'
 import { bytes, entry, snapshotAt } from './entries.ts'
 
 type MessageType = Message['type']

@@ -7,7 +7,7 @@
  * membership changes.
  */
 
-import { MemNetwork, MemTransport, type NodeId, seededRandom, type TransportMessage } from 'quorate'
+import { MemNetwork, MemTransport, type NodeId, seededRandom, type TransportMessage } from 'quorate-raft'
 import {
   type ApplyContext,
   type ClusterTransport,
@@ -18,9 +18,9 @@ import {
   type RaftNodeOptions,
   type StateMachine,
   type VersionContext,
-} from 'quorate/cluster'
-import { invariants } from 'quorate/testing'
-import { WalStorage } from 'quorate/wal'
+} from 'quorate-raft/cluster'
+import { invariants } from 'quorate-raft/testing'
+import { WalStorage } from 'quorate-raft/wal'
 import { test, vi } from 'vitest'
 import { decodeRequest } from '../../src/node/cluster/request-envelope.ts'
 import type { RpcRequest } from '../../src/node/cluster/rpc.ts'

@@ -7,7 +7,7 @@ import {
   type PeerMessage,
   type RaftOptions,
   type TraceEvent,
-} from 'quorate'
+} from 'quorate-raft'
 import { resolveOptions } from '../../src/core/options.ts'
 import { appendNoOp } from '../../src/core/raft/proposal.ts'
 import type { Leader } from '../../src/core/raft/role.ts'

@@ -1,7 +1,7 @@
 /** A recording TransportHandler and sample messages for transport tests. */
 
 import { setTimeout } from 'node:timers/promises'
-import type { NodeId, PeerMessage, TransportHandler } from 'quorate'
+import type { NodeId, PeerMessage, TransportHandler } from 'quorate-raft'
 import { confState } from './entries.ts'
 import { msgApp, msgHeartbeat, msgSnap } from './messages.ts'
 

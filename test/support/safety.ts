@@ -4,7 +4,7 @@
  * storage and messages.
  */
 
-import type { Entry, LogIndex, NodeId, PeerMessage, RoleName, Snapshot, Term, TraceEvent } from 'quorate'
+import type { Entry, LogIndex, NodeId, PeerMessage, RoleName, Snapshot, Term, TraceEvent } from 'quorate-raft'
 import { text } from './entries.ts'
 import { type Observer, type Server, snapshotCommands } from './server.ts'
 

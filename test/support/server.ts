@@ -20,7 +20,7 @@ import {
   type Snapshot,
   type TraceEvent,
   type WriteBatch,
-} from 'quorate'
+} from 'quorate-raft'
 import type { Raft } from '../../src/core/raft/state.ts'
 import { bytes, commands, text } from './entries.ts'
 

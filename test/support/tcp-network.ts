@@ -1,6 +1,6 @@
-import type { NodeId } from 'quorate'
-import { TcpTransport, type PeerAddress, type TcpOptions } from 'quorate/tcp'
-import type { TransportNetwork } from 'quorate/testing'
+import type { NodeId } from 'quorate-raft'
+import { TcpTransport, type PeerAddress, type TcpOptions } from 'quorate-raft/tcp'
+import type { TransportNetwork } from 'quorate-raft/testing'
 import { freePorts } from './ports.ts'
 import { testCodec } from './test-codec.ts'
 

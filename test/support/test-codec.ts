@@ -1,8 +1,8 @@
 /** A codec that keeps transport tests independent of raftpb. Not safe for untrusted input. */
 
 import { deserialize, serialize } from 'node:v8'
-import type { PeerMessage } from 'quorate'
-import type { TcpCodec } from 'quorate/tcp'
+import type { PeerMessage } from 'quorate-raft'
+import type { TcpCodec } from 'quorate-raft/tcp'
 
 export const testCodec: TcpCodec = {
   encode: (message) => serialize(message),

@@ -13,8 +13,8 @@ import {
   type RaftOptions,
   type ReadState,
   type Ready,
-} from 'quorate'
-import { invariants } from 'quorate/testing'
+} from 'quorate-raft'
+import { invariants } from 'quorate-raft/testing'
 import { message } from './messages.ts'
 
 /** Defaults to node 1 of three voters, without pre-vote or checkQuorum. */

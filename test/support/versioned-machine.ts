@@ -1,4 +1,4 @@
-import type { ApplyContext, VersionContext } from 'quorate/cluster'
+import type { ApplyContext, VersionContext } from 'quorate-raft/cluster'
 import { ListMachine } from './node-cluster.ts'
 
 /**

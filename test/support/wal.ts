@@ -1,7 +1,7 @@
 /** Helpers for the WAL tests. */
 
-import type { AsyncStorage, Entry, Storage, WriteBatch } from 'quorate'
-import { WalError, type WalOptions, WalStorage } from 'quorate/wal'
+import type { AsyncStorage, Entry, Storage, WriteBatch } from 'quorate-raft'
+import { WalError, type WalOptions, WalStorage } from 'quorate-raft/wal'
 import type { FileCall } from '../../src/storage/fs/file-system.ts'
 import { SimulatedFileSystem } from '../../tools/sim/common/env/file-system.ts'
 

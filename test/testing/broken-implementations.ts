@@ -1,6 +1,6 @@
 /** Pairs each contract suite with the deliberately broken implementations that it must reject. */
 
-import { storageSuite, type TestFunction, transportSuite } from 'quorate/testing'
+import { storageSuite, type TestFunction, transportSuite } from 'quorate-raft/testing'
 import { brokenContents } from './storage-suite/broken-contents.ts'
 import { brokenDisks } from './storage-suite/broken-disks.ts'
 import { brokenLoaders } from './storage-suite/broken-loaders.ts'

@@ -1,8 +1,8 @@
 /** The transport suite must accept everything that the contracts allow. */
 
-import type { NodeId, Transport, TransportMessage } from 'quorate'
-import { encodeMessage } from 'quorate/codec'
-import { transportSuite } from 'quorate/testing'
+import type { NodeId, Transport, TransportMessage } from 'quorate-raft'
+import { encodeMessage } from 'quorate-raft/codec'
+import { transportSuite } from 'quorate-raft/testing'
 import { expect, test } from 'vitest'
 import { FakeNetwork, FakeTransport, SimulatedClock } from './transport-suite/fake-transport.ts'
 

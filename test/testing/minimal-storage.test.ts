@@ -1,7 +1,7 @@
 /** A storage that passes the suite is enough for a RaftNode. */
 
-import { seededRandom } from 'quorate'
-import { storageSuite } from 'quorate/testing'
+import { seededRandom } from 'quorate-raft'
+import { storageSuite } from 'quorate-raft/testing'
 import { describe, expect, test } from 'vitest'
 import { deferred } from '../../src/common/async.ts'
 import { toAsyncStorage } from '../../src/node/api/options.ts'

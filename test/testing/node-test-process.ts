@@ -2,8 +2,8 @@
 
 import { describe, test } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
-import { MemStorage } from 'quorate'
-import { storageSuite, transportSuite } from 'quorate/testing'
+import { MemStorage } from 'quorate-raft'
+import { storageSuite, transportSuite } from 'quorate-raft/testing'
 import { FakeNetwork } from './transport-suite/fake-transport.ts'
 
 class Forgetful extends MemStorage {

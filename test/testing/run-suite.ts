@@ -1,6 +1,6 @@
 /** A minimal test runner for suites that are expected to fail. */
 
-import type { TestFunction } from 'quorate/testing'
+import type { TestFunction } from 'quorate-raft/testing'
 
 export interface Outcome {
   readonly name: string

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process'
-import { MemStorage, OptionsError } from 'quorate'
-import { ConformanceError, storageSuite, type TestFunction, transportSuite } from 'quorate/testing'
+import { MemStorage, OptionsError } from 'quorate-raft'
+import { ConformanceError, storageSuite, type TestFunction, transportSuite } from 'quorate-raft/testing'
 import { expect, test } from 'vitest'
 import { bundleProgram } from '../support/bundle.ts'
 import { runSuite } from './run-suite.ts'

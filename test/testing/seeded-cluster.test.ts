@@ -1,5 +1,5 @@
-import { defineMachine, locks, map, scheduler } from 'quorate/machines'
-import { startTestCluster } from 'quorate/testing'
+import { defineMachine, locks, map, scheduler } from 'quorate-raft/machines'
+import { startTestCluster } from 'quorate-raft/testing'
 import { expect, onTestFinished, test } from 'vitest'
 
 const times = defineMachine({ state: () => ({}), commands: { now: ({ timestamp }) => timestamp } })

@@ -1,7 +1,7 @@
 /** The contract suites must pass correct implementations and fail broken ones. */
 
-import { type PeerMessage, seededRandom } from 'quorate'
-import { storageSuite, transportSuite } from 'quorate/testing'
+import { type PeerMessage, seededRandom } from 'quorate-raft'
+import { storageSuite, transportSuite } from 'quorate-raft/testing'
 import { describe, expect, test } from 'vitest'
 import { brokenImplementations } from './broken-implementations.ts'
 import { runSuite } from './run-suite.ts'

@@ -1,6 +1,6 @@
 import { setImmediate as turn, setTimeout } from 'node:timers/promises'
-import { MemNetwork, type MemNetworkOptions, MemTransport, OptionsError, UsageError } from 'quorate'
-import { transportSuite } from 'quorate/testing'
+import { MemNetwork, type MemNetworkOptions, MemTransport, OptionsError, UsageError } from 'quorate-raft'
+import { transportSuite } from 'quorate-raft/testing'
 import { describe, expect, test } from 'vitest'
 import { heartbeat, Recorder, snap } from '../support/recorder.ts'
 

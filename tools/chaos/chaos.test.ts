@@ -1,6 +1,6 @@
 import type { AddressInfo } from 'node:net'
 import { fastify } from 'fastify'
-import { seededRandom } from 'quorate'
+import { seededRandom } from 'quorate-raft'
 import { expect, onTestFinished, test } from 'vitest'
 import { checkLinearizability } from './linearizability/index.ts'
 import { passed } from './run.ts'

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { seededRandom } from 'quorate'
+import { seededRandom } from 'quorate-raft'
 import type { Kv } from './kv.ts'
 import { checkLinearizability, formatHistory, type Verdict } from './linearizability/index.ts'
 import { Nemesis } from './nemesis.ts'

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Consistency } from 'quorate/cluster'
+import type { Consistency } from 'quorate-raft/cluster'
 import type { Address } from '../../examples/apps/kv/address.ts'
 import {
   keyPath,

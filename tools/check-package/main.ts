@@ -54,7 +54,7 @@ function bundleForBrowser(contents: string): string {
 function loadedCode(file: string): string {
   const { metafile } = buildSync({
     absWorkingDir: project.folder,
-    entryPoints: [`node_modules/quorate/dist/${file}`],
+    entryPoints: [`node_modules/quorate-raft/dist/${file}`],
     bundle: true,
     platform: 'node',
     metafile: true,
@@ -79,13 +79,13 @@ const defaultSteps: Record<string, () => unknown> = {
     ])
     // `files` in package.json must list whatever a page links to. Name any other file without a link.
     const pages = project.files.filter((path) => path.endsWith('.md'))
-    assert.deepEqual(findBrokenLinks(join(project.folder, 'node_modules/quorate'), pages), [])
+    assert.deepEqual(findBrokenLinks(join(project.folder, 'node_modules/quorate-raft'), pages), [])
     assert.ok(
       project.unpackedSize < 4.5e6,
       `the package is ${project.unpackedSize} bytes unpacked; the limit is 4.5 MB`,
     )
     const tree = await run('npm', ['ls', '--omit=dev', '--all', '--parseable'], project.folder)
-    assert.deepEqual(tree.match(/(?<=node_modules\/).*/g), ['quorate', 'eventemitter3', 'sorted-btree'])
+    assert.deepEqual(tree.match(/(?<=node_modules\/).*/g), ['quorate-raft', 'eventemitter3', 'sorted-btree'])
     await tool('publint', '--strict', project.tarball)
     await tool('attw', project.tarball)
   },

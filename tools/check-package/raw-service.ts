@@ -8,7 +8,7 @@ import { until } from './until.ts'
 /** Follows the README of the example in the project at `folder`, on free ports. */
 export async function checkRawService(folder: string): Promise<void> {
   const copy = join(folder, 'raw-service')
-  cpSync(join(folder, 'node_modules/quorate/examples/raw-service'), copy, { recursive: true })
+  cpSync(join(folder, 'node_modules/quorate-raft/examples/raw-service'), copy, { recursive: true })
   writeFileSync(join(copy, 'package.json'), JSON.stringify({ type: 'module' }))
   const base = await freeBasePort(4)
   for (const file of [join(copy, 'main.ts'), join(copy, 'cluster.ts')])

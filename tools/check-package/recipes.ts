@@ -20,7 +20,7 @@ class Recipe {
   /** @param args - the arguments with which Node.js runs a server */
   constructor(project: string, page: string, args: string, edit = (code: string) => code) {
     this.#cwd = join(project, 'recipes', page)
-    const text = readFileSync(join(project, `node_modules/quorate/docs/recipes/${page}.md`), 'utf8')
+    const text = readFileSync(join(project, `node_modules/quorate-raft/docs/recipes/${page}.md`), 'utf8')
     for (const [code, file = ''] of text.matchAll(/^\/\/ (\S+\.m?[jt]s)\n[^]*?(?=^```)/gm)) {
       mkdirSync(dirname(join(this.#cwd, file)), { recursive: true })
       writeFileSync(join(this.#cwd, file), edit(ports.substitute(code)))
@@ -51,10 +51,10 @@ function responds(n: number, expected: string, method = 'GET'): Promise<void> {
   })
 }
 
-const install = 'npm install --ignore-scripts --no-audit --no-fund ../../../quorate-*.tgz'
+const install = 'npm install --ignore-scripts --no-audit --no-fund ../../../quorate-raft-*.tgz'
 const status = (recipe: Recipe, expected: RegExp): Promise<void> =>
   until(expected, () =>
-    recipe.sh(`../../node_modules/.bin/quorate status --endpoints 127.0.0.1:${ports.raft(0)}`),
+    recipe.sh(`../../node_modules/.bin/quorate-raft status --endpoints 127.0.0.1:${ports.raft(0)}`),
   )
 
 /** A write reaches another server, and survives a restart of all. */

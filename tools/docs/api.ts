@@ -30,8 +30,8 @@ export async function addApi(pages: Pages): Promise<DefaultTheme.SidebarItem[]> 
     const layOut = file.includes('functions') ? withExampleFirst : withMethodList
     pages.set(`/api/${file}`, condense(layOut(readFileSync(join(out, file), 'utf8')), paths))
   }
-  const openNode = '/api/quorate/node/functions/openNode.md'
-  const optionsPath = '/api/quorate/node/interfaces/OpenNodeOptions.md'
+  const openNode = '/api/quorate-raft/node/functions/openNode.md'
+  const optionsPath = '/api/quorate-raft/node/interfaces/OpenNodeOptions.md'
   const options = pages.get(optionsPath) ?? ''
   pages.set(openNode, withOptions(pages.get(openNode) ?? '', options))
   pages.set(optionsPath, options.replace('---\n', '$&search: false\n'))
@@ -141,7 +141,7 @@ function condense(page: string, paths: ReadonlyMap<string, string>): string {
 function withOptions(page: string, options: string): string {
   const machines = `### machines
 
-> **machines**: [\`Machines\`](/api/quorate/machines/type-aliases/Machines.md)
+> **machines**: [\`Machines\`](/api/quorate-raft/machines/type-aliases/Machines.md)
 
 Instead of \`stateMachine\`: built-in machines or [your own](/guide/machines.md) by name, such as \`{ locks: locks() }\`.
 

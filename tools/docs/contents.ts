@@ -77,5 +77,5 @@ export const optionGroups: Readonly<Record<string, string>> = {
 export const searches: Readonly<Record<string, string>> = {
   'remove a member': 'guide/membership.html#removing-a-member',
   'leader election': 'guide/locks.html#leader-election',
-  openNode: 'api/quorate/node/functions/openNode.html#opennode',
+  openNode: 'api/quorate-raft/node/functions/openNode.html#opennode',
 }

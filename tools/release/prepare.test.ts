@@ -16,7 +16,7 @@ function prepare(changes: Partial<Release> = {}, files: Record<string, string> =
 test('a release gets its links and its date', () => {
   const files = prepare()
   expect(JSON.parse(files['package.json']!)).toMatchObject({
-    name: 'quorate',
+    name: 'quorate-raft',
     homepage: 'https://owner.github.io/Raft/',
     repository: { url: 'git+https://github.com/Owner/Raft.git' },
     bugs: { url: 'https://github.com/Owner/Raft/issues' },
@@ -27,10 +27,10 @@ test('a release gets its links and its date', () => {
 
 test.each(pages)('%s installs a candidate from `next`, and the following release from `latest`', (page) => {
   const first = prepare()
-  expect(first[page]).toContain('npm install quorate@next')
+  expect(first[page]).toContain('npm install quorate-raft@next')
   expect(first[page]).not.toMatch(/not published|npm pack|\.tgz/i)
   const second = prepare({ version: '9.0.0' }, { ...first, ...unreleased })
-  expect(second[page]).toContain('npm install quorate')
+  expect(second[page]).toContain('npm install quorate-raft')
   expect(second[page]).not.toMatch(/@next|release candidate/i)
 })
 

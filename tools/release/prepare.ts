@@ -54,9 +54,13 @@ function setChangelogHeading(text: string, { version, date }: Release): string {
 }
 
 function setInstallInstructions(text: string, release: Release): string {
-  const specifier = isPrerelease(release) ? 'quorate@next' : 'quorate'
+  const specifier = isPrerelease(release) ? 'quorate-raft@next' : 'quorate-raft'
   const withoutNotice = text.replace(/^# Not published yet.*\n/m, '')
-  return replace(withoutNotice, /(?<=npm install )(path\/to\/quorate-\*\.tgz|quorate(@next)?)/g, specifier)
+  return replace(
+    withoutNotice,
+    /(?<=npm install )(path\/to\/quorate-raft-\*\.tgz|quorate-raft(@next)?)/g,
+    specifier,
+  )
 }
 
 function setStatus(text: string, release: Release): string {

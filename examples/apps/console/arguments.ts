@@ -1,6 +1,6 @@
 /** Parses command arguments. Invalid input throws InputError. */
 
-import type { NodeId } from 'quorate'
+import type { NodeId } from 'quorate-raft'
 import type { DemoNode } from '../../scenarios/node.ts'
 import { InputError, sanitize } from './command.ts'
 import type { Session } from './session.ts'

@@ -1,6 +1,6 @@
 /** The output of the `status` command. */
 
-import type { Entry, NodeId } from 'quorate'
+import type { Entry, NodeId } from 'quorate-raft'
 import type { Cluster } from '../../scenarios/cluster.ts'
 import { formatCommand } from '../../scenarios/command.ts'
 import { formatNodes, formatTable } from '../../scenarios/format.ts'

@@ -1,4 +1,4 @@
-import type { NodeId } from 'quorate'
+import type { NodeId } from 'quorate-raft'
 import { Cluster } from '../../scenarios/cluster.ts'
 import type { ClusterEvent } from '../../scenarios/events.ts'
 import { formatEvent, type PrintableType, printableTypes } from './format-event.ts'

@@ -1,6 +1,6 @@
 /** Response bodies of the HTTP API, shared by the server and its clients. */
 
-import type { Health, Member, NodeStatus as RaftStatus } from 'quorate/cluster'
+import type { Health, Member, NodeStatus as RaftStatus } from 'quorate-raft/cluster'
 
 /** Response to `GET /status`. Other members are given by name. */
 export interface NodeStatus extends Pick<

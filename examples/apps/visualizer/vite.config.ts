@@ -4,7 +4,7 @@ import { pagePort as port } from './url.ts'
 export default defineConfig({
   root: import.meta.dirname,
   base: './',
-  // Resolve `quorate` to src/, so that the page runs the current checkout.
+  // Resolve `quorate-raft` to src/, so that the page runs the current checkout.
   resolve: { tsconfigPaths: true },
   build: {
     emptyOutDir: true,

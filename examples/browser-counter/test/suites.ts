@@ -1,6 +1,6 @@
 /** Runs the contract suites, and other checks of the two adapters, in a page. */
 
-import { storageSuite, type TestFunction, transportSuite } from 'quorate/testing'
+import { storageSuite, type TestFunction, transportSuite } from 'quorate-raft/testing'
 import { BroadcastTransport } from '../broadcast-transport.ts'
 import { IndexedDbStorage } from '../indexed-db-storage.ts'
 

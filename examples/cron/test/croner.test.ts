@@ -1,5 +1,5 @@
 import { Cron } from 'croner'
-import { scheduler } from 'quorate/machines'
+import { scheduler } from 'quorate-raft/machines'
 import { expect } from 'vitest'
 import { start } from '../../../test/machines/cluster.ts'
 import { clusterTest } from '../../../test/support/node-cluster.ts'

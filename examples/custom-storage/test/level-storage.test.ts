@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
-import { storageSuite } from 'quorate/testing'
+import { storageSuite } from 'quorate-raft/testing'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { entriesOf, fill, joint, write } from '../../../src/testing/storage-suite/helpers.ts'
 import { temporaryDirectory } from '../../../test/support/temporary.ts'

@@ -1,7 +1,7 @@
 /** A member that replicates a list of numbers, on the LevelDB storage and the HTTP transport. */
 
 import Fastify from 'fastify'
-import { RaftNode } from 'quorate/cluster'
+import { RaftNode } from 'quorate-raft/cluster'
 import { HttpTransport } from '../../custom-transport/http-transport.ts'
 import { LevelStorage } from '../level-storage.ts'
 

@@ -1,5 +1,5 @@
-import type { Logger } from 'quorate/cluster'
-import { startTestCluster } from 'quorate/testing'
+import type { Logger } from 'quorate-raft/cluster'
+import { startTestCluster } from 'quorate-raft/testing'
 import { onTestFinished } from 'vitest'
 
 /**

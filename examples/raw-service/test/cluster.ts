@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { Status } from 'quorate'
+import type { Status } from 'quorate-raft'
 import { expect, onTestFinished, vi } from 'vitest'
 import { freeBasePort } from '../../../test/support/ports.ts'
 import { NodeProcesses, TestProcess } from '../../../test/support/processes.ts'

@@ -1,6 +1,6 @@
 /** Formats trace events for the verbose log. */
 
-import type { RoleName, TraceEvent } from 'quorate'
+import type { RoleName, TraceEvent } from 'quorate-raft'
 import { formatEntry } from '../trace-events.ts'
 
 type EventOf<Type extends TraceEvent['type']> = Extract<TraceEvent, { readonly type: Type }>

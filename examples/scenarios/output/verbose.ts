@@ -1,6 +1,6 @@
 /** The `--verbose` output: the default output, interleaved with every trace and message event. */
 
-import type { NodeId, RoleName, Term } from 'quorate'
+import type { NodeId, RoleName, Term } from 'quorate-raft'
 import type { Events } from '../events.ts'
 import type { Output } from '../scenario.ts'
 import { formatTrace } from './format-trace.ts'

@@ -1,6 +1,6 @@
 /** Committed entries survive the loss of a leader; uncommitted entries may not (§5.4, figure 3). */
 
-import { RaftError } from 'quorate'
+import { RaftError } from 'quorate-raft'
 import { encodeCommand } from '../command.ts'
 import { waitUntil } from '../expect.ts'
 import type { Scenario } from '../scenario.ts'

@@ -1,6 +1,6 @@
 /** A running cluster grows and replaces a member through joint consensus (thesis §4.3). */
 
-import type { ConfChangeSingle, LogIndex, NodeId } from 'quorate'
+import type { ConfChangeSingle, LogIndex, NodeId } from 'quorate-raft'
 import type { ScenarioContext } from '../context.ts'
 import { ExpectationError, waitUntil } from '../expect.ts'
 import { formatList, formatNodes } from '../format.ts'

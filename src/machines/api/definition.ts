@@ -72,8 +72,8 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client, Sche
    */
   readonly state: () => State
   /**
-   * Identifies the definition to tools. The `quorate` command uses it to find `locks` and `scheduler` under
-   * any name.
+   * Identifies the definition to tools. The `quorate-raft` command uses it to find `locks` and `scheduler`
+   * under any name.
    */
   readonly kind?: string | undefined
   /** Returns the key by which watchers select an event. Its parameter declares the type of the events. */
@@ -89,7 +89,7 @@ export interface MachineDefinition<State, Event, Commands, Queries, Client, Sche
   readonly queries?: Checked<Queries, QueryContext<State>, Schemas> | undefined
   /**
    * Called as a transaction when a timer is due. If it throws, it changes nothing: the timer stays set, is
-   * retried with backoff, and is reported by `quorate status`.
+   * retried with backoff, and is reported by `quorate-raft status`.
    */
   readonly onTimer?: ((context: CommandContext<State, Event>, key: string) => NotPromise) | undefined
   /**
@@ -167,8 +167,8 @@ export interface ResolvedMachine extends MachineSchemas {
  * @throws OptionsError if the definition is invalid
  * @example
  * ```ts
- * import { defineMachine, table } from 'quorate/machines'
- * import { openNode } from 'quorate/node'
+ * import { defineMachine, table } from 'quorate-raft/machines'
+ * import { openNode } from 'quorate-raft/node'
  *
  * const bank = defineMachine({
  *   state: () => ({ balances: table<number>() }),

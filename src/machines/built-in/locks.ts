@@ -135,8 +135,8 @@ const lockMode: Rule = {
  *
  * @example
  * ```ts
- * import { locks } from 'quorate/machines'
- * import { openNode } from 'quorate/node'
+ * import { locks } from 'quorate-raft/machines'
+ * import { openNode } from 'quorate-raft/node'
  *
  * const node = await openNode({
  *   name: 'app-0',
@@ -245,7 +245,7 @@ function checkName(operation: string, name: unknown): void {
 
 type Callback = (lock: Lock | null) => unknown
 
-/** Reads all pages of the query `list`. The `quorate` command also uses it. */
+/** Reads all pages of the query `list`. The `quorate-raft` command also uses it. */
 export async function readLocks(
   list: (after?: string) => Promise<RequestPage>,
   now: () => number,

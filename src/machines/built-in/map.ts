@@ -92,8 +92,8 @@ export interface MapClient<Value, Input = Value>
    *
    * @example
    * ```ts
-   * import { map } from 'quorate/machines'
-   * import { openNode } from 'quorate/node'
+   * import { map } from 'quorate-raft/machines'
+   * import { openNode } from 'quorate-raft/node'
    *
    * const node = await openNode({
    *   name: 'app-0',
@@ -118,8 +118,8 @@ const anyValue = { expected: 'any value', accepts: () => true }
  *
  * @example
  * ```ts
- * import { map } from 'quorate/machines'
- * import { openNode } from 'quorate/node'
+ * import { map } from 'quorate-raft/machines'
+ * import { openNode } from 'quorate-raft/node'
  *
  * const node = await openNode({
  *   name: 'app-0',

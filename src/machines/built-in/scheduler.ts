@@ -56,8 +56,8 @@ export interface SchedulerClient {
  *
  * @example
  * ```ts
- * import { scheduler } from 'quorate/machines'
- * import { openNode } from 'quorate/node'
+ * import { scheduler } from 'quorate-raft/machines'
+ * import { openNode } from 'quorate-raft/node'
  *
  * const node = await openNode({
  *   name: 'app-0',

@@ -1,4 +1,6 @@
-/** Reads the stored rows of machines for the `quorate` command. It needs none of the application's code. */
+/**
+ * Reads the stored rows of machines for the `quorate-raft` command. It needs none of the application's code.
+ */
 
 import { argumentError, OptionsError } from '../../core/errors.ts'
 import type { Store } from './store.ts'

@@ -63,7 +63,7 @@ export interface Table<Value> extends ReadonlyTable<Value> {
  * @param entries - the initial rows
  * @example
  * ```ts
- * import { defineMachine, table } from 'quorate/machines'
+ * import { defineMachine, table } from 'quorate-raft/machines'
  *
  * const directory = defineMachine({
  *   state: () => ({ users: table<{ email: string }>() }),

@@ -1,4 +1,4 @@
-/** What `quorate status` and the log report about a machine. */
+/** What `quorate-raft status` and the log report about a machine. */
 
 import { type RefusedError, withoutFix } from '../../common/errors.ts'
 import type { MachineMetrics } from '../../node/api/metrics.ts'

@@ -62,8 +62,8 @@ export interface MachineMetrics {
   /** The estimated memory of its rows and timers, which counts toward `maxDataBytes`. */
   readonly dataBytes: number
   /**
-   * The first of these problems that applies on this member, or `null`. `quorate status` has the details.
-   * A machine is `paused` while the member's release cannot run on its data.
+   * The first of these problems that applies on this member, or `null`. `quorate-raft status` has the
+   * details. A machine is `paused` while the member's release cannot run on its data.
    */
   readonly problem: 'migration-failed' | 'paused' | 'migrating' | 'timer-failed' | null
 }

@@ -115,7 +115,7 @@ export async function restoreBackup(
  * @example
  * ```ts
  * import { createReadStream } from 'node:fs'
- * import { verifyBackup } from 'quorate/node'
+ * import { verifyBackup } from 'quorate-raft/node'
  *
  * const { index, createdAt } = await verifyBackup(createReadStream('app.backup'))
  * ```

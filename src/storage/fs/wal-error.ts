@@ -16,7 +16,7 @@ interface WalErrorLocation {
 
 const fixes: Readonly<Record<WalErrorCode, string>> = {
   ERR_WAL_CORRUPT:
-    'No files were changed. Examine the log with `npx quorate inspect DIR`, then replace this member with one that has a new id. Only `openNode` does that by itself, at the next start',
+    'No files were changed. Examine the log with `npx quorate-raft inspect DIR`, then replace this member with one that has a new id. Only `openNode` does that by itself, at the next start',
   ERR_WAL_ID_MISMATCH: 'Check the `directory`, `cluster` and `node` options',
   ERR_UNSUPPORTED_FORMAT: unsupportedFormatFixes.later,
   ERR_WAL_LOCKED: 'Stop the process that holds the lock, or use another directory',

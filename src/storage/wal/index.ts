@@ -3,8 +3,8 @@
  *
  * @example
  * ```ts
- * import { bootstrapBatch, RawNode } from 'quorate'
- * import { WalStorage } from 'quorate/wal'
+ * import { bootstrapBatch, RawNode } from 'quorate-raft'
+ * import { WalStorage } from 'quorate-raft/wal'
  *
  * const storage = await WalStorage.open({ directory: 'data/wal', cluster: 'orders', node: 1 })
  * // Only when the cluster is created. A node that has lost its storage needs a new id.
@@ -12,7 +12,7 @@
  * const raw = new RawNode({ id: 1, storage })
  * ```
  *
- * @module quorate/wal
+ * @module quorate-raft/wal
  */
 
 export { WalStorage } from './wal-storage.ts'

@@ -38,7 +38,7 @@ import { openWal, type Wal } from './wal.ts'
  *
  * @example
  * ```ts
- * import { WalStorage } from 'quorate/wal'
+ * import { WalStorage } from 'quorate-raft/wal'
  *
  * const storage = await WalStorage.open({ directory: 'data/wal', cluster: 'orders', node: 1 })
  * await storage.write({

@@ -54,8 +54,8 @@ const cases: readonly StorageCase[] = [
  * @example
  * ```ts
  * import { test } from 'node:test'
- * import { MemStorage } from 'quorate'
- * import { storageSuite } from 'quorate/testing'
+ * import { MemStorage } from 'quorate-raft'
+ * import { storageSuite } from 'quorate-raft/testing'
  *
  * storageSuite({
  *   test,

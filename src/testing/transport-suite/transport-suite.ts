@@ -49,7 +49,7 @@ const cases: readonly TransportCase[] = [
  * ```ts
  * import { test } from 'node:test'
  * import { setTimeout } from 'node:timers/promises'
- * import { type TransportNetwork, transportSuite } from 'quorate/testing'
+ * import { type TransportNetwork, transportSuite } from 'quorate-raft/testing'
  *
  * declare function createMyNetwork(ids: readonly number[]): TransportNetwork
  *

@@ -1,4 +1,4 @@
-/** The interface between the transport and the code that serves the `quorate` command. */
+/** The interface between the transport and the code that serves the `quorate-raft` command. */
 
 /** One request of an operator. */
 export interface AdminCall {

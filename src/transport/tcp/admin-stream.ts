@@ -1,5 +1,5 @@
 /**
- * Both ends of an `admin` connection, which carries one request of the `quorate` command
+ * Both ends of an `admin` connection, which carries one request of the `quorate-raft` command
  * (docs/reference/transport.md).
  *
  * The dialer sends a `request` frame. The listener sends any number of `data` frames, then a `response`

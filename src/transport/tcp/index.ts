@@ -3,9 +3,9 @@
  *
  * @example
  * ```ts
- * import type { Storage } from 'quorate'
- * import { RaftNode, type StateMachine } from 'quorate/cluster'
- * import { TcpTransport } from 'quorate/tcp'
+ * import type { Storage } from 'quorate-raft'
+ * import { RaftNode, type StateMachine } from 'quorate-raft/cluster'
+ * import { TcpTransport } from 'quorate-raft/tcp'
  *
  * declare const stateMachine: StateMachine
  * declare const storage: Storage
@@ -14,7 +14,7 @@
  * const node = await RaftNode.start({ name: 'a', stateMachine, storage, transport })
  * ```
  *
- * @module quorate/tcp
+ * @module quorate-raft/tcp
  */
 
 export { TcpTransport } from './tcp-transport.ts'

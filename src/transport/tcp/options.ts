@@ -45,7 +45,7 @@ export interface TcpOptions {
   readonly peers?: Peers | undefined
   /**
    * The message encoding. Must be the same on all nodes.
-   * @defaultValue etcd's raftpb protobuf format, from `quorate/codec`
+   * @defaultValue etcd's raftpb protobuf format, from `quorate-raft/codec`
    */
   readonly codec?: TcpCodec | undefined
   /** Enables mutual TLS 1.3. Non-loopback addresses require this option, `secret` or `insecure`. */

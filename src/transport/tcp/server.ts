@@ -271,7 +271,7 @@ export class Listener {
 
     if (hello.stream === 'admin') return this.#administer(socket, head, reply, altNames)
     if (context.isAdminOnly) {
-      const problem = `This port of node ${name} serves only the quorate command`
+      const problem = `This port of node ${name} serves only the quorate-raft command`
       return this.#reject(
         socket,
         rejection('unsupported', problem, 'All members must use the same transport'),

@@ -38,7 +38,7 @@ import { checkTls, type TcpTlsOptions } from './tls.ts'
  *
  * @example
  * ```ts
- * import { TcpTransport } from 'quorate/tcp'
+ * import { TcpTransport } from 'quorate-raft/tcp'
  *
  * const transport = new TcpTransport({
  *   cluster: 'orders',
@@ -288,7 +288,8 @@ export class TcpTransport implements Transport, ClusterTransport {
   }
 
   /**
-   * @internal Sets the function that serves the `quorate` command. Without one, its connections are refused.
+   * @internal Sets the function that serves the `quorate-raft` command. Without one, its connections are
+   * refused.
    */
   setAdminHandler(handler: AdminHandler | null): void {
     this.#context.adminHandler = handler
@@ -304,7 +305,7 @@ export class TcpTransport implements Transport, ClusterTransport {
     return this.#context.addresses.observedSources()
   }
 
-  /** @internal Starts listening for the `quorate` command only, next to another transport. */
+  /** @internal Starts listening for the `quorate-raft` command only, next to another transport. */
   startForAdmin(): Promise<void> {
     this.#context.isAdminOnly = true
     return this.start(1, { receive() {}, unreachable() {}, snapshotSent() {} })

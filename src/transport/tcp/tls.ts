@@ -74,7 +74,7 @@ export function deriveKeys(option: unknown): Credentials {
 
   const keys = Array.from(secrets, (text, index): PresharedKey => {
     // A secret from a file usually ends with a line break. One with several lines would lock out the
-    // `quorate` command, which reads one secret per line.
+    // `quorate-raft` command, which reads one secret per line.
     const secret = typeof text === 'string' ? text.replace(/[\r\n]+$/, '') : ''
     if (secret.length < 16 || secret.includes('\n'))
       throw new OptionsError(

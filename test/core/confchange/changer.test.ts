@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import { ConfChangeError, type ConfChangeSingle, type ConfState } from 'quorate'
+import { ConfChangeError, type ConfChangeSingle, type ConfState } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { emptyConfState, isMember } from '../../../src/core/conf-state.ts'
 import {

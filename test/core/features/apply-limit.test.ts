@@ -2,7 +2,7 @@
  * `maxCommittedSizePerReady` limits the size of the committed entries that are delivered but not yet applied.
  */
 
-import { entrySize } from 'quorate'
+import { entrySize } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { entriesOf } from '../../support/entries.ts'

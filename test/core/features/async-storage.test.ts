@@ -1,4 +1,10 @@
-import { type Entry, type MsgStorageAppend, type MsgStorageApply, RaftError, ReadyMisuseError } from 'quorate'
+import {
+  type Entry,
+  type MsgStorageAppend,
+  type MsgStorageApply,
+  RaftError,
+  ReadyMisuseError,
+} from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { withDeviations } from '../../../src/core/deviations.ts'
 import { Cluster } from '../../support/cluster.ts'

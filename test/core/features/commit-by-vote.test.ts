@@ -1,4 +1,4 @@
-import { seededRandom } from 'quorate'
+import { seededRandom } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { etcdCompat, withDeviations } from '../../../src/core/deviations.ts'
 import { Cluster, type ClusterOptions } from '../../support/cluster.ts'

@@ -1,4 +1,4 @@
-import { seededRandom } from 'quorate'
+import { seededRandom } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { message } from '../../support/messages.ts'

@@ -1,4 +1,4 @@
-import { type Entry, entrySize } from 'quorate'
+import { type Entry, entrySize } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 

@@ -1,4 +1,4 @@
-import { UsageError } from 'quorate'
+import { UsageError } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { confChange } from '../../support/entries.ts'

@@ -1,4 +1,4 @@
-import { MemStorage, RawNode } from 'quorate'
+import { MemStorage, RawNode } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { confChange, confChangeV2 } from '../../support/entries.ts'

@@ -1,6 +1,6 @@
 /** Schedules that exposed election bugs in other Raft implementations. */
 
-import { MemStorage } from 'quorate'
+import { MemStorage } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { confChange, entriesOf } from '../../support/entries.ts'

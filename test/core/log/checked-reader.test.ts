@@ -1,4 +1,4 @@
-import { type Entry, type LogReader, MemStorage, StorageError } from 'quorate'
+import { type Entry, type LogReader, MemStorage, StorageError } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { CheckedReader } from '../../../src/core/log/checked-reader.ts'
 import { confState, entriesOf, entry, snapshotAt } from '../../support/entries.ts'

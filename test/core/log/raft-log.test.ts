@@ -1,6 +1,6 @@
 import { deepStrictEqual, strictEqual } from 'node:assert'
 import fc from 'fast-check'
-import { type Entry, MemStorage, StorageError } from 'quorate'
+import { type Entry, MemStorage, StorageError } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { RaftLog } from '../../../src/core/log/raft-log.ts'
 import { entriesOf, entry, snapshotAt, termsOf } from '../../support/entries.ts'

@@ -1,4 +1,4 @@
-import { type Entry, type LogIndex, MemStorage, type Message, RawNode, type WriteBatch } from 'quorate'
+import { type Entry, type LogIndex, MemStorage, type Message, RawNode, type WriteBatch } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { Unstable } from '../../../src/core/log/unstable.ts'
 import { entriesOf, entry, snapshotAt, termsOf } from '../../support/entries.ts'

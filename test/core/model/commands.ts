@@ -1,7 +1,7 @@
 /** Actions on a cluster, as plain data that fast-check can generate and shrink. */
 
 import fc from 'fast-check'
-import type { ConfChange, ConfChangeTransition, ConfChangeType, NodeId } from 'quorate'
+import type { ConfChange, ConfChangeTransition, ConfChangeType, NodeId } from 'quorate-raft'
 import type { Cluster } from '../../support/cluster.ts'
 import type { Server } from '../../support/server.ts'
 import type { ModelConfig } from './config.ts'

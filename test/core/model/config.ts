@@ -1,7 +1,7 @@
 /** Random cluster configurations for the model-based test. */
 
 import fc from 'fast-check'
-import { seededRandom } from 'quorate'
+import { seededRandom } from 'quorate-raft'
 import { withDeviations } from '../../../src/core/deviations.ts'
 import { Cluster } from '../../support/cluster.ts'
 import { SafetyChecker } from '../../support/safety.ts'

@@ -5,7 +5,7 @@
  */
 
 import fc from 'fast-check'
-import type { ConfState, NodeId } from 'quorate'
+import type { ConfState, NodeId } from 'quorate-raft'
 import type { Cluster } from '../../support/cluster.ts'
 import { anyCommand, type Command, perform, restart, tickAll } from './commands.ts'
 import { anyConfig, createCluster, type ModelConfig } from './config.ts'

@@ -1,4 +1,4 @@
-import type { PeerMessage } from 'quorate'
+import type { PeerMessage } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { bytes, entriesOf } from '../../support/entries.ts'

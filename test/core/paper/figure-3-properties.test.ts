@@ -3,7 +3,7 @@
  * reordered messages.
  */
 
-import { type Entry, seededRandom } from 'quorate'
+import { type Entry, seededRandom } from 'quorate-raft'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { commands } from '../../support/entries.ts'

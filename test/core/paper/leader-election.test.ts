@@ -1,4 +1,4 @@
-import { seededRandom } from 'quorate'
+import { seededRandom } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { msgApp, msgHeartbeat, msgVote, msgVoteResp } from '../../support/messages.ts'

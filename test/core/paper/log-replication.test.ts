@@ -1,4 +1,4 @@
-import { seededRandom } from 'quorate'
+import { seededRandom } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { Cluster, type ClusterOptions } from '../../support/cluster.ts'
 import { commands, entriesOf } from '../../support/entries.ts'

@@ -1,4 +1,4 @@
-import { OptionsError } from 'quorate'
+import { OptionsError } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 

@@ -3,7 +3,7 @@
  * failures.
  */
 
-import { MemStorage, OptionsError, RawNode, seededRandom } from 'quorate'
+import { MemStorage, OptionsError, RawNode, seededRandom } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 

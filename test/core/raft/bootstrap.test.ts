@@ -1,4 +1,4 @@
-import { MemStorage, type TraceEvent } from 'quorate'
+import { MemStorage, type TraceEvent } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { bytes, confState } from '../../support/entries.ts'
 import { TestNode } from '../../support/test-node.ts'

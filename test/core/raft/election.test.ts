@@ -1,4 +1,4 @@
-import { MemStorage, type MsgVote, type VoteRejectReason } from 'quorate'
+import { MemStorage, type MsgVote, type VoteRejectReason } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { campaign, countVote, decideVote, hup, type VoterState } from '../../../src/core/raft/election.ts'
 import { becomeLeader } from '../../../src/core/raft/transitions.ts'

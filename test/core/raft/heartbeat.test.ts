@@ -1,4 +1,4 @@
-import type { HeartbeatContext } from 'quorate'
+import type { HeartbeatContext } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { etcdCompat } from '../../../src/core/deviations.ts'
 import {

@@ -1,4 +1,4 @@
-import type { Snapshot } from 'quorate'
+import type { Snapshot } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { handleSnapshot } from '../../../src/core/raft/install-snapshot.ts'
 import { confState, entriesOf, snapshotAt } from '../../support/entries.ts'

@@ -1,6 +1,6 @@
 /** Corrupts a valid node in one way at a time and checks that `checkInvariants` reports it. */
 
-import { InvariantError, MemStorage } from 'quorate'
+import { InvariantError, MemStorage } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { resolveOptions } from '../../../src/core/options.ts'
 import { checkInvariants, observe, type ObservedState } from '../../../src/core/raft/invariants.ts'

@@ -1,4 +1,4 @@
-import type { Message } from 'quorate'
+import type { Message } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { withDeviations } from '../../../src/core/deviations.ts'
 import { stepLeader } from '../../../src/core/raft/leader.ts'

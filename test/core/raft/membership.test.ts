@@ -1,4 +1,4 @@
-import { type ConfChangeEntry, type Message, type Ready, seededRandom } from 'quorate'
+import { type ConfChangeEntry, type Message, type Ready, seededRandom } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { etcdCompat } from '../../../src/core/deviations.ts'
 import { maybeStepDownOnRemoval, startStepDownOnRemoval } from '../../../src/core/raft/membership.ts'

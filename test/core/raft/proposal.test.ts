@@ -1,4 +1,4 @@
-import type { ConfChange, ConfChangeType } from 'quorate'
+import type { ConfChange, ConfChangeType } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import type { ProposedEntry } from '../../../src/core/messages.ts'
 import { appendNoOp, proposeOnLeader } from '../../../src/core/raft/proposal.ts'

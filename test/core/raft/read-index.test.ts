@@ -1,4 +1,4 @@
-import { MemStorage } from 'quorate'
+import { MemStorage } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { bytes, confState, snapshotAt, text } from '../../support/entries.ts'
 import { message } from '../../support/messages.ts'

@@ -1,4 +1,4 @@
-import { type Message, MemStorage, type Snapshot, type TraceEvent } from 'quorate'
+import { type Message, MemStorage, type Snapshot, type TraceEvent } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { etcdCompat } from '../../../src/core/deviations.ts'
 import { bytes, confState } from '../../support/entries.ts'

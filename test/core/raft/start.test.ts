@@ -1,6 +1,6 @@
 /** Restoring and validating persisted state at startup (figure 2, thesis §3.8). */
 
-import { type HardState, type LogReader, MemStorage, OptionsError, RawNode, StorageError } from 'quorate'
+import { type HardState, type LogReader, MemStorage, OptionsError, RawNode, StorageError } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { bytes, confState, entriesOf, snapshotAt } from '../../support/entries.ts'
 import { message } from '../../support/messages.ts'

@@ -1,4 +1,4 @@
-import { LogLostError, type PeerMessage } from 'quorate'
+import { LogLostError, type PeerMessage } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { etcdCompat } from '../../../src/core/deviations.ts'
 import { campaign } from '../../../src/core/raft/election.ts'

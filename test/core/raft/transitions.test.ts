@@ -1,4 +1,4 @@
-import { InvariantError } from 'quorate'
+import { InvariantError } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { etcdCompat } from '../../../src/core/deviations.ts'
 import type { Raft } from '../../../src/core/raft/state.ts'

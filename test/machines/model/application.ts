@@ -12,7 +12,7 @@ import {
   type Migration,
   type Table,
   table,
-} from 'quorate/machines'
+} from 'quorate-raft/machines'
 import { z } from 'zod'
 
 export const names = ['bank', 'shop'] as const

@@ -4,7 +4,7 @@
  */
 
 import assert from 'node:assert/strict'
-import { RefusedError } from 'quorate/machines'
+import { RefusedError } from 'quorate-raft/machines'
 import {
   addedFields,
   faultyKey,

@@ -5,7 +5,7 @@
  */
 
 import assert from 'node:assert/strict'
-import { CommandRejectedError, RefusedError, UsageError } from 'quorate/machines'
+import { CommandRejectedError, RefusedError, UsageError } from 'quorate-raft/machines'
 import { systemClock } from '../../../src/common/clock.ts'
 import type { ApplyContext } from '../../../src/common/state-machine.ts'
 import type { MachineCall } from '../../../src/machines/api/call.ts'

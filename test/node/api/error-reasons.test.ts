@@ -1,4 +1,4 @@
-import { LogLostError } from 'quorate'
+import { LogLostError } from 'quorate-raft'
 import { describe, expect } from 'vitest'
 import { encodeRequest } from '../../../src/node/cluster/request-envelope.ts'
 import { clusterTest, numericIdTest, type NodeCluster } from '../../support/node-cluster.ts'

@@ -1,5 +1,5 @@
 import { getEventListeners } from 'node:events'
-import type { NodeEvent } from 'quorate/cluster'
+import type { NodeEvent } from 'quorate-raft/cluster'
 import { expect, vi } from 'vitest'
 import { countRetained } from '../../support/gc.ts'
 import { clusterTest } from '../../support/node-cluster.ts'

@@ -1,5 +1,5 @@
-import { MemNetwork, MemStorage, MemTransport } from 'quorate'
-import { RaftNode } from 'quorate/cluster'
+import { MemNetwork, MemStorage, MemTransport } from 'quorate-raft'
+import { RaftNode } from 'quorate-raft/cluster'
 import { expect, test, vi } from 'vitest'
 import { toAsyncStorage } from '../../../src/node/api/options.ts'
 import { clusterTest, ListMachine } from '../../support/node-cluster.ts'

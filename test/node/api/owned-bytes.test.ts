@@ -1,6 +1,6 @@
 import { deserialize, serialize } from 'node:v8'
-import { MemStorage } from 'quorate'
-import { bytesCodec, type Codec, jsonCodec } from 'quorate/cluster'
+import { MemStorage } from 'quorate-raft'
+import { bytesCodec, type Codec, jsonCodec } from 'quorate-raft/cluster'
 import { describe, expect } from 'vitest'
 import { clusterTest, ListMachine } from '../../support/node-cluster.ts'
 import { range } from '../helpers.ts'

@@ -1,4 +1,4 @@
-import { MemStorage, OptionsError, UsageError } from 'quorate'
+import { MemStorage, OptionsError, UsageError } from 'quorate-raft'
 import { describe, expect } from 'vitest'
 import { clusterTest, type TestNode } from '../../support/node-cluster.ts'
 import { fill, outcomeOf, rejectionOf, stallDisk, track } from '../helpers.ts'

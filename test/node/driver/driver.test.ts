@@ -1,4 +1,4 @@
-import { MemStorage, type NodeId } from 'quorate'
+import { MemStorage, type NodeId } from 'quorate-raft'
 import { describe, expect } from 'vitest'
 import { withInternals } from '../../../src/node/api/internals.ts'
 import { clusterTest, type NodeCluster } from '../../support/node-cluster.ts'

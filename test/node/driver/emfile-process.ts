@@ -2,9 +2,9 @@
 
 import { closeSync, openSync } from 'node:fs'
 import { devNull } from 'node:os'
-import { MemNetwork, MemTransport } from 'quorate'
-import { RaftNode } from 'quorate/cluster'
-import { WalStorage } from 'quorate/wal'
+import { MemNetwork, MemTransport } from 'quorate-raft'
+import { RaftNode } from 'quorate-raft/cluster'
+import { WalStorage } from 'quorate-raft/wal'
 import { deferred } from '../../../src/common/async.ts'
 
 const directory = process.argv[2]!

@@ -1,5 +1,5 @@
-import type { TransportMessage } from 'quorate'
-import { startTestCluster } from 'quorate/testing'
+import type { TransportMessage } from 'quorate-raft'
+import { startTestCluster } from 'quorate-raft/testing'
 import { expect, test } from 'vitest'
 import { clusterTest, ListMachine, type NodeCluster } from '../../support/node-cluster.ts'
 

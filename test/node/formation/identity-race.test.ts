@@ -1,4 +1,4 @@
-import { LogLostError, MemNetwork, MemStorage, MemTransport } from 'quorate'
+import { LogLostError, MemNetwork, MemStorage, MemTransport } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { resolveNodeOptions } from '../../../src/node/api/options.ts'
 import type { Cluster } from '../../../src/node/cluster/cluster-record.ts'

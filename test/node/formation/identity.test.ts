@@ -1,4 +1,4 @@
-import { MemStorage, type NodeId, LogLostError } from 'quorate'
+import { MemStorage, type NodeId, LogLostError } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { clusterTest, numericIdTest, NodeCluster } from '../../support/node-cluster.ts'
 import { fill, outcomeOf, range, recordRequests, rejectionOf, track } from '../helpers.ts'

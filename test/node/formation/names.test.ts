@@ -1,4 +1,4 @@
-import type { NodeEvent } from 'quorate/cluster'
+import type { NodeEvent } from 'quorate-raft/cluster'
 import { expect } from 'vitest'
 import { clusterTest, type TestNode } from '../../support/node-cluster.ts'
 

@@ -1,4 +1,4 @@
-import type { Member } from 'quorate/cluster'
+import type { Member } from 'quorate-raft/cluster'
 import { describe, expect } from 'vitest'
 import { clusterTest, ListMachine, numericIdTest, type NodeCluster } from '../../support/node-cluster.ts'
 import {

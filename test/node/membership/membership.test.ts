@@ -1,5 +1,5 @@
-import type { ConfChangeV2 } from 'quorate'
-import type { MembershipChange } from 'quorate/cluster'
+import type { ConfChangeV2 } from 'quorate-raft'
+import type { MembershipChange } from 'quorate-raft/cluster'
 import { expect, test } from 'vitest'
 import {
   applyAdmission,

@@ -1,5 +1,5 @@
-import type { NodeId } from 'quorate'
-import type { Health } from 'quorate/cluster'
+import type { NodeId } from 'quorate-raft'
+import type { Health } from 'quorate-raft/cluster'
 import { expect } from 'vitest'
 import { deferred } from '../../../src/common/async.ts'
 import { clusterTest, ListMachine, type NodeCluster } from '../../support/node-cluster.ts'

@@ -1,4 +1,4 @@
-import type { NodeId } from 'quorate'
+import type { NodeId } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { withInternals } from '../../../src/node/api/internals.ts'
 import type { RpcRequest } from '../../../src/node/cluster/rpc.ts'

@@ -1,4 +1,4 @@
-import type { NodeId, PeerMessage } from 'quorate'
+import type { NodeId, PeerMessage } from 'quorate-raft'
 import { describe, expect } from 'vitest'
 import type { RpcRequest } from '../../../src/node/cluster/rpc.ts'
 import { clusterTest, numericIdTest, type NodeCluster } from '../../support/node-cluster.ts'

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
-import { type Entry, RaftError, seededRandom } from 'quorate'
-import { IncompleteChangeError, OutcomeUnknownError, RefusedError } from 'quorate/cluster'
+import { type Entry, RaftError, seededRandom } from 'quorate-raft'
+import { IncompleteChangeError, OutcomeUnknownError, RefusedError } from 'quorate-raft/cluster'
 import { describe, expect, test } from 'vitest'
 import { ByteWriter } from '../../../src/codec/bytes.ts'
 import { decodeRequest, encodeErrorResponse } from '../../../src/node/cluster/request-envelope.ts'

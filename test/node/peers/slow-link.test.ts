@@ -1,4 +1,4 @@
-import { encodeMessage } from 'quorate/codec'
+import { encodeMessage } from 'quorate-raft/codec'
 import { expect } from 'vitest'
 import { clusterTest, type NodeCluster } from '../../support/node-cluster.ts'
 import { fill, leaveBehind } from '../helpers.ts'

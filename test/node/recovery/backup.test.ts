@@ -1,6 +1,6 @@
 import { crc32 as nativeCrc32 } from 'node:zlib'
 import fc from 'fast-check'
-import { MemStorage } from 'quorate'
+import { MemStorage } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { crc32 } from '../../../src/codec/crc32.ts'
 import { concatChunks } from '../../../src/common/chunks.ts'

@@ -1,4 +1,4 @@
-import type { ApplyContext } from 'quorate/cluster'
+import type { ApplyContext } from 'quorate-raft/cluster'
 import { expect } from 'vitest'
 import { concatChunks } from '../../../src/common/chunks.ts'
 import { recoverCluster } from '../../../src/node/operations/recover.ts'

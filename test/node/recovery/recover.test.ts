@@ -1,4 +1,4 @@
-import { MemStorage, type NodeId } from 'quorate'
+import { MemStorage, type NodeId } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { inspectLog, recoverCluster } from '../../../src/node/operations/recover.ts'
 import { clusterTest, numericIdTest, type NodeCluster, type TestNode } from '../../support/node-cluster.ts'

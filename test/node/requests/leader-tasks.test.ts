@@ -1,4 +1,4 @@
-import type { Leadership } from 'quorate/cluster'
+import type { Leadership } from 'quorate-raft/cluster'
 import { expect } from 'vitest'
 import { clusterTest, type NodeCluster } from '../../support/node-cluster.ts'
 import { fill, outcomeOf, recordMessages, SlowMachine } from '../helpers.ts'

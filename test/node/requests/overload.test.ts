@@ -1,5 +1,5 @@
-import type { NodeId } from 'quorate'
-import type { ProposeOptions, RefusedError } from 'quorate/cluster'
+import type { NodeId } from 'quorate-raft'
+import type { ProposeOptions, RefusedError } from 'quorate-raft/cluster'
 import { expect } from 'vitest'
 import { withInternals } from '../../../src/node/api/internals.ts'
 import { clusterTest, type NodeOptions, type NodeCluster, type TestNode } from '../../support/node-cluster.ts'

@@ -1,4 +1,4 @@
-import type { ApplyContext } from 'quorate/cluster'
+import type { ApplyContext } from 'quorate-raft/cluster'
 import { expect } from 'vitest'
 import { clusterTest } from '../../support/node-cluster.ts'
 import { fill, outcomeOf, range } from '../helpers.ts'

@@ -1,4 +1,4 @@
-import { CommandRejectedError, jsonCodec, RefusedError } from 'quorate/cluster'
+import { CommandRejectedError, jsonCodec, RefusedError } from 'quorate-raft/cluster'
 import { describe, expect } from 'vitest'
 import { withInternals } from '../../../src/node/api/internals.ts'
 import { encodeErrorResponse, encodeResponse } from '../../../src/node/cluster/request-envelope.ts'

@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import { StorageError } from 'quorate'
+import { StorageError } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { ChunkReader, concatChunks } from '../../../src/common/chunks.ts'
 import { initialMembership } from '../../../src/node/state/membership.ts'

@@ -1,4 +1,4 @@
-import { MemStorage } from 'quorate'
+import { MemStorage } from 'quorate-raft'
 import { expect } from 'vitest'
 import { clusterTest, type NodeCluster } from '../../support/node-cluster.ts'
 import { fill, forgeRequest, holdInRestore, leaveBehind, range, recordRequests } from '../helpers.ts'

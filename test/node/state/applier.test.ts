@@ -1,4 +1,4 @@
-import { bytesCodec, CommandRejectedError, type SnapshotView, StateMachineError } from 'quorate/cluster'
+import { bytesCodec, CommandRejectedError, type SnapshotView, StateMachineError } from 'quorate-raft/cluster'
 import { describe, expect } from 'vitest'
 import { clusterTest, ListMachine } from '../../support/node-cluster.ts'
 import { fill, outcomeOf, range, rejectionOf } from '../helpers.ts'

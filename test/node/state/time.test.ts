@@ -1,5 +1,5 @@
-import type { NodeId } from 'quorate'
-import type { ApplyContext, ClusterTime } from 'quorate/cluster'
+import type { NodeId } from 'quorate-raft'
+import type { ApplyContext, ClusterTime } from 'quorate-raft/cluster'
 import { describe, expect } from 'vitest'
 import { wallEpoch } from '../../../tools/sim/common/env/virtual-clock.ts'
 import { clusterTest, ListMachine, type NodeCluster, type TestNode } from '../../support/node-cluster.ts'

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
 
 const require = createRequire(import.meta.url)
-const { exports } = require('quorate/package.json')
+const { exports } = require('quorate-raft/package.json')
 const load = async (path) => ({
-  esm: await import(`quorate${path.slice(1)}`),
-  cjs: require(`./node_modules/quorate/${exports[path].require}`),
+  esm: await import(`quorate-raft${path.slice(1)}`),
+  cjs: require(`./node_modules/quorate-raft/${exports[path].require}`),
 })
 
 const callErrors = ['RaftError', 'RefusedError', 'OutcomeUnknownError', 'CommandRejectedError']
@@ -25,7 +25,11 @@ for (const path of Object.keys(exports).filter((key) => key !== './package.json'
   assert.deepEqual(Object.keys(cjs).sort(), Object.keys(esm).sort(), `the formats of ${path} differ`)
   for (const name of requiredErrors[path] ?? []) assert.ok(name in esm, `${path} does not export ${name}`)
   for (const [name, value] of Object.entries(esm)) {
-    assert.equal(require(`quorate${path.slice(1)}`)[name], value, `require() loads a second copy of ${name}`)
+    assert.equal(
+      require(`quorate-raft${path.slice(1)}`)[name],
+      value,
+      `require() loads a second copy of ${name}`,
+    )
     if (!(value.prototype instanceof Error)) continue
     classes.esm[name] ??= value
     classes.cjs[name] ??= cjs[name]

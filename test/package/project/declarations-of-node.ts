@@ -1,9 +1,9 @@
 /**
- * Like declarations.ts, for a library that imports only `quorate/node`. The types of these values are from
- * other entry points.
+ * Like declarations.ts, for a library that imports only `quorate-raft/node`. The types of these values are
+ * from other entry points.
  */
 
-import { openNode, type OpenNodeOptions } from 'quorate/node'
+import { openNode, type OpenNodeOptions } from 'quorate-raft/node'
 
 export async function open(options: OpenNodeOptions<number, number>) {
   const node = await openNode(options)

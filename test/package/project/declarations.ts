@@ -3,12 +3,12 @@
  * compiler fails if it has to name a type that no entry point exports.
  */
 
-import { bootstrapBatch, type MsgAppResp, type RawNode, type Storage } from 'quorate'
-import { connect } from 'quorate/client'
-import type { Logger, RaftNodeOptions, StateMachine } from 'quorate/cluster'
-import { combineMachines, defineMachine, locks, map, scheduler, table } from 'quorate/machines'
-import { openNode } from 'quorate/node'
-import { startTestCluster } from 'quorate/testing'
+import { bootstrapBatch, type MsgAppResp, type RawNode, type Storage } from 'quorate-raft'
+import { connect } from 'quorate-raft/client'
+import type { Logger, RaftNodeOptions, StateMachine } from 'quorate-raft/cluster'
+import { combineMachines, defineMachine, locks, map, scheduler, table } from 'quorate-raft/machines'
+import { openNode } from 'quorate-raft/node'
+import { startTestCluster } from 'quorate-raft/testing'
 
 export const batch = bootstrapBatch({ voters: [1] })
 export const term = (storage: Storage) => storage.term(1)

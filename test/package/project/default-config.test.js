@@ -2,9 +2,9 @@
 // Node.js's modules.
 const { mkdtempSync } = require('node:fs')
 const { setTimeout: wait } = require('node:timers/promises')
-const { MemNetwork, MemTransport } = require('quorate')
-const { storageSuite, transportSuite } = require('quorate/testing')
-const { WalStorage } = require('quorate/wal')
+const { MemNetwork, MemTransport } = require('quorate-raft')
+const { storageSuite, transportSuite } = require('quorate-raft/testing')
+const { WalStorage } = require('quorate-raft/wal')
 const expected = require('./expected.json')
 const { runPortable } = require('./commonjs/portable.js')
 const { runServer } = require('./commonjs/server.js')

@@ -9,7 +9,7 @@ import {
   map,
   type StandardSchema,
   table,
-} from 'quorate/machines'
+} from 'quorate-raft/machines'
 
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- they make the compiler test for identity
 type IsSame<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false

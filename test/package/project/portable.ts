@@ -1,10 +1,10 @@
 /** Uses the entry points that need no Node.js API. */
 
-import { MemStorage, RaftError, RawNode } from 'quorate'
-import { CommandRejectedError, type StateMachine } from 'quorate/cluster'
-import { decodeMessage, encodeMessage } from 'quorate/codec'
-import { defineMachine, locks, map, scheduler, table } from 'quorate/machines'
-import { startTestCluster } from 'quorate/testing'
+import { MemStorage, RaftError, RawNode } from 'quorate-raft'
+import { CommandRejectedError, type StateMachine } from 'quorate-raft/cluster'
+import { decodeMessage, encodeMessage } from 'quorate-raft/codec'
+import { defineMachine, locks, map, scheduler, table } from 'quorate-raft/machines'
+import { startTestCluster } from 'quorate-raft/testing'
 
 export function counter(): StateMachine<number, number, void, number> {
   let total = 0

@@ -3,9 +3,9 @@
 import { createReadStream, createWriteStream, mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
-import { CommandRejectedError, connect } from 'quorate/client'
-import { defineMachine } from 'quorate/machines'
-import { openNode, OptionsError, restoreBackup, TransportError, WalError } from 'quorate/node'
+import { CommandRejectedError, connect } from 'quorate-raft/client'
+import { defineMachine } from 'quorate-raft/machines'
+import { openNode, OptionsError, restoreBackup, TransportError, WalError } from 'quorate-raft/node'
 import { counter, expectEqual } from './portable.js'
 
 const tls = { ca: 'tls/ca.pem', cert: 'tls/cert.pem', key: 'tls/key.pem' }

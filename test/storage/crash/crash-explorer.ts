@@ -4,8 +4,8 @@
  * Recovery must restore all acknowledged writes, even if the power fails again during recovery.
  */
 
-import { MemStorage } from 'quorate'
-import type { WalStorage } from 'quorate/wal'
+import { MemStorage } from 'quorate-raft'
+import type { WalStorage } from 'quorate-raft/wal'
 import { seededRandom } from '../../../src/core/random.ts'
 import { toAsyncStorage } from '../../../src/node/api/options.ts'
 import type { FileCall } from '../../../src/storage/fs/file-system.ts'

@@ -5,8 +5,8 @@
  */
 
 import fc from 'fast-check'
-import type { AsyncStorage, ConfState, Entry, HardState, Snapshot } from 'quorate'
-import type { WalStorage } from 'quorate/wal'
+import type { AsyncStorage, ConfState, Entry, HardState, Snapshot } from 'quorate-raft'
+import type { WalStorage } from 'quorate-raft/wal'
 import { seededRandom } from '../../../src/core/random.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import { confState } from '../../support/entries.ts'

@@ -1,6 +1,6 @@
 /** The crash test workload: every kind of write, small and large, across several segments. */
 
-import type { AsyncStorage, Snapshot } from 'quorate'
+import type { AsyncStorage, Snapshot } from 'quorate-raft'
 import { confState } from '../../support/entries.ts'
 import { batchOf, entriesFrom, entryOf } from '../../support/wal.ts'
 

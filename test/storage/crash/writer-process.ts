@@ -5,7 +5,7 @@
 
 import { openSync, writeSync } from 'node:fs'
 import { devNull } from 'node:os'
-import { WalStorage } from 'quorate/wal'
+import { WalStorage } from 'quorate-raft/wal'
 import { nodeFileSystem } from '../../../src/storage/fs/node-fs.ts'
 import { BufferedFileSystem } from './buffered-file-system.ts'
 

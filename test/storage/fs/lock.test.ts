@@ -1,6 +1,6 @@
 import fs, { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { WalStorage } from 'quorate/wal'
+import { WalStorage } from 'quorate-raft/wal'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Environment } from '../../../src/storage/fs/lock-holder.ts'
 import { lockDirectory } from '../../../src/storage/fs/lock.ts'

@@ -1,5 +1,5 @@
-import { MemStorage } from 'quorate'
-import type { WalStorage } from 'quorate/wal'
+import { MemStorage } from 'quorate-raft'
+import type { WalStorage } from 'quorate-raft/wal'
 import { describe, expect, test } from 'vitest'
 import { runAsync } from '../../../src/storage/fs/steps.ts'
 import { CommitQueue } from '../../../src/storage/wal/commit-queue.ts'

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { WalStorage } from 'quorate/wal'
+import { WalStorage } from 'quorate-raft/wal'
 import { expect, test } from 'vitest'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import { quorate as run } from '../../support/command.ts'
@@ -89,7 +89,7 @@ test('exits with 2 for a newer format version, without reporting damage', async 
   writeFileSync(join(directory, 'MANIFEST'), bytes)
   const { code, out, error } = await run('inspect', directory)
   expect([code, out]).toEqual([2, ''])
-  expect(error).toMatch(/^quorate: Expected format version 3, got 4 .*Upgrade quorate/)
+  expect(error).toMatch(/^quorate-raft: Expected format version 3, got 4 .*Upgrade quorate/)
 })
 
 test.each([0, 40])('accepts snapshot data of %i bytes that refers to no file', async (size) => {

@@ -1,7 +1,7 @@
 /** Reads of entries that are not in memory, and the limits on memory and descriptors. */
 
-import { type Entry, MemStorage } from 'quorate'
-import { WalStorage } from 'quorate/wal'
+import { type Entry, MemStorage } from 'quorate-raft'
+import { WalStorage } from 'quorate-raft/wal'
 import { describe, expect, test } from 'vitest'
 import { seededRandom } from '../../../src/core/random.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'

@@ -6,7 +6,7 @@
 import { deepStrictEqual } from 'node:assert'
 import fs, { rmSync } from 'node:fs'
 import { isAbsolute, dirname, join, relative } from 'node:path'
-import { FileSnapshotStore, WalStorage } from 'quorate/wal'
+import { FileSnapshotStore, WalStorage } from 'quorate-raft/wal'
 import { beforeEach, expect, test, vi } from 'vitest'
 import type { FileCall, FileSystem } from '../../../src/storage/fs/file-system.ts'
 import { nodeFileSystem } from '../../../src/storage/fs/node-fs.ts'

@@ -1,6 +1,6 @@
 /** How the WAL frees space. test/storage/crash checks that it does so safely under power loss. */
 
-import type { WalError, WalStorage } from 'quorate/wal'
+import type { WalError, WalStorage } from 'quorate-raft/wal'
 import { expect, test } from 'vitest'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import { confState } from '../../support/entries.ts'

@@ -6,7 +6,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { WalError, WalStorage } from 'quorate/wal'
+import { WalError, WalStorage } from 'quorate-raft/wal'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import { confState } from '../../support/entries.ts'
@@ -112,7 +112,7 @@ describe('bit flips', () => {
       start,
     ])
     expect(error.indexes).toMatchObject({ from: 1 })
-    expect(error.message).toContain('npx quorate inspect')
+    expect(error.message).toContain('npx quorate-raft inspect')
   })
 
   test('rejects a damaged last record unless tornTail is lenient', async () => {

@@ -1,6 +1,6 @@
 /** Failures of files that the log does not depend on must not fail the log. */
 
-import type { WalError, WalStorage } from 'quorate/wal'
+import type { WalError, WalStorage } from 'quorate-raft/wal'
 import { describe, expect, test } from 'vitest'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import { confState } from '../../support/entries.ts'

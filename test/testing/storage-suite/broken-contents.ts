@@ -1,6 +1,6 @@
 /** Deliberately broken storages that corrupt entries, snapshots or configurations. */
 
-import type { Entry, HardState, LogIndex, StoredConfState, Term, WriteBatch } from 'quorate'
+import type { Entry, HardState, LogIndex, StoredConfState, Term, WriteBatch } from 'quorate-raft'
 import { type BrokenStorage, JournalStorage } from './journal-storage.ts'
 
 /** Corrupts data as it is written. */

@@ -1,6 +1,6 @@
 /** Deliberately broken storages that mishandle restarts or power loss. */
 
-import type { ConfState, LogIndex, Snapshot, WriteBatch } from 'quorate'
+import type { ConfState, LogIndex, Snapshot, WriteBatch } from 'quorate-raft'
 import { promiseTry } from '../../../src/common/async.ts'
 import { type BrokenStorage, JournalStorage, type JournalRecord } from './journal-storage.ts'
 

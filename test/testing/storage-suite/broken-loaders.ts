@@ -1,6 +1,6 @@
 /** Mistakes that show only at a restart, because the storage serves its reads from memory. */
 
-import type { Entry } from 'quorate'
+import type { Entry } from 'quorate-raft'
 import type { Stored } from './plain-storage.ts'
 
 type Load = (stored: Stored) => Stored

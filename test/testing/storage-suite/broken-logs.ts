@@ -1,6 +1,6 @@
 /** Deliberately broken storages that mishandle log bounds, overwrites or reads. */
 
-import { type Entry, entrySize, type LogIndex, type Term, type WriteBatch } from 'quorate'
+import { type Entry, entrySize, type LogIndex, type Term, type WriteBatch } from 'quorate-raft'
 import { payloadSize } from '../../../src/core/entry-size.ts'
 import { type BrokenStorage, JournalStorage } from './journal-storage.ts'
 

@@ -1,6 +1,6 @@
 /** Deliberately broken storages that mishandle the metadata. */
 
-import type { LogIndex, WriteBatch } from 'quorate'
+import type { LogIndex, WriteBatch } from 'quorate-raft'
 import { type BrokenStorage, type JournalRecord, JournalStorage } from './journal-storage.ts'
 
 class EmptyInsteadOfNull extends JournalStorage {

@@ -1,6 +1,6 @@
 /** Storages with a deliberately broken snapshot store. */
 
-import type { SnapshotRef } from 'quorate'
+import type { SnapshotRef } from 'quorate-raft'
 import { type Chunks, JournalSnapshotStore } from './journal-snapshot-store.ts'
 import { type BrokenStorage, JournalStorage } from './journal-storage.ts'
 

@@ -1,6 +1,6 @@
 /** Deliberately broken storages that mishandle snapshots, configurations or compaction. */
 
-import type { ConfState, Entry, LogIndex, Snapshot, StoredConfState, Term, WriteBatch } from 'quorate'
+import type { ConfState, Entry, LogIndex, Snapshot, StoredConfState, Term, WriteBatch } from 'quorate-raft'
 import { type BrokenStorage, JournalStorage } from './journal-storage.ts'
 
 class DefaultSnapshot extends JournalStorage {

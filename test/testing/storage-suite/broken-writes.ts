@@ -1,6 +1,6 @@
 /** Deliberately broken storages that mishandle write batches or the hard state. */
 
-import type { Entry, HardState, WriteBatch } from 'quorate'
+import type { Entry, HardState, WriteBatch } from 'quorate-raft'
 import { type BrokenStorage, JournalStorage } from './journal-storage.ts'
 
 class EmptiesBatch extends JournalStorage {

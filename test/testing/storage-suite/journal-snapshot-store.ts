@@ -1,4 +1,4 @@
-import type { SnapshotRef, SnapshotStore } from 'quorate'
+import type { SnapshotRef, SnapshotStore } from 'quorate-raft'
 
 export type Chunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 

@@ -1,4 +1,4 @@
-import { type ConfState, type LogIndex, MemStorage, type Snapshot, type WriteBatch } from 'quorate'
+import { type ConfState, type LogIndex, MemStorage, type Snapshot, type WriteBatch } from 'quorate-raft'
 import { JournalSnapshotStore } from './journal-snapshot-store.ts'
 
 /** Repeats one write. */

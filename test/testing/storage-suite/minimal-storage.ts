@@ -1,6 +1,6 @@
 /** The weakest storages that the contract allows. They sync only what they must, and throw plain errors. */
 
-import { type AsyncStorage, MemStorage, type Storage, type WriteBatch } from 'quorate'
+import { type AsyncStorage, MemStorage, type Storage, type WriteBatch } from 'quorate-raft'
 import { readerOf } from '../../support/faulty-storage.ts'
 import { JournalSnapshotStore } from './journal-snapshot-store.ts'
 

@@ -11,7 +11,7 @@ import {
   type Snapshot,
   type Storage,
   type WriteBatch,
-} from 'quorate'
+} from 'quorate-raft'
 import { toAsyncStorage } from '../../../src/node/api/options.ts'
 
 /** Everything that a storage holds. */

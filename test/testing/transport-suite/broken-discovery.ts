@@ -1,7 +1,7 @@
 /** Deliberately broken transports that mishandle discovery. */
 
-import type { NodeId } from 'quorate'
-import type { ClusterTransportHandler } from 'quorate/cluster'
+import type { NodeId } from 'quorate-raft'
+import type { ClusterTransportHandler } from 'quorate-raft/cluster'
 import { type BrokenTransport, FakeTransport } from './fake-transport.ts'
 
 class RequiresStart extends FakeTransport {

@@ -1,7 +1,7 @@
 /** Deliberately broken transports that mishandle failure reports, reconnection or shutdown. */
 
-import type { NodeId, PeerMessage } from 'quorate'
-import type { ClusterTransportHandler } from 'quorate/cluster'
+import type { NodeId, PeerMessage } from 'quorate-raft'
+import type { ClusterTransportHandler } from 'quorate-raft/cluster'
 import { type BrokenTransport, FakeTransport } from './fake-transport.ts'
 
 class DeliversSynchronously extends FakeTransport {

@@ -1,6 +1,6 @@
 /** Deliberately broken transports that mishandle requests. */
 
-import type { NodeId } from 'quorate'
+import type { NodeId } from 'quorate-raft'
 import { type BrokenTransport, FakeTransport } from './fake-transport.ts'
 
 class TruncatesRequests extends FakeTransport {

@@ -1,7 +1,7 @@
 /** Deliberately broken transports that corrupt or misroute messages. */
 
-import type { Entry, PeerMessage, TransportMessage } from 'quorate'
-import { decodeMessage, encodeMessage } from 'quorate/codec'
+import type { Entry, PeerMessage, TransportMessage } from 'quorate-raft'
+import { decodeMessage, encodeMessage } from 'quorate-raft/codec'
 import { type BrokenTransport, FakeTransport } from './fake-transport.ts'
 
 /** Corrupts messages in transit. */

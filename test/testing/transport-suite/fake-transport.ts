@@ -1,8 +1,8 @@
 /** A minimal correct transport with overridable steps, which the broken transports extend. */
 
-import type { NodeId, PeerMessage } from 'quorate'
-import type { ClusterTransport, ClusterTransportHandler } from 'quorate/cluster'
-import type { TransportNetwork } from 'quorate/testing'
+import type { NodeId, PeerMessage } from 'quorate-raft'
+import type { ClusterTransport, ClusterTransportHandler } from 'quorate-raft/cluster'
+import type { TransportNetwork } from 'quorate-raft/testing'
 
 /** Per peer. */
 const maxQueued = 100

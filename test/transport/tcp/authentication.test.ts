@@ -3,7 +3,7 @@
 import { generateKeyPairSync } from 'node:crypto'
 import { connect as connectTcp, createServer } from 'node:net'
 import { connect, type TLSSocket } from 'node:tls'
-import { type TcpOptions, TcpTransport } from 'quorate/tcp'
+import { type TcpOptions, TcpTransport } from 'quorate-raft/tcp'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { decodeReply, encodeHello, encodeReply, type Reply } from '../../../src/transport/tcp/handshake.ts'
 import { TestCa } from '../../support/certificates.ts'

@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers/promises'
-import { transportSuite } from 'quorate/testing'
+import { transportSuite } from 'quorate-raft/testing'
 import { test } from 'vitest'
 import { tcpNetwork } from '../../support/tcp-network.ts'
 

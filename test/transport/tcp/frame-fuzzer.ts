@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import fc from 'fast-check'
-import { encodeMessage, MessageCodec } from 'quorate/codec'
+import { encodeMessage, MessageCodec } from 'quorate-raft/codec'
 import { expect, onTestFinished } from 'vitest'
 import { FrameType } from '../../../src/transport/tcp/framing.ts'
 import { encodeHello, encodeReply, readHandshake } from '../../../src/transport/tcp/handshake.ts'

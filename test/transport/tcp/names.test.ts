@@ -1,6 +1,6 @@
 /** Tests over real sockets of member names and their binding to ids. */
 
-import type { NodeId } from 'quorate'
+import type { NodeId } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { TestCa } from '../../support/certificates.ts'
 import { heartbeat, until } from '../../support/recorder.ts'

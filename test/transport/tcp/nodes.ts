@@ -1,8 +1,8 @@
 /** Loopback nodes and clients that are closed when the current test finishes. */
 
 import { connect, type Socket } from 'node:net'
-import type { NodeId } from 'quorate'
-import { TcpTransport, type PeerAddress, type TcpOptions, type TransportError } from 'quorate/tcp'
+import type { NodeId } from 'quorate-raft'
+import { TcpTransport, type PeerAddress, type TcpOptions, type TransportError } from 'quorate-raft/tcp'
 import { expect, onTestFinished } from 'vitest'
 import { FrameBatch, type FrameType } from '../../../src/transport/tcp/framing.ts'
 import { decodeReply, encodeHello, type Hello } from '../../../src/transport/tcp/handshake.ts'

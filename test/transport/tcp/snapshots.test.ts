@@ -1,6 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises'
-import type { MsgSnap, PeerMessage } from 'quorate'
-import { MessageCodec } from 'quorate/codec'
+import type { MsgSnap, PeerMessage } from 'quorate-raft'
+import { MessageCodec } from 'quorate-raft/codec'
 import { expect, test } from 'vitest'
 import { patternBytes } from '../../../src/testing/assert.ts'
 import { append, heartbeat, snap, until } from '../../support/recorder.ts'

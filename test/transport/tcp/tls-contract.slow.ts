@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises'
-import type { NodeId } from 'quorate'
-import { transportSuite } from 'quorate/testing'
+import type { NodeId } from 'quorate-raft'
+import { transportSuite } from 'quorate-raft/testing'
 import { describe, test } from 'vitest'
 import { TestCa } from '../../support/certificates.ts'
 import { tcpNetwork } from '../../support/tcp-network.ts'

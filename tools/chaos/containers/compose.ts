@@ -29,12 +29,12 @@ export const compose: Scenario = {
     },
   ],
   backUp: `
-    docker compose exec -T kv-0 quorate backup /data/kv.backup
+    docker compose exec -T kv-0 quorate-raft backup /data/kv.backup
     docker compose cp kv-0:/data/kv.backup "$BACKUP"`,
   deleteData: 'docker compose down --volumes',
   restore: `
     docker compose run --rm -T --entrypoint sh kv-0 -c \\
-      'cat > /data/kv.backup && quorate restore /data/kv.backup /data --name kv-0 --yes && rm /data/kv.backup' < "$BACKUP"
+      'cat > /data/kv.backup && quorate-raft restore /data/kv.backup /data --name kv-0 --yes && rm /data/kv.backup' < "$BACKUP"
     docker compose up --wait`,
   logs: 'docker compose logs --tail 30',
   cleanUp: 'docker rm --force --volumes "$RUN-writer"; docker compose down --volumes',

@@ -16,7 +16,7 @@ function scenarioOf({ name, folder, writerArguments, steps }: Example): Scenario
     prelude: `
       kubectl() { command kubectl --namespace "$RUN" "$@"; }
       in_writer() { kubectl exec writer -- "$@"; }
-      quorate() { kubectl exec ${name}-0 -- quorate "$@"; }
+      quorate-raft() { kubectl exec ${name}-0 -- quorate-raft "$@"; }
       # Waits until the StatefulSet has exactly its pods, and all are ready and not terminating.
       await_members() {
         local replicas=$(kubectl get statefulset/${name} -o jsonpath='{.spec.replicas}')
@@ -24,7 +24,7 @@ function scenarioOf({ name, folder, writerArguments, steps }: Example): Scenario
           '$2 == "1/1" && $3 == "Running" { ready++ } END { exit !(NR == n && ready == n) }'; do sleep 1; done
       }
       leader() {
-        until status=$(quorate status); do sleep 1; done
+        until status=$(quorate-raft status); do sleep 1; done
         awk '$2 == "leader" { print $1 }' <<< "$status"
       }
       apply() {
@@ -64,13 +64,13 @@ function scenarioOf({ name, folder, writerArguments, steps }: Example): Scenario
         mayFailRequests: true,
       },
     ],
-    backUp: `quorate backup /data/${name}.backup; kubectl cp ${name}-0:/data/${name}.backup "$BACKUP"`,
+    backUp: `quorate-raft backup /data/${name}.backup; kubectl cp ${name}-0:/data/${name}.backup "$BACKUP"`,
     deleteData: `kubectl delete statefulset/${name}; kubectl delete pvc -l app=${name}`,
     restore: `
       kubectl apply -f ${folder}/kubernetes-restore.yaml
       kubectl wait --for=condition=Ready --timeout=5m pod/${name}-restore
       kubectl cp "$BACKUP" ${name}-restore:/data/${name}.backup
-      kubectl exec ${name}-restore -- sh -c 'quorate restore /data/${name}.backup /data --name ${name}-0 --yes && rm /data/${name}.backup'
+      kubectl exec ${name}-restore -- sh -c 'quorate-raft restore /data/${name}.backup /data --name ${name}-0 --yes && rm /data/${name}.backup'
       kubectl delete pod/${name}-restore
       apply`,
     logs: 'kubectl get pods && kubectl logs -l app --prefix --tail=30',
@@ -85,7 +85,7 @@ function scaling(name: string, size: number): Step {
     script: `
       kubectl scale statefulset/${name} --replicas=${size + 1}
       await_members
-      quorate member remove ${name}-${size} --yes
+      quorate-raft member remove ${name}-${size} --yes
       kubectl scale statefulset/${name} --replicas=${size}
       kubectl delete pvc/data-${name}-${size}
       apply`,

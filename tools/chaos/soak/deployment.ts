@@ -48,7 +48,7 @@ export class Deployment extends ProcessCluster {
   readonly #settings: DeploymentOptions
 
   constructor(options: DeploymentOptions) {
-    super({ ...options, nodes: 3 }, 'tools/chaos/soak/service-process.ts', ['quorate'])
+    super({ ...options, nodes: 3 }, 'tools/chaos/soak/service-process.ts', ['quorate-raft'])
     this.#settings = options
   }
 
@@ -103,9 +103,9 @@ export class Deployment extends ProcessCluster {
     return ['--expose-gc', this.program, JSON.stringify(options)]
   }
 
-  /** Runs the installed `quorate` command, and returns its output. Throws unless it exits with 0. */
+  /** Runs the installed `quorate-raft` command, and returns its output. Throws unless it exits with 0. */
   async quorate(...args: string[]): Promise<string> {
-    const command = join(this.options.directory, 'node_modules/.bin/quorate')
+    const command = join(this.options.directory, 'node_modules/.bin/quorate-raft')
     const env = {
       ...process.env,
       QUORATE_ENDPOINTS: this.members.map((id) => this.#addresses[nodeName(id)]).join(),

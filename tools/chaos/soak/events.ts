@@ -3,7 +3,7 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { LockSnapshot } from 'quorate/machines'
+import type { LockSnapshot } from 'quorate-raft/machines'
 import { nodeName } from '../../../examples/apps/kv/cli/local-node.ts'
 import { allLinks } from '../proxy.ts'
 import type { Auditor } from './auditor.ts'

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import type { MapPage } from 'quorate/machines'
+import type { MapPage } from 'quorate-raft/machines'
 import { nodeName } from '../../../examples/apps/kv/cli/local-node.ts'
 import { Auditor } from './auditor.ts'
 import { type Deployment, randomInteger } from './deployment.ts'

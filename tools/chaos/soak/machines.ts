@@ -1,8 +1,8 @@
 /** The machines of the service. A deployment edits this code: see `release`. */
 
 import { randomUUID } from 'node:crypto'
-import { CommandRejectedError } from 'quorate/cluster'
-import { defineMachine, locks, map, scheduler, table } from 'quorate/machines'
+import { CommandRejectedError } from 'quorate-raft/cluster'
+import { defineMachine, locks, map, scheduler, table } from 'quorate-raft/machines'
 
 /**
  * Each deployment rewrites this number in the program's text. That changes the fee, without a version or a

@@ -98,7 +98,7 @@ async function soak(deployment: Deployment, options: Options): Promise<boolean> 
     await load.stop()
     await load.check()
     const { holders, slots, missedSlots } = await deployment.retry<Usage>('resource', 'usage')
-    await deployment.waitUntil('`quorate status` to succeed', () =>
+    await deployment.waitUntil('`quorate-raft status` to succeed', () =>
       deployment.quorate('status').then(Boolean, () => false),
     )
     deployment.signal.throwIfAborted()

@@ -1,6 +1,6 @@
 /** The `add-nodes` command. */
 
-import type { LogIndex, NodeId, Snapshot } from 'quorate'
+import type { LogIndex, NodeId, Snapshot } from 'quorate-raft'
 import type { Deviations } from '../../../src/core/deviations.ts'
 import { type Args, CommandError, parseUint, parseBool } from './args.ts'
 import type { Cluster } from './cluster.ts'

@@ -1,6 +1,6 @@
 /** Parses the arguments and input of a command. */
 
-import type { ConfChangeSingle, ConfChangeType } from 'quorate'
+import type { ConfChangeSingle, ConfChangeType } from 'quorate-raft'
 import type { Arg } from './datadriven.ts'
 
 /** An error whose message becomes the command's output. */

@@ -1,6 +1,6 @@
 /** A manually driven cluster: every Ready, message and write waits for a script command. */
 
-import type { Message, NodeId, Snapshot } from 'quorate'
+import type { Message, NodeId, Snapshot } from 'quorate-raft'
 import { isMember } from '../../../src/core/conf-state.ts'
 import { type Deviations, withDeviations } from '../../../src/core/deviations.ts'
 import { CommandError } from './args.ts'

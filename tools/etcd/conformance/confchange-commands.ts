@@ -1,6 +1,6 @@
 /** The commands of `confchange` scripts, which change a configuration without a node. */
 
-import type { ConfChangeSingle, ConfState } from 'quorate'
+import type { ConfChangeSingle, ConfState } from 'quorate-raft'
 import { type ConfigStep, enterJoint, leaveJoint, simple } from '../../../src/core/confchange/changer.ts'
 import { ProgressMap } from '../../../src/core/tracker/progress-map.ts'
 import type { Progress } from '../../../src/core/tracker/progress.ts'

@@ -16,7 +16,7 @@ import type {
   RoleName,
   Snapshot,
   Term,
-} from 'quorate'
+} from 'quorate-raft'
 import type { StorageThread } from '../../../src/core/messages.ts'
 import { goQuote } from './go-quote.ts'
 

@@ -1,6 +1,12 @@
 /** Maps quorate's errors to etcd/raft's error messages. */
 
-import { ConfChangeError, type ConfChangeRule, OptionsError, RaftError, type RaftErrorCode } from 'quorate'
+import {
+  ConfChangeError,
+  type ConfChangeRule,
+  OptionsError,
+  RaftError,
+  type RaftErrorCode,
+} from 'quorate-raft'
 import { CommandError } from './args.ts'
 
 /** etcd/raft returns this error where RawNode returns a drop reason. */

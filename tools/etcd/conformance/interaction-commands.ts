@@ -3,7 +3,7 @@
  * package.
  */
 
-import type { ConfChange, ConfChangeSingle, ConfChangeTransition, Message, NodeId } from 'quorate'
+import type { ConfChange, ConfChangeSingle, ConfChangeTransition, Message, NodeId } from 'quorate-raft'
 import { etcdCompat } from '../../../src/core/deviations.ts'
 import { addNodes, type NodeOption } from './add-nodes.ts'
 import { Args, CommandError, parseBool, parseChanges, parseUint } from './args.ts'

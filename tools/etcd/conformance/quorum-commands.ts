@@ -1,6 +1,6 @@
 /** The commands of `quorum` scripts, which compute commit indexes and vote results. */
 
-import type { LogIndex, NodeId } from 'quorate'
+import type { LogIndex, NodeId } from 'quorate-raft'
 import { jointIndex, jointVote } from '../../../src/core/quorum/joint.ts'
 import { majorityIndex, majorityVote } from '../../../src/core/quorum/majority.ts'
 import { CommandError, parseUint } from './args.ts'

@@ -12,8 +12,8 @@ import {
   RawNode,
   type Snapshot,
   type TraceEvent,
-} from 'quorate'
-import { invariants } from 'quorate/testing'
+} from 'quorate-raft'
+import { invariants } from 'quorate-raft/testing'
 import type { Raft } from '../../../src/core/raft/state.ts'
 import { CommandError } from './args.ts'
 import { emptyConfState, ScriptStorage } from './script-storage.ts'

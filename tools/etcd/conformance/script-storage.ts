@@ -16,7 +16,7 @@ import {
   type StoredConfState,
   type Term,
   UsageError,
-} from 'quorate'
+} from 'quorate-raft'
 
 export const emptyConfState: ConfState = {
   voters: [],

@@ -1,6 +1,6 @@
 /** Compares quorate's output with etcd/raft's, command by command, up to the first divergence. */
 
-import type { TraceEvent } from 'quorate'
+import type { TraceEvent } from 'quorate-raft'
 import { etcdCompat } from '../../../src/core/deviations.ts'
 import { didNotStabilize } from '../conformance/cluster.ts'
 import { type Case, parseScript, withOutputs } from '../conformance/datadriven.ts'

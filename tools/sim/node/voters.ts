@@ -48,7 +48,7 @@ export class VoterChecks {
       this.#world.violated('ConfigAgreement', `the \`voterCount\` ${change.voterCount} has not taken effect`)
   }
 
-  /** Declares the number of voters. Like `quorate voters`, it waits for the demotions. */
+  /** Declares the number of voters. Like `quorate-raft voters`, it waits for the demotions. */
   async setCount(process: RunningProcess, voterCount: number): Promise<void> {
     const timeoutMs = 10 * this.#world.config.node.electionTimeoutMs
     await this.change(process, { voterCount }, timeoutMs)

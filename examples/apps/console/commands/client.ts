@@ -1,6 +1,6 @@
 /** Client commands: `submit` and `read`. */
 
-import type { LogIndex, Term } from 'quorate'
+import type { LogIndex, Term } from 'quorate-raft'
 import { type Command as KvCommand, formatCommand } from '../../../scenarios/command.ts'
 import { formatNodes } from '../../../scenarios/format.ts'
 import type { DemoNode } from '../../../scenarios/node.ts'

@@ -1,6 +1,6 @@
 /** Network commands: `partition`, `heal` and `delay`. */
 
-import type { NodeId } from 'quorate'
+import type { NodeId } from 'quorate-raft'
 import { formatList } from '../../../scenarios/format.ts'
 import { checkArgCount, parseNodeId, targetNames, parseInteger } from '../arguments.ts'
 import { type Command, InputError } from '../command.ts'

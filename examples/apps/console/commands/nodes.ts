@@ -1,6 +1,6 @@
 /** Node commands: `kill`, `restart`, `transfer`, `add` and `remove`. */
 
-import type { ConfChangeResult, ConfChangeType, LogIndex, NodeId, TransferRefusal } from 'quorate'
+import type { ConfChangeResult, ConfChangeType, LogIndex, NodeId, TransferRefusal } from 'quorate-raft'
 import { formatNodes } from '../../../scenarios/format.ts'
 import type { DemoNode } from '../../../scenarios/node.ts'
 import {

@@ -40,7 +40,7 @@ export function withHttpTransport(
   const onRejected = (error: Error): void =>
     console.warn(`node ${name} cannot connect to a peer: ${error.message}`)
   const transport = new HttpTransport(address, { cluster, secret, listen: false, onRejected })
-  // `listen` opens a port for the `quorate` command, which the same secret protects.
+  // `listen` opens a port for the `quorate-raft` command, which the same secret protects.
   return { ...options, transport, ...(options.listen !== undefined && { secret }) }
 }
 

@@ -73,7 +73,7 @@ export function addStartCommand(program: Command): Command {
     .addOption(transportOption)
     .option(
       '--listen <host:port>',
-      'Raft bind address (default: --advertise); with --transport http, only for `quorate`',
+      'Raft bind address (default: --advertise); with --transport http, only for `quorate-raft`',
     )
     .option('--advertise <host:port>', 'Raft address to publish (default: from --members, or --listen)')
     .addOption(

@@ -7,7 +7,7 @@ export function addStatusCommand(program: Command): void {
   clientCommand(program, 'status', 2)
     .summary('show the status of every node')
     .description(
-      'show the status of every node; fails if there is no leader. For a diagnosis, run `quorate status`',
+      'show the status of every node; fails if there is no leader. For a diagnosis, run `quorate-raft status`',
     )
     .option('--json', 'print JSON')
     .action(printStatus)

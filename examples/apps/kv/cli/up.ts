@@ -55,7 +55,7 @@ async function up(options: Omit<LocalClusterOptions, 'directory'> & { data?: str
   if (port !== defaultBasePort) console.log(`Pass --endpoints ${endpoints.join(',')} to other commands.`)
   const raft = nodeIds(nodes).map((id) => formatAddress(raftAddress(port, id)))
   console.log(
-    `For the quorate command: export QUORATE_CLUSTER=${defaultCluster} QUORATE_ENDPOINTS=${raft.join(',')}`,
+    `For the quorate-raft command: export QUORATE_CLUSTER=${defaultCluster} QUORATE_ENDPOINTS=${raft.join(',')}`,
   )
 
   const thisProgram = [...process.execArgv, process.argv[1] as string]

@@ -1,4 +1,4 @@
-# Bundles examples/apps/kv and the `quorate` command into one file each, on a plain Node.js image.
+# Bundles examples/apps/kv and the `quorate-raft` command into one file each, on a plain Node.js image.
 # Build it from the root of the repository: docker build -f examples/apps/kv/deploy/Dockerfile -t quorate-kv .
 
 FROM node:24-slim AS build
@@ -13,9 +13,9 @@ RUN npx esbuild src/cli/main.ts --bundle --platform=node --format=esm --outfile=
 
 FROM node:24-slim
 WORKDIR /app
-# `quorate --version` reads package.json.
+# `quorate-raft --version` reads package.json.
 COPY --from=build /build/kv.cjs /build/quorate.mjs /build/package.json ./
-RUN ln -s /app/quorate.mjs /usr/local/bin/quorate && mkdir /data && chown node:node /data
+RUN ln -s /app/quorate.mjs /usr/local/bin/quorate-raft && mkdir /data && chown node:node /data
 ENV QUORATE_CLUSTER=kv QUORATE_ENDPOINTS=127.0.0.1:9000
 USER node
 VOLUME /data

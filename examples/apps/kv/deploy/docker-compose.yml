@@ -18,7 +18,7 @@ x-node: &node
     # The host names are aliases that exist only on the `raft` network. `--listen` keeps the port off the
     # other one.
     QUORATE_KV_MEMBERS: kv-0=raft-0:9000,kv-1=raft-1:9000,kv-2=raft-2:9000,kv-3=raft-3:9000,kv-4=raft-4:9000
-    # For the `quorate` command.
+    # For the `quorate-raft` command.
     QUORATE_ENDPOINTS: raft-0:9000,raft-1:9000,raft-2:9000,raft-3:9000,raft-4:9000
   # This is no liveness probe: Compose reports a blocked process as unhealthy, but does not restart it.
   healthcheck:

@@ -3,8 +3,8 @@
  * summary of the events that it missed, so memory use is bounded.
  */
 
-import type { Entry, NodeId } from 'quorate'
-import type { NodeEvent, NodeStatus } from 'quorate/cluster'
+import type { Entry, NodeId } from 'quorate-raft'
+import type { NodeEvent, NodeStatus } from 'quorate-raft/cluster'
 import { feedVersion, toJson } from './format.ts'
 
 /** The part of `RaftNode` that the feed uses. */

@@ -1,7 +1,7 @@
 /** The JSON format of the event feed. See README.md. */
 
-import type { Entry, NodeId } from 'quorate'
-import type { NodeEvent, NodeStatus } from 'quorate/cluster'
+import type { Entry, NodeId } from 'quorate-raft'
+import type { NodeEvent, NodeStatus } from 'quorate-raft/cluster'
 
 /** The format version. It increases when a field is removed or changes meaning, but not for additions. */
 export const feedVersion = 1

@@ -1,5 +1,5 @@
-import type { Entry } from 'quorate'
-import type { RaftNode } from 'quorate/cluster'
+import type { Entry } from 'quorate-raft'
+import type { RaftNode } from 'quorate-raft/cluster'
 
 /**
  * Follows the node's log through its events, so that a new reader of the feed has some history to show.

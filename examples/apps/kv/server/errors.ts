@@ -1,8 +1,8 @@
 /** Maps errors to HTTP responses. */
 
 import type { FastifyError, FastifyReply, FastifyRequest } from 'fastify'
-import type { RaftError } from 'quorate'
-import { HandlerError, OutcomeUnknownError, type RefusalReason, RefusedError } from 'quorate/cluster'
+import type { RaftError } from 'quorate-raft'
+import { HandlerError, OutcomeUnknownError, type RefusalReason, RefusedError } from 'quorate-raft/cluster'
 import type { KvNode } from './store.ts'
 
 export class HttpError extends Error {

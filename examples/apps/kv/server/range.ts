@@ -1,6 +1,6 @@
 /** Ordered reads of the keys with a prefix. */
 
-import type { ReadonlyTable } from 'quorate/machines'
+import type { ReadonlyTable } from 'quorate-raft/machines'
 
 export interface Range {
   readonly prefix: string

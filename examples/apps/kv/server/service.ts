@@ -1,8 +1,8 @@
 /** Runs the store on a cluster member. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ClusterTransport } from 'quorate/cluster'
-import { openNode, type OpenNodeOptions } from 'quorate/node'
+import type { ClusterTransport } from 'quorate-raft/cluster'
+import { openNode, type OpenNodeOptions } from 'quorate-raft/node'
 import { FaultInjector } from './faults/injector.ts'
 import { createMachines, type KvNode, maxCommandBytes } from './store.ts'
 

@@ -1,7 +1,7 @@
 /** The replicated state. It lives in memory, and is rebuilt from the snapshot and the log on restart. */
 
 import { createHash } from 'node:crypto'
-import { CommandRejectedError } from 'quorate/cluster'
+import { CommandRejectedError } from 'quorate-raft/cluster'
 import {
   type CommandContext,
   defineMachine,
@@ -10,7 +10,7 @@ import {
   type QueryContext,
   type Table,
   table,
-} from 'quorate/machines'
+} from 'quorate-raft/machines'
 import { type Range, readRange } from './range.ts'
 
 export const maxKeyBytes = 1024

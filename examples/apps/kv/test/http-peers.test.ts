@@ -42,7 +42,7 @@ test('forwards requests, and recovers from a crash and from a lost disk', async 
   expect(await cluster.process(a).kill('SIGTERM')).toBe(0)
 })
 
-test('admits a node and the quorate command with the secret, but not with the token', async () => {
+test('admits a node and the quorate-raft command with the secret, but not with the token', async () => {
   const cluster = await createCluster(1, 1)
   cluster.env = { QUORATE_SECRET: secret, QUORATE_KV_TOKEN: token }
   await cluster.startAll()

@@ -3,7 +3,7 @@
  * subject.
  */
 
-import type { MsgApp, PeerMessage, RoleName, VoteRejectReason } from 'quorate'
+import type { MsgApp, PeerMessage, RoleName, VoteRejectReason } from 'quorate-raft'
 import { formatOutcome, formatRequest } from '../trace/client.ts'
 import { slotAt } from '../trace/log.ts'
 import type { TraceRecord } from '../trace/record.ts'

@@ -1,6 +1,6 @@
 /** The vocabulary for scripting a lesson: actions to perform and events to wait for. */
 
-import type { PeerMessage, TraceEvent } from 'quorate'
+import type { PeerMessage, TraceEvent } from 'quorate-raft'
 import type { Action, Target } from '../../../../tools/sim/core/index.ts'
 import type { TraceRecord } from '../trace/record.ts'
 

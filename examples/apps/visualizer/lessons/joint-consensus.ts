@@ -1,4 +1,4 @@
-import type { ConfChangeSingle, ConfChangeTransition } from 'quorate'
+import type { ConfChangeSingle, ConfChangeTransition } from 'quorate-raft'
 import { faultFreeConfig } from '../../../../tools/sim/core/index.ts'
 import { commitIndex, highlight, holds, knownToStore, members, subjectsOf } from './checks.ts'
 import { type Cue, heal, recorded, separate, write } from './cues.ts'

@@ -1,4 +1,4 @@
-import type { MsgHeartbeat } from 'quorate'
+import type { MsgHeartbeat } from 'quorate-raft'
 import { faultFreeConfig } from '../../../../tools/sim/core/index.ts'
 import { client, happened, inFlight, logEnds, reaches, role, value } from './checks.ts'
 import { heal, lost, read, received, recorded, separate, traced, write } from './cues.ts'

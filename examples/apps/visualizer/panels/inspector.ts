@@ -1,6 +1,6 @@
 /** The Inspect tab: the actions, status and incoming messages of the selected node, or else of the leader. */
 
-import type { ProgressStatus } from 'quorate'
+import type { ProgressStatus } from 'quorate-raft'
 import type { App, Frame } from '../app.ts'
 import { styleOf } from '../stage/message-style.ts'
 import { nodeStateOf } from '../stage/node-glyph.ts'

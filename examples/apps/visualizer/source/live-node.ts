@@ -1,6 +1,6 @@
 /** Converts one live node's event feed (examples/apps/kv/feed/README.md) to trace records. */
 
-import type { Entry, PeerMessage, Status, TraceEvent } from 'quorate'
+import type { Entry, PeerMessage, Status, TraceEvent } from 'quorate-raft'
 import type { Faults } from '../../kv/api.ts'
 import type { FeedJson, FeedLine, FeedState } from '../../kv/feed/format.ts'
 import { type Effect, registerSlot, type Slot } from '../trace/log.ts'

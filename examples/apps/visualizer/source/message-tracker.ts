@@ -1,6 +1,6 @@
 /** Matches the sends and receives reported by live nodes, to animate messages between them. */
 
-import type { PeerMessage } from 'quorate'
+import type { PeerMessage } from 'quorate-raft'
 
 /** The shortest displayed flight time. Latency without an injected delay is too short to see. */
 const minFlightDuration = 320_000

@@ -1,6 +1,6 @@
 /** Formats messages and entries for display. */
 
-import type { Entry, PeerMessage } from 'quorate'
+import type { Entry, PeerMessage } from 'quorate-raft'
 import { slotOf } from '../trace/log.ts'
 import { nodeName } from '../trace/names.ts'
 

@@ -1,6 +1,6 @@
 /** The color, name and label of each message. */
 
-import type { Message, PeerMessage } from 'quorate'
+import type { Message, PeerMessage } from 'quorate-raft'
 import { slotOf } from '../trace/log.ts'
 
 export interface MessageStyle {

@@ -1,4 +1,4 @@
-import type { PeerMessage } from 'quorate'
+import type { PeerMessage } from 'quorate-raft'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { FeedLine } from '../../kv/feed/format.ts'
 import { parseCommand } from '../session/command.ts'

@@ -1,6 +1,6 @@
 /** Describes trace records and actions in one sentence, for the caption and the event list. */
 
-import type { TraceEvent } from 'quorate'
+import type { TraceEvent } from 'quorate-raft'
 import type { Action } from '../../../../tools/sim/core/index.ts'
 import { formatEntries, formatMessage } from '../stage/format-message.ts'
 import { styleOf } from '../stage/message-style.ts'

@@ -3,7 +3,7 @@
  * every version costs little more than keeping the entries.
  */
 
-import type { Entry } from 'quorate'
+import type { Entry } from 'quorate-raft'
 import { readWrite } from '../../../../tools/sim/core/index.ts'
 import { nodeName } from './names.ts'
 

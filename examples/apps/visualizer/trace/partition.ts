@@ -1,6 +1,6 @@
 /** The sides of a network partition, and whether each can form a quorum. */
 
-import type { ConfState } from 'quorate'
+import type { ConfState } from 'quorate-raft'
 import type { ClusterView, NodeView } from './view.ts'
 
 /** A set of nodes that has no link to any other node. */

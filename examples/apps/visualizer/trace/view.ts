@@ -1,6 +1,6 @@
 /** The immutable state of the cluster at one point in time. */
 
-import type { ConfState, PeerMessage, Status } from 'quorate'
+import type { ConfState, PeerMessage, Status } from 'quorate-raft'
 import type { RequestView } from './client.ts'
 import { type LogView, slotAt } from './log.ts'
 import { nodeName } from './names.ts'

@@ -3,7 +3,7 @@
  * no pending operation can explain.
  */
 
-import type { Random } from 'quorate'
+import type { Random } from 'quorate-raft'
 import type { Value } from '../index.ts'
 import { type MutableOperation, pick } from './generate.ts'
 

@@ -1,6 +1,6 @@
 /** Generates linearizable histories by running random concurrent clients against real registers. */
 
-import { seededRandom, type Random } from 'quorate'
+import { seededRandom, type Random } from 'quorate-raft'
 import type { Operation, Value } from '../index.ts'
 
 export interface HistoryOptions {

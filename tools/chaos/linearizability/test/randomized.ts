@@ -1,7 +1,7 @@
 /** Randomized tests of the checker, shared by the default and the slow suite. */
 
 import fc from 'fast-check'
-import { type Random, seededRandom } from 'quorate'
+import { type Random, seededRandom } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { checkKey } from '../check-key.ts'
 import { explainViolation, withoutResponse } from '../counterexample.ts'

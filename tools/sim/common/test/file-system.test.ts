@@ -1,4 +1,4 @@
-import { OptionsError, UsageError } from 'quorate'
+import { OptionsError, UsageError } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { seededRandom } from '../../../../src/core/random.ts'
 import type { FileCall, OpenMode } from '../../../../src/storage/fs/file-system.ts'

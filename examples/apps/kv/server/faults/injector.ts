@@ -1,4 +1,4 @@
-import type { ClusterTransport, ClusterTransportHandler } from 'quorate/cluster'
+import type { ClusterTransport, ClusterTransportHandler } from 'quorate-raft/cluster'
 import type { Faults } from '../../api.ts'
 import { PausableClock } from './pausable-clock.ts'
 

@@ -1,4 +1,4 @@
-import type { Clock } from 'quorate/cluster'
+import type { Clock } from 'quorate-raft/cluster'
 
 interface Timer {
   readonly due: number

@@ -1,11 +1,12 @@
 import type { FastifyPluginCallback } from 'fastify'
-import type { Member } from 'quorate/cluster'
+import type { Member } from 'quorate-raft/cluster'
 import type { Membership } from '../../api.ts'
 import { notReadyError } from '../errors.ts'
 import { announcedAddress, type Service } from '../service.ts'
 
 /**
- * Registers the routes for readiness, discovery and snapshots. The `quorate` command administers the cluster.
+ * Registers the routes for readiness, discovery and snapshots. The `quorate-raft` command administers the
+ * cluster.
  */
 export const clusterRoutes: FastifyPluginCallback<{ service: Service }> = (app, { service }, done) => {
   const { node } = service

@@ -1,6 +1,6 @@
 import type { FastifyPluginCallback, FastifyReply } from 'fastify'
-import { CommandRejectedError, type Consistency } from 'quorate/cluster'
-import type { MachineCallOptions } from 'quorate/machines'
+import { CommandRejectedError, type Consistency } from 'quorate-raft/cluster'
+import type { MachineCallOptions } from 'quorate-raft/machines'
 import { type KeyPage, maxPageKeys } from '../../api.ts'
 import { HttpError } from '../errors.ts'
 import type { Metrics } from '../metrics.ts'

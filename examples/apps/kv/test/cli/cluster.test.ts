@@ -12,7 +12,7 @@ import { fetchStatus } from '../../client.ts'
 import { bundle, eventually, expectExit, run, stubServer, TestCluster } from '../support/cluster.ts'
 import { nodeStatus } from '../support/node-status.ts'
 
-test('the quorate command backs up a cluster, and `up` lets empty nodes join the restored one', async () => {
+test('the quorate-raft command backs up a cluster, and `up` lets empty nodes join the restored one', async () => {
   const [original, directory, port] = [
     await TestCluster.start(2),
     temporaryDirectory(),

@@ -59,14 +59,14 @@ export function startContainer(cluster: TestCluster, id: number, container: Cont
 }
 
 /**
- * Runs the image's `quorate` executable in the environment of a container, and returns its output. Rejects if
- * it fails.
+ * Runs the image's `quorate-raft` executable in the environment of a container, and returns its output.
+ * Rejects if it fails.
  */
 export async function execQuorate(cluster: TestCluster, id: number, container: Container): Promise<string> {
   const { args, env } = localize(cluster, id, container)
   const file = join(
     dirname(cluster.program),
-    /(?<=ln -s \/app\/)\S+(?= \/usr\/local\/bin\/quorate )/.exec(dockerfile)![0],
+    /(?<=ln -s \/app\/)\S+(?= \/usr\/local\/bin\/quorate-raft )/.exec(dockerfile)![0],
   )
   return (await promisify(execFile)(file, args, { env: { PATH: dirname(process.execPath), ...env } })).stdout
 }

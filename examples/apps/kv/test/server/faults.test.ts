@@ -1,7 +1,7 @@
 /** Fault injection with `--faults`. */
 
-import type { TransportMessage } from 'quorate'
-import type { ClusterTransport, ClusterTransportHandler } from 'quorate/cluster'
+import type { TransportMessage } from 'quorate-raft'
+import type { ClusterTransport, ClusterTransportHandler } from 'quorate-raft/cluster'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Faults } from '../../api.ts'
 import { FaultInjector } from '../../server/faults/injector.ts'

@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import { table } from 'quorate/machines'
+import { table } from 'quorate-raft/machines'
 import { expect, test } from 'vitest'
 import { readRange } from '../../server/range.ts'
 

@@ -224,7 +224,7 @@ export class TestCluster {
     return Number(((await this.request(id, 'GET', '/status')).json['leader'] as string).slice(1))
   }
 
-  /** Runs the `quorate` command against node `id`. */
+  /** Runs the `quorate-raft` command against node `id`. */
   quorate(id: number, ...args: string[]): Promise<CommandResult> {
     const env = { QUORATE_CLUSTER: 'kv', QUORATE_ENDPOINTS: this.#listenAddress(id), ...this.env }
     return runCommand([...args, '--yes'], { env })

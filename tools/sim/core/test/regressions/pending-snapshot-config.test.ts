@@ -4,7 +4,7 @@
  * configuration in a snapshot at an older index, and a restart would apply the intervening changes twice.
  */
 
-import { type ConfChangeEntry, RawNode } from 'quorate'
+import { type ConfChangeEntry, RawNode } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { bytes, confState, snapshotAt } from '../../../../../test/support/entries.ts'
 import { message } from '../../../../../test/support/messages.ts'
