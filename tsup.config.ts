@@ -53,6 +53,13 @@ const common = {
   // The entry points share one copy of each class.
   splitting: true,
   treeshake: true,
+  // esbuild keeps the doc comments of class members. Those of the public ones are in the declarations.
+  plugins: [
+    {
+      name: 'omit-doc-comments',
+      renderChunk: (code) => ({ code: code.replaceAll(/^ +\/\*\*[^]*?\*\/\n/gm, '') }),
+    },
+  ],
 } satisfies Options
 
 // The builds run concurrently, so tsup's `clean` option could delete the output of one of them.
@@ -65,13 +72,6 @@ export default defineConfig([
     ...common,
     format: 'esm',
     entry: { ...entryPoints, quorate: 'src/cli/main.ts' },
-    // esbuild keeps the doc comments of class members. Those of the public ones are in the declarations.
-    plugins: [
-      {
-        name: 'omit-doc-comments',
-        renderChunk: (code) => ({ code: code.replaceAll(/^ +\/\*\*[^]*?\*\/\n/gm, '') }),
-      },
-    ],
     async onSuccess() {
       await writeDeclarations()
       // devalue is bundled, because it has no CommonJS build.
@@ -82,12 +82,6 @@ export default defineConfig([
     ...common,
     format: 'cjs',
     entry: entryPoints,
-    // This second copy of the code would otherwise take the package over its size limit. Functions and
-    // classes keep their names.
-    minifyWhitespace: true,
-    minifyIdentifiers: true,
-    keepNames: true,
-    esbuildOptions: (options) => void (options.lineLimit = 160),
     dts: {
       entry: Object.fromEntries(Object.entries(entryPoints).map(([name, path]) => [`${name}-types`, path])),
       // The declarations use these libraries, which the consumer's `lib` may lack.

@@ -38,7 +38,7 @@ body:
     attributes:
       label: Versions
       description: The versions of quorate, Node or the browser, and the operating system.
-      placeholder: quorate 1.0.0-rc.5, Node 20.19.0, Linux
+      placeholder: quorate-raft 1.0.0, Node 20.19.0, Linux
     validations:
       required: true
   - type: checkboxes

@@ -26,15 +26,15 @@ jobs:
           - kv -- chaos --minutes 5
           - kv -- chaos --minutes 5 --leases
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: '24'
           cache: npm
       - if: matrix.script == 'conformance' || startsWith(matrix.script, 'differential')
-        uses: actions/setup-go@v5
+        uses: actions/setup-go@v6
         with:
           go-version-file: tools/etcd/differential/reference/go.mod
           cache-dependency-path: tools/etcd/differential/reference/go.sum
@@ -43,7 +43,7 @@ jobs:
       - run: npm ci
       - run: npm run ${{ matrix.script }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: traces-${{ strategy.job-index }}
           path: .sim

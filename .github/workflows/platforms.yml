@@ -4,6 +4,7 @@ name: platforms
 on:
   push:
     branches: [main]
+  pull_request:
 
 permissions:
   contents: read
@@ -17,10 +18,10 @@ jobs:
       matrix:
         os: [macos-latest, windows-latest]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: '24'
       # `npm run test:all` needs Linux tools, such as strace.

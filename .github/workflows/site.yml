@@ -26,12 +26,23 @@ jobs:
     permissions:
       contents: read
       pages: read
+    outputs:
+      deploy: ${{ steps.version.outputs.deploy }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           ref: ${{ github.event.workflow_run.head_sha || github.sha }}
           persist-credentials: false
-      - uses: actions/setup-node@v4
+          # The next step reads the tags.
+          fetch-depth: 0
+      - id: version
+        name: Deploy a prerelease only if there is no stable release
+        run: |
+          stable=$(git tag --list 'v[1-9]*' | sed '/-/d')
+          if [[ "$(jq -r .version package.json)" != *-* || -z "$stable" ]]; then
+            echo deploy=true >>"$GITHUB_OUTPUT"
+          fi
+      - uses: actions/setup-node@v6
         with:
           node-version: '24'
       - id: pages
@@ -46,6 +57,7 @@ jobs:
 
   deploy:
     needs: build
+    if: needs.build.outputs.deploy == 'true'
     runs-on: ubuntu-latest
     timeout-minutes: 15
     environment:

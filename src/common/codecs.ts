@@ -150,7 +150,7 @@ export function stringifyRow(value: unknown): string {
  */
 export function parseValue(text: string): unknown {
   if (text.startsWith('!'))
-    throw unsupportedFormatError('Cannot decode a value in the encoding of quorate 1.0.0-rc.3', 'earlier')
+    throw unsupportedFormatError('Cannot decode a value: its encoding is not supported', 'earlier')
   if (text.startsWith('~')) {
     const nodes = JSON.parse(text.slice(1)) as unknown[]
     if (Array.isArray(nodes)) assertTree(nodes)

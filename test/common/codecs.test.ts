@@ -86,7 +86,7 @@ test.each<[string, unknown]>([
   expect(decode(encoded)).toStrictEqual(value)
 })
 
-test('the encoding of 1.0.0-rc.3 is refused', () => {
+test('an unsupported encoding is refused', () => {
   expect(() => decode('!["Date",1]')).toThrow(expect.objectContaining({ code: 'ERR_UNSUPPORTED_FORMAT' }))
 })
 

@@ -22,6 +22,7 @@ test('a release gets its links and its date', () => {
     bugs: { url: 'https://github.com/Owner/Raft/issues' },
   })
   expect(files['README.md']).toContain('[The site](https://owner.github.io/Raft/)')
+  expect(files['README.md']).toContain('git clone https://github.com/Owner/Raft.git && cd Raft\nnpm ci')
   expect(files['CHANGELOG.md']).toBe('## [9.0.0-rc.1] - 2030-01-02\n')
 })
 
@@ -48,7 +49,16 @@ test("the site of the owner's Pages repository has no path", () => {
 })
 
 test('a new version needs a section in the changelog, and a new section needs a new version', () => {
-  expect(() => prepare({ version: '9.0.0' }, prepare())).toThrow('CHANGELOG.md: no text matches')
+  expect(() => prepare({ version: '9.0.1' }, prepare())).toThrow('under "## [Unreleased]"')
   const changelog = '## [Unreleased]\n\n## [9.0.0-rc.1] - 2030-01-02\n'
   expect(() => prepare({}, { 'CHANGELOG.md': changelog })).toThrow('Set a new version first')
+})
+
+test('an unchanged candidate can be promoted', () => {
+  const stable = { version: '9.0.0', date: '2030-02-03' }
+  const files = prepare(stable, prepare())
+  expect(files['CHANGELOG.md']).toBe(
+    '## [9.0.0] - 2030-02-03\n\nNo changes since 9.0.0-rc.1.\n\n## [9.0.0-rc.1] - 2030-01-02\n',
+  )
+  expect(prepare(stable, files)).toEqual(files)
 })

@@ -16,8 +16,8 @@ type Edit = (text: string, release: Release) => string
 const editsByFile: Readonly<Record<string, readonly Edit[]>> = {
   'package.json': [setPackageLinks],
   'CHANGELOG.md': [setChangelogHeading],
-  // The landing page of the site copies its install command from the README.
-  'README.md': [setInstallInstructions, setStatus, setSiteLink],
+  // The landing page of the site copies its install and clone commands from the README.
+  'README.md': [setInstallInstructions, setCloneCommand, setStatus, setSiteLink],
   'docs/guide/getting-started.md': [setInstallInstructions],
 }
 
@@ -35,7 +35,7 @@ export function prepareFiles(release: Release, read: (file: string) => string): 
 }
 
 function setPackageLinks(text: string, release: Release): string {
-  const url = `https://github.com/${release.owner}/${release.repository}`
+  const url = repositoryUrl(release)
   const manifest = {
     ...(JSON.parse(text) as object),
     homepage: siteUrl(release),
@@ -47,10 +47,24 @@ function setPackageLinks(text: string, release: Release): string {
 
 function setChangelogHeading(text: string, { version, date }: Release): string {
   const heading = `## [${version}] - `
-  if (!text.includes(heading)) return replace(text, /^## \[Unreleased\]$/m, heading + date)
-  if (text.includes('## [Unreleased]'))
-    throw new Error(`there are unreleased changes after ${version}. Set a new version first`)
-  return text
+  const unreleased = '## [Unreleased]'
+  if (text.includes(heading)) {
+    if (text.includes(unreleased))
+      throw new Error(`there are unreleased changes after ${version}. Set a new version first`)
+    return text
+  }
+  if (text.includes(unreleased)) return text.replace(unreleased, heading + date)
+
+  // Only a candidate of this version can be released again without changes.
+  const [latestHeading = '', latest = ''] = /^## \[(.+?)\]/m.exec(text) ?? []
+  if (!latest.startsWith(`${version}-`))
+    throw new Error(`there is no section for ${version}. List its changes under "${unreleased}"`)
+  return text.replace(latestHeading, `${heading}${date}\n\nNo changes since ${latest}.\n\n${latestHeading}`)
+}
+
+function setCloneCommand(text: string, release: Release): string {
+  const command = `git clone ${repositoryUrl(release)}.git && cd ${release.repository}\n`
+  return replace(text, /^(git clone .*\n)?(?=npm ci && npm run demo)/m, command)
 }
 
 function setInstallInstructions(text: string, release: Release): string {
@@ -70,6 +84,10 @@ function setStatus(text: string, release: Release): string {
 
 function setSiteLink(text: string, release: Release): string {
   return replace(text, /^(The site|\[The site\]\(\S+\))/m, `[The site](${siteUrl(release)})`)
+}
+
+function repositoryUrl({ owner, repository }: Release): string {
+  return `https://github.com/${owner}/${repository}`
 }
 
 /** Returns the address that GitHub Pages gives the repository. */
