@@ -6,7 +6,7 @@ import { Application, type DeclarationReflection, ReflectionGroup } from 'typedo
 import type { DefaultTheme } from 'vitepress'
 import { withExampleFirst, withMethodList } from './api-layout.ts'
 import { firstMethods, mainTypes, optionGroups } from './contents.ts'
-import { type Pages, pathOf } from './pages.ts'
+import { type Pages, pathOf, titleOf } from './pages.ts'
 
 /**
  * Adds the reference to `pages`, and returns its sidebar. Throws after a warning, such as a missing doc
@@ -30,6 +30,8 @@ export async function addApi(pages: Pages): Promise<DefaultTheme.SidebarItem[]> 
     const layOut = file.includes('functions') ? withExampleFirst : withMethodList
     pages.set(`/api/${file}`, condense(layOut(readFileSync(join(out, file), 'utf8')), paths))
   }
+  pages.set('/api/index.md', withIntroduction(pages.get('/api/index.md') ?? '', paths))
+
   const openNode = '/api/quorate-raft/node/functions/openNode.md'
   const optionsPath = '/api/quorate-raft/node/interfaces/OpenNodeOptions.md'
   const options = pages.get(optionsPath) ?? ''
@@ -134,7 +136,19 @@ function condense(page: string, paths: ReadonlyMap<string, string>): string {
     .replaceAll(/^#+ Default Value\n\n/gm, '**Default:** ')
     .replaceAll(/^#+ Throws\n\n(\w*)/gm, (_, error: string) => `- **Throws** ${link(error)}`)
     .replaceAll(/^#{3,} (Example|Returns|Parameters|Type Parameters)$/gm, '**$1**')
-    .replaceAll(/(?<= )docs\/[\w/-]+\.md/g, (file) => `[${file}](${pathOf(file)})`)
+    .replaceAll(
+      /(?<= )docs\/[\w/-]+\.md/g,
+      (file) => `[${titleOf(readFileSync(file, 'utf8'))}](${pathOf(file)})`,
+    )
+}
+
+function withIntroduction(index: string, paths: ReadonlyMap<string, string>): string {
+  const introduction = [
+    'Start with `RawNode` for the Raft core, or with `openNode` for a complete member.',
+    'Machines and clients are [experimental](/reference/compatibility.md#versions):',
+    'a minor release may change their API, so depend on `~1.0.0`.',
+  ].join(' ')
+  return index.replace(/^# .*/m, `$&\n\n${linkExports(introduction, paths)}`)
 }
 
 /** Shows the options on the page of their function. `machines` belongs to the second overload. */

@@ -19,7 +19,10 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
       'docs/guide',
       'raw-node core-reads core-membership core-testing raft-node storage-and-transport coming-from-go',
     ),
-    'Common jobs': under('docs/guide', 'locks schedules map machines migrations client testing'),
+    'Common jobs': under(
+      'docs/guide',
+      'locks schedules map machines migrations client testing coming-from-redis-or-etcd',
+    ),
     Operations: under('docs/guide', 'deployment operations membership troubleshooting'),
     Recipes: under('docs/recipes', 'nextjs nestjs processes'),
     'In depth': under(

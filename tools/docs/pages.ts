@@ -124,3 +124,12 @@ function sourcePage(file: string): string {
   const code = `${fence}${language}\n${readFileSync(file, 'utf8').trimEnd()}\n${fence}`
   return `---\npageClass: source\nsearch: false\nsidebar: false\naside: false\nprev: false\nnext: false\n---\n# ${file}\n\n${code}\n`
 }
+
+export function titleOf(page: string): string {
+  return (
+    /^# (.+)/m
+      .exec(page)?.[1]
+      ?.replaceAll('`', '')
+      .replace(/^quorate$/, 'Overview') ?? ''
+  )
+}

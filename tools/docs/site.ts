@@ -10,7 +10,7 @@ import { type DefaultTheme, serve } from 'vitepress'
 import { addApi } from './api.ts'
 import { sidebars } from './contents.ts'
 import { findBrokenLinks } from './links.ts'
-import { collectPages, type Pages, pathOf } from './pages.ts'
+import { collectPages, type Pages, pathOf, titleOf } from './pages.ts'
 import { checkSearch } from './search.ts'
 import { buildVisualizer } from './visualizer.ts'
 
@@ -48,16 +48,20 @@ export async function serveSite(base: string): Promise<void> {
 }
 
 /**
- * The version and the install command come from the package and its README, so that a release need not edit
+ * The version and the commands come from the package and its README, so that a release need not edit
  * this page.
  */
 function homePage(): string {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
-  const install = /^```sh\n[^`]*npm install [^`]*```$/m.exec(readFileSync('README.md', 'utf8'))?.[0]
+  const readme = readFileSync('README.md', 'utf8')
+  const install = /^```sh\n[^`]*npm install [^`]*```$/m.exec(readme)?.[0]
   if (install === undefined) throw new Error('README.md has no `sh` block with `npm install`')
+  const clone = /^git clone \S+/m.exec(readme)?.[0]
+
   return readFileSync(join(root, 'home.md'), 'utf8')
     .replace('%VERSION%', version)
     .replace('%INSTALL%', install)
+    .replace('%CLONE%', clone === undefined ? 'In a clone' : `After \`${clone}\``)
 }
 
 /**
@@ -90,15 +94,6 @@ function navigationOf(pages: Pages, api: DefaultTheme.SidebarItem[]): DefaultThe
   nav.splice(1, 0, { text: 'API', link: '/api/', activeMatch: '^/api/' })
   nav.push({ text: 'Learn Raft', link: '/visualizer/index.html', target: '_self' })
   return { nav, sidebar }
-}
-
-function titleOf(page: string): string {
-  return (
-    /^# (.+)/m
-      .exec(page)?.[1]
-      ?.replaceAll('`', '')
-      .replace(/^quorate$/, 'Overview') ?? ''
-  )
 }
 
 function write(path: string, content: string | Buffer): void {

@@ -4,6 +4,9 @@ import { slugify } from '../links.ts'
 import { options, searchOptions } from '../search.ts'
 
 const navigation = JSON.parse(readFileSync('tools/docs/pages/navigation.json', 'utf8')) as DefaultTheme.Config
+// `npm run prepare-release` sets the repository.
+const { repository } = JSON.parse(readFileSync('package.json', 'utf8')) as { repository?: { url: string } }
+const repositoryUrl = repository?.url.replaceAll(/^git\+|\.git$/g, '')
 const icon =
   /data:image\/svg[^"]+/.exec(readFileSync('examples/apps/visualizer/index.html', 'utf8'))?.[0] ?? ''
 
@@ -30,10 +33,14 @@ export default defineConfig({
   ],
   appearance: { storageKey },
   transformHtml: (html) => html.replace('vitepress-theme-appearance', storageKey),
-  markdown: { anchor: { slugify }, theme: { light: 'github-light-default', dark: 'github-dark-default' } },
+  markdown: {
+    anchor: { slugify },
+    theme: { light: 'github-light-high-contrast', dark: 'github-dark-default' },
+  },
   vite: { build: { chunkSizeWarningLimit: 2000 } },
   themeConfig: {
     ...navigation,
+    socialLinks: repositoryUrl === undefined ? [] : [{ icon: 'github', link: repositoryUrl }],
     outline: [2, 3],
     search: {
       provider: 'local',
