@@ -83,7 +83,7 @@ describe('an exception in a command', () => {
         }
         expect(await failure(remote.till.with({ idempotencyKey }).pay(5))).toMatchObject({
           code: 'ERR_OUTCOME_UNKNOWN',
-          cause: expect.any(HandlerError) as unknown,
+          message: expect.stringContaining('till.pay') as string,
         })
       },
     )
@@ -99,7 +99,7 @@ describe('an exception in a command', () => {
       cluster.partition([1], [2, 3])
       expect(await failure(till.pay(5))).toMatchObject({
         code: 'ERR_OUTCOME_UNKNOWN',
-        cause: expect.any(HandlerError) as unknown,
+        message: expect.stringContaining('till.pay') as string,
       })
     },
   )
