@@ -13,10 +13,7 @@ const members = JSON.parse(MEMBERS) as Record<string, string>
 const node = await openNode({ name: NAME, directory: DIRECTORY, members, machines })
 const { flags } = node.machines
 
-/**
- * Sends all flags and then each change. A client that reconnects to any member continues after its last
- * event.
- */
+/** Sends all flags and then each change. On any member, a returning client resumes after its last event. */
 async function stream(response: ServerResponse, signal: AbortSignal, lastId?: string): Promise<void> {
   let after = lastId
   const send = async (id: string, event: string, data: unknown): Promise<unknown> =>

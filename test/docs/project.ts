@@ -33,7 +33,7 @@ export function useProject(edit: (code: string) => string = (code) => code): str
     for (const { file, code } of snippets) write(file, edit(code))
     write('package.json', JSON.stringify({ type: 'module' }))
 
-    const paths = [...readSource('tsconfig.json').matchAll(/"quorate(.*)": \["(.+)"\]/g)]
+    const paths = [...readSource('tsconfig.json').matchAll(/"quorate-raft(.*)": \["(.+)"\]/g)]
     const entryPoints = paths.map(([, path, source = '']) => ({ in: source, out: `.${path}/index` }))
     const outdir = join(project, 'node_modules/quorate-raft')
     buildSync({ ...buildOptions, absWorkingDir: repository, entryPoints, outdir, splitting: true })
