@@ -1,5 +1,5 @@
 # Build it from the root of the repository: docker build -f examples/shop/Dockerfile -t quorate-shop .
-# In your own project, `npm ci` installs quorate and its command, and you need no bundler.
+# In your own project, `npm ci` installs quorate-raft and its command, and you need no bundler.
 
 FROM node:24-slim AS build
 WORKDIR /build

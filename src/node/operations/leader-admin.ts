@@ -150,8 +150,8 @@ export class LeaderAdmin {
       await this.change({ remove: namesake.id, isReplaced: true }, null, context, id)
     }
 
-    // The node has moved during its join. A member that has run records its own address, so that a copy
-    // cannot change it.
+    // The node's address has changed during its join. The leader updates it only if the node has never run.
+    // Otherwise a process with a copy of a member's storage could change that member's address.
     if (namesake?.id === id && namesake.address !== address && !formation.hasRun(id))
       await this.change({ update: id, address }, null, context, id)
     try {
@@ -186,7 +186,8 @@ export class LeaderAdmin {
       // predecessor, and a deposed one does not know those of its successor (§8). Either could find that
       // there is nothing to do, and report a removal as complete although the node is a member.
       await reads.barrier('linearizable', context).catch((error: unknown) => {
-        // A peer must not take this node's removal for its own.
+        // If this node was removed, report `not-leader`. The requester would interpret the reason `removed`
+        // as its own removal.
         this.#assertLeader()
         throw error
       })

@@ -130,7 +130,7 @@ export class CommandExecutor {
     return { minVersion: caller.minVersion, version }
   }
 
-  /** Makes the effect of a new command the head, and returns true, unless it has none or it is stale. */
+  /** Records the command's effect as the last applied one. Returns false if the effect is absent or stale. */
   #advanceHead({ state, operation: { evaluation } }: Execution, context: ApplyContext): boolean {
     // The leader has taken the command for a retry, but the first attempt was skipped or has been evicted
     // since.
