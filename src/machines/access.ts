@@ -60,7 +60,7 @@ export class MachineAccess {
       const summary = `Cannot call ${describeValue(method)}; the ${type} of ${name as string} are ${known}`
       throw argumentError(summary, '', method)
     }
-    return callMethod(instance, this.node, method as string, args, options, details)
+    return callMethod(instance, this.node, method as string, args, { options, details })
   }
 
   /**

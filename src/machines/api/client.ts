@@ -144,8 +144,7 @@ export async function callMethod(
   node: Caller,
   method: string,
   input: unknown[],
-  options: MachineCallOptions,
-  details: CallDetails,
+  { options, details }: { readonly options: MachineCallOptions; readonly details: CallDetails },
 ): Promise<unknown> {
   try {
     const args = signatures.validate(method, input)
@@ -198,7 +197,7 @@ function createMethods(
   const target = { name, signatures: machine }
   const details = { caller: machine }
   function createMethod(method: string, options: MachineCallOptions): Method {
-    return (...input) => callMethod(target, node, method, input, options, details)
+    return (...input) => callMethod(target, node, method, input, { options, details })
   }
 
   assertKnownOptions('options', callOptions, optionNames)
