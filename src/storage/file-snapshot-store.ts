@@ -171,7 +171,8 @@ export class FileSnapshotStore implements SnapshotStore {
   async *read(ref: SnapshotRef): AsyncGenerator<Uint8Array, void, undefined> {
     const { name, size, checksum } = decodeRef(ref)
     this.#checkOpen()
-    if (this.#obsolete.has(name)) throw this.#corrupt(name, 'The snapshot file is missing')
+    // A deleted snapshot may still have its file. If its removal has begun, it would be truncated mid-read.
+    if (!this.#stored.has(name)) throw this.#corrupt(name, 'The snapshot file is missing')
     this.#readers.set(name, (this.#readers.get(name) ?? 0) + 1)
     let file: FileHandle | null = null
     try {

@@ -272,3 +272,13 @@ test('does not delete a file while its last reader is closing it', async () => {
   await read
   expect(calls).toContain('remove')
 })
+
+test('does not open a file whose deletion has begun', async () => {
+  const { disk, store, ref } = await setUp()
+  const calls = recordCalls(disk)
+
+  const deleted = store.delete(ref)
+  expect(await errorCodeOf(collect(store.read(ref)))).toBe('ERR_WAL_CORRUPT')
+  await deleted
+  expect(calls.map(({ op }) => op)).toEqual(['size', 'remove'])
+})

@@ -42,7 +42,8 @@ export function runAsync<Result>(fileSystem: FileSystem, steps: FileSteps<Result
       try {
         dispatch(step())
       } catch (error) {
-        // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- under Jest, system errors are from another realm
+        // Under Jest, system errors are from another realm.
+        // oxlint-disable-next-line typescript/prefer-promise-reject-errors
         reject(error)
       }
     }
