@@ -5,7 +5,7 @@ import { expect } from 'vitest'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { running, start } from './cluster.ts'
 
-type State = { prices: Table<number>; fired: string[]; fee?: number }
+type State = { prices: Table<number>; fired: string[]; fee?: number; rates?: Table<number> }
 
 /** The stored prices are in euros, cents or mills, depending on the number of migrations. */
 function release(migrations: readonly Migration<State>[] = [], fields: Partial<State> = {}) {
@@ -19,6 +19,7 @@ function release(migrations: readonly Migration<State>[] = [], fields: Partial<S
     queries: {
       euros: ({ state }) => [...state.prices.values()].map((price) => price / perEuro),
       fee: ({ state }) => state.fee,
+      rates: ({ state }) => [...state.rates!.values()],
       fired: ({ state }) => state.fired,
     },
     onTimer: ({ state }, key) => (key === 'faulty' ? fail() : state.fired.push(key)),
@@ -90,20 +91,45 @@ clusterTest('a release that never served leaves no field behind, and is in the m
   expect(problems(cluster)).toEqual([null, null, null])
 })
 
-clusterTest(
-  'the first of two migrations stores a new field, and a further one changes it',
-  async (cluster) => {
+const addFee: Migration<State> = {
+  name: 'first',
+  step: ({ state }) => void state.prices.set('fee', state.fee!),
+}
+const inLaterStep: Migration<State> = {
+  name: 'first',
+  step: ({ state }, cursor) => (cursor === undefined ? 'next' : void state.fee!++),
+}
+
+for (const [use, first, fee] of [
+  ['ignores', cents, 500],
+  ['has a step that ignores', { name: 'first', step: ({ state }) => void state.prices.set('jam', 2) }, 500],
+  ['reads', addFee, 5],
+  ['changes in a later step', inLaterStep, 6],
+  ['assigns its initial value to', { name: 'first', step: ({ state }) => void (state.fee = 5) }, 5],
+  ['deletes', { name: 'first', step: ({ state }) => void delete state.fee }, undefined],
+] satisfies [string, Migration<State>, number | undefined][])
+  clusterTest(
+    `a new field is ${fee} after a correction, if a completed migration ${use} it`,
+    async (cluster) => {
+      const on = await start(cluster, release())
+      await on(1).shop.set('tea', 3)
+      await deploy(cluster, release([first, { ...faulty, name: 'mills' }], { fee: 5 }))
+      await deploy(cluster, release([first, mills], { fee: 500 }))
+      expect(await on(1).shop.fee()).toBe(fee)
+    },
+  )
+
+for (const [use, first, rates] of [
+  ['ignores', cents, [500]],
+  ['converts', { name: 'first', rows: { rates: (rate) => 2 * rate } }, [10]],
+] satisfies [string, Migration<State>, number[]][])
+  clusterTest(`a completed migration that ${use} a new table leaves it consistent`, async (cluster) => {
     const on = await start(cluster, release())
     await on(1).shop.set('tea', 3)
-    await deploy(cluster, release([cents, { ...faulty, name: 'mills' }], { fee: 5 }))
-    await deploy(cluster, release([cents, mills], { fee: 500 }))
-    expect(await on(1).shop.fee()).toBe(5)
-
-    const fee: Migration<State> = { name: 'fee', step: ({ state }) => void (state.fee = 500) }
-    await deploy(cluster, release([cents, mills, fee], { fee: 500 }))
-    expect(await on(1).shop.fee()).toBe(500)
-  },
-)
+    await deploy(cluster, release([first, { ...faulty, name: 'mills' }], { rates: table([['a', 5]]) }))
+    await deploy(cluster, release([first, mills], { rates: table([['b', 500]]) }))
+    expect(await on(1).shop.rates()).toEqual(rates)
+  })
 
 clusterTest('a failing timer and a running migration are in the metrics', async (cluster) => {
   const on = await start(cluster, release())

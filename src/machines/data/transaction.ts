@@ -22,6 +22,8 @@ const largeFieldLength = 32 * 1024
 export interface TransactionHooks {
   /** Called for each row that is read or written. It may throw. */
   readonly onAccess?: (() => void) | undefined
+  /** Called for each field that is read, assigned or deleted. */
+  readonly onField?: (field: string) => void
   readonly onLargeField?: (field: string) => void
 }
 
@@ -37,7 +39,7 @@ export class Transaction {
   readonly #fields: BufferedTable
   readonly #tables = new Map<string, BufferedTable>()
 
-  constructor(store: Store, { onAccess, onLargeField }: TransactionHooks = {}) {
+  constructor(store: Store, { onAccess, onField, onLargeField }: TransactionHooks = {}) {
     const measured = (text: string, field: string): string => {
       if (text.length > largeFieldLength) onLargeField?.(field)
       return text
@@ -50,7 +52,7 @@ export class Transaction {
       decode: (text, field) =>
         text === tableMarker ? this.table(`state.${field}`) : parseValue(measured(text, field)),
     })
-    this.state = new Proxy(target, new StateHandler(this.#fields)) as Record<string, unknown>
+    this.state = new Proxy(target, new StateHandler(this.#fields, onField)) as Record<string, unknown>
   }
 
   table<Value>(name: string): Table<Value> {
@@ -116,13 +118,17 @@ const target = {
  */
 class StateHandler implements ProxyHandler<object> {
   readonly #fields: Table<unknown>
+  readonly #onField: TransactionHooks['onField']
 
-  constructor(fields: Table<unknown>) {
+  constructor(fields: Table<unknown>, onField: TransactionHooks['onField']) {
     this.#fields = fields
+    this.#onField = onField
   }
 
   get(_: object, key: string | symbol): unknown {
-    return typeof key === 'string' ? this.#fields.get(key) : undefined
+    if (typeof key !== 'string') return undefined
+    this.#onField?.(key)
+    return this.#fields.get(key)
   }
 
   has(_: object, key: string | symbol): boolean {
@@ -130,6 +136,7 @@ class StateHandler implements ProxyHandler<object> {
   }
 
   set(_: object, key: string | symbol, value: unknown): boolean {
+    this.#onField?.(key as string)
     this.#fields.set(key as string, value)
     return true
   }
@@ -141,6 +148,7 @@ class StateHandler implements ProxyHandler<object> {
 
   deleteProperty(_: object, key: string | symbol): boolean {
     if (!this.has(_, key)) return true
+    this.#onField?.(key as string)
     return this.#fields.delete(key as string)
   }
 

@@ -16,6 +16,7 @@ import { refusePromise } from '../api/synchronous.ts'
 import { isExempt, quotaFactor, wouldExceed } from '../data/quota.ts'
 import type { MachineRows, Store, Write } from '../data/store.ts'
 import { type DueTimer, dueTimer, retryTimer } from '../data/timers.ts'
+import { initializedField } from '../releases/declarations.ts'
 import {
   type Attempt,
   failureOf,
@@ -315,12 +316,17 @@ export class MachineDraft implements Draft {
       const isFull = (characters: number): boolean => characters > maxCharacters || clock.now() >= endsAt
       const [store, initial] = this.#complete(instance, rows.staged ?? rows.store, entry)
       const limits = { onAccess: this.#assertInTime, isFull }
-      const { writes, isDone } = runStep(name, store, next, { ...entry, maxEffectBytes }, limits)
+      const { writes, usedFields, isDone } = runStep(name, store, next, { ...entry, maxEffectBytes }, limits)
+
+      // If a further migration fails, the release never serves, and its initial values would take precedence
+      // over those of the correction. Only those on which the converted data may depend are stored now.
+      const staysPaused = nextVersion < instance.machine.minVersion
+      const kept = staysPaused ? initial.filter((write) => usedFields.has(initializedField(write))) : initial
       const outcome: MigrationOutcome = isDone ? 'published' : 'staged'
       return this.#check(label, toOutcome(outcome), [
         name,
         isDone ? 'publish' : 'stage',
-        [...initial, ...writes],
+        [...kept, ...writes],
         [],
       ])
     }

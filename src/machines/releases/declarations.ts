@@ -19,6 +19,12 @@ export function initializedWrite(store: Store, field: string): Write {
   return ['meta', `field/${field}`, JSON.stringify(outlineOf(store, field))]
 }
 
+/** Returns the field to which a write of initial values belongs. */
+export function initializedField([table, key = '']: Write): string {
+  if (table === 'fields') return key
+  return table === 'meta' ? key.slice('field/'.length) : table.slice('state.'.length)
+}
+
 export function hasInitialized(store: Store, field: string): boolean {
   return store.rows('meta').get(`field/${field}`) !== undefined
 }

@@ -168,7 +168,8 @@ export function toAttempt([version, { name }]: [number, AnyMigration], term: num
 }
 
 /**
- * Runs the next step of a migration, and returns its writes. They include the cursor for the following step.
+ * Runs the next step of a migration. Returns its writes, which include the cursor for the following step, and
+ * the fields that it has read or written.
  * @throws whatever the migration throws
  */
 export function runStep(
@@ -177,16 +178,18 @@ export function runStep(
   [version, migration]: [number, AnyMigration],
   entry: TimerEntry & { readonly term: number },
   limits: StepLimits,
-): { writes: Write[]; isDone: boolean } {
+): { writes: Write[]; usedFields: ReadonlySet<string>; isDone: boolean } {
   const cursor = progressOf(store)?.cursor
   const label = `${name}.migrations[${version}]`
+  const usedFields = new Set('rows' in migration ? Object.keys(migration.rows) : [])
   let writes: Write[] = []
   let next: unknown
 
   if ('rows' in migration)
     next = convertRows(store, migration.rows, cursor as RowCursor | undefined, limits, writes)
   else {
-    const transaction = new Transaction(store, { onAccess: limits.onAccess })
+    const onField = (field: string): void => void usedFields.add(field)
+    const transaction = new Transaction(store, { onAccess: limits.onAccess, onField })
     try {
       const context = stepContext(transaction, entry)
       next = refusePromise(migration.step(context, cursor as string | undefined), `${label}.step()`)
@@ -207,7 +210,7 @@ export function runStep(
     meta('progress', isDone ? undefined : { ...toAttempt([version, migration], entry.term), cursor: next }),
   )
   if (isDone) writes.push(meta(`migration/${version}`, migration.name), ...versionWrites(version))
-  return { writes, isDone }
+  return { writes, usedFields, isDone }
 }
 
 /**
