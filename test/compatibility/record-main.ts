@@ -24,6 +24,7 @@ import { TransportContext } from '../../src/transport/tcp/context.ts'
 import { resolveTcpOptions } from '../../src/transport/tcp/options.ts'
 import { sessionCommand } from '../node/sessions.ts'
 import { quorate } from '../support/command.ts'
+import { callsOf, exposeCalls } from '../support/node-calls.ts'
 import { freePorts } from '../support/ports.ts'
 import { TcpProxy } from '../support/tcp-proxy.ts'
 import { commonOptions, type Connection, list, machines, migratedMachines } from './application.ts'
@@ -63,7 +64,7 @@ async function open(name: string, directory: string, seed?: string) {
     advertise,
     join: seed === undefined ? undefined : [seed],
     voterCount: 2,
-    stateMachine: list(),
+    stateMachine: exposeCalls(list()),
     snapshots: { trailingEntries: 0 },
   })
   return { node, advertise }
@@ -72,7 +73,7 @@ async function open(name: string, directory: string, seed?: string) {
 // The snapshot and the log after it each contain a session's command and an idempotency key.
 const { node: a, advertise } = await open('a', 'node')
 const session = await a.sessions.open()
-await a.calls.propose('in a session', {}, sessionCommand(session))
+await callsOf(a).propose('in a session', {}, sessionCommand(session))
 await a.propose('with a key', { idempotencyKey: 'first' })
 await a.snapshot()
 
@@ -87,7 +88,7 @@ await b.read()
 await a.changeMembership({ remove: 'b' })
 await b.stop()
 await a.propose('rejected').catch(() => {})
-await a.calls.propose('last', {}, sessionCommand(session, 2, 1))
+await callsOf(a).propose('last', {}, sessionCommand(session, 2, 1))
 await pipeline(a.backup(), createWriteStream(join(folder, 'node.backup')))
 await a.stop()
 rmSync(join(folder, 'second-node'), { recursive: true })

@@ -27,6 +27,7 @@ import type { RpcRequest } from '../../src/node/cluster/rpc.ts'
 import type { FileSystem } from '../../src/storage/fs/file-system.ts'
 import { SimulatedFileSystem } from '../../tools/sim/common/env/file-system.ts'
 import { type VirtualClock, VirtualTime } from '../../tools/sim/common/env/virtual-clock.ts'
+import { exposeCalls } from './node-calls.ts'
 
 export type TestNode = RaftNode<unknown, unknown, unknown, unknown>
 type Machine = StateMachine<unknown, unknown, unknown, unknown>
@@ -237,7 +238,7 @@ export class NodeCluster {
     host.storage = await this.openStorage(id)
     host.node = await release.RaftNode.start({
       ...(options.name === undefined && this.#identityOptions(host)),
-      stateMachine: host.machine,
+      stateMachine: exposeCalls(host.machine),
       storage: host.storage,
       transport: this.#connect(host),
       clock: host.clock,

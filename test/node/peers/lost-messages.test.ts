@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { withInternals } from '../../../src/node/api/internals.ts'
 import type { RpcRequest } from '../../../src/node/cluster/rpc.ts'
 import { countObjects } from '../../support/gc.ts'
+import { callsOf } from '../../support/node-calls.ts'
 import { clusterTest, NodeCluster } from '../../support/node-cluster.ts'
 import {
   commandEntry,
@@ -77,7 +78,7 @@ const scenarios: Record<string, Scenario> = {
     items: ['a'],
   },
   'a session': {
-    call: async (cluster) => cluster.node(2).calls.propose('a', {}, await inNewSession(cluster.node(2))),
+    call: async (cluster) => callsOf(cluster.node(2)).propose('a', {}, await inNewSession(cluster.node(2))),
     items: ['a'],
   },
   'a read': { call: (cluster) => cluster.node(2).read(null) },

@@ -1,5 +1,6 @@
 import { encodeMessage } from 'quorate-raft/codec'
 import { expect } from 'vitest'
+import { callsOf } from '../../support/node-calls.ts'
 import { clusterTest, type NodeCluster } from '../../support/node-cluster.ts'
 import { fill, leaveBehind } from '../helpers.ts'
 import { inNewSession } from '../sessions.ts'
@@ -53,6 +54,6 @@ clusterTest('a follower forwards a large command over a slow link once', async (
   await cluster.bootstrap(3)
   const inSession = await inNewSession(cluster.node(3))
   const link = throttle(cluster, 3, 1)
-  await cluster.node(3).calls.propose('x'.repeat(30_000), { timeoutMs: Infinity }, inSession)
+  await callsOf(cluster.node(3)).propose('x'.repeat(30_000), { timeoutMs: Infinity }, inSession)
   expect(link.bytes).toBeLessThan(31_000)
 })

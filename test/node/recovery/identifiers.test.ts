@@ -4,6 +4,7 @@ import { concatChunks } from '../../../src/common/chunks.ts'
 import { recoverCluster } from '../../../src/node/operations/recover.ts'
 import { restoreBackup } from '../../../src/node/operations/restore.ts'
 import { wallEpoch } from '../../../tools/sim/common/env/virtual-clock.ts'
+import { callsOf } from '../../support/node-calls.ts'
 import { clusterTest, ListMachine, type NodeCluster, type TestNode } from '../../support/node-cluster.ts'
 import { fill, outcomeOf } from '../helpers.ts'
 import { sessionCommand } from '../sessions.ts'
@@ -72,7 +73,7 @@ clusterTest('a session id is not given to a second client, whatever the clock', 
     (await rebuild(cluster, backup, -wallEpoch - year)).sessions.open()
   const [session, other] = [await open(), await open()]
   expect(other).not.toBe(session)
-  expect(await outcomeOf(cluster.node(1).calls.propose('a', {}, sessionCommand(session)))).not.toBe('ok')
+  expect(await outcomeOf(callsOf(cluster.node(1)).propose('a', {}, sessionCommand(session)))).not.toBe('ok')
 })
 
 clusterTest(

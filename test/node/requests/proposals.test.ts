@@ -3,6 +3,7 @@ import { describe, expect } from 'vitest'
 import { withInternals } from '../../../src/node/api/internals.ts'
 import { encodeErrorResponse, encodeResponse } from '../../../src/node/cluster/request-envelope.ts'
 import { decodeEnvelopes } from '../../../src/node/state/envelope.ts'
+import { callsOf } from '../../support/node-calls.ts'
 import { clusterTest } from '../../support/node-cluster.ts'
 import {
   fill,
@@ -44,7 +45,7 @@ describe('a command that the codec cannot decode', () => {
       const outcomes = await Promise.allSettled([
         node.propose(1),
         node.propose('a'),
-        node.calls.propose('b', {}, inSession),
+        callsOf(node).propose('b', {}, inSession),
         node.propose(2),
       ])
       const refused = { reason: { code: 'ERR_INVALID_ARGUMENT', cause: new TypeError('expected a number') } }
@@ -179,7 +180,7 @@ describe('leader changes', () => {
       const follower = cluster.node(2)
       const inSession = await inNewSession(follower)
       cluster.network.isolate(1)
-      const proposal = track(follower.calls.propose('a', {}, kind === 'with' ? inSession : {}))
+      const proposal = track(callsOf(follower).propose('a', {}, kind === 'with' ? inSession : {}))
       await cluster.leader([2, 3])
       await cluster.sleep(50)
       expect(proposal.outcome).toBe('ok')
@@ -199,7 +200,7 @@ describe('leader changes', () => {
           return cluster.sleep(1000).then(() => Promise.reject(new Error('connection reset')))
         })
       }
-      expect(await rejectionOf(cluster.node(2).calls.propose('a', {}, inSession))).toMatchObject({
+      expect(await rejectionOf(callsOf(cluster.node(2)).propose('a', {}, inSession))).toMatchObject({
         applied: 'unknown',
       })
       expect(await cluster.converged([1, 3])).toEqual(['a'])
@@ -211,7 +212,7 @@ describe('leader changes', () => {
     const inSession = await inNewSession(cluster.node(2))
     let failures = 2
     cluster.intercept = (_, send) => (failures-- > 0 ? Promise.reject(new Error('connection reset')) : send())
-    await cluster.node(2).calls.propose('a', {}, inSession)
+    await callsOf(cluster.node(2)).propose('a', {}, inSession)
     expect(await cluster.converged()).toEqual(['a'])
   })
 
@@ -232,7 +233,7 @@ describe('leader changes', () => {
         cluster.filter = ({ from, to }) => from !== 3 && to !== 3
         const outcomes = [
           follower.propose('a'),
-          follower.calls.propose('session', {}, inSession),
+          callsOf(follower).propose('session', {}, inSession),
           follower.propose('b'),
         ].map(outcomeOf)
         await cluster.sleep(400)
@@ -260,7 +261,7 @@ describe('timeouts and aborts', () => {
       await send()
       throw new Error('connection reset')
     }
-    expect(await outcomeOf(cluster.node(2).calls.propose('a', {}, inSession))).toBe('OutcomeUnknownError')
+    expect(await outcomeOf(callsOf(cluster.node(2)).propose('a', {}, inSession))).toBe('OutcomeUnknownError')
     expect(await cluster.converged()).toEqual(['a'])
   })
 

@@ -1,5 +1,6 @@
 import { bytesCodec, CommandRejectedError, type SnapshotView, StateMachineError } from 'quorate-raft/cluster'
 import { describe, expect } from 'vitest'
+import { callsOf } from '../../support/node-calls.ts'
 import { clusterTest, ListMachine } from '../../support/node-cluster.ts'
 import { fill, outcomeOf, range, rejectionOf } from '../helpers.ts'
 import { inNewSession } from '../sessions.ts'
@@ -146,7 +147,7 @@ describe('results', () => {
     const inSession = await inNewSession(leader)
     for (const id of [1, 2]) {
       for (const details of [{}, inSession, inSession]) {
-        const { result } = await cluster.node(id).calls.propose('a', {}, details)
+        const { result } = await callsOf(cluster.node(id)).propose('a', {}, details)
         expect(result).toStrictEqual(value)
         expect(result).not.toBe(value)
       }
@@ -161,7 +162,7 @@ describe('results', () => {
         const leader = await cluster.bootstrap(3, { codecs: { result } })
         const inSession = await inNewSession(leader)
         for (const id of [1, 1, 2]) {
-          const error = await rejectionOf(cluster.node(id).calls.propose('a', {}, inSession))
+          const error = await rejectionOf(callsOf(cluster.node(id)).propose('a', {}, inSession))
           expect(error).toMatchObject({ code: 'ERR_RESULT_CODEC', applied: 'yes' })
           expect(error.message).toContain('its result cannot be serialized: injected')
         }

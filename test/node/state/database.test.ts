@@ -3,6 +3,7 @@ import { deferred } from '../../../src/common/async.ts'
 import { concatChunks } from '../../../src/common/chunks.ts'
 import { recoverCluster } from '../../../src/node/operations/recover.ts'
 import { type Contents, DiskMachine } from '../../support/disk-machine.ts'
+import { callsOf } from '../../support/node-calls.ts'
 import { clusterTest, type Host, type NodeCluster } from '../../support/node-cluster.ts'
 import { fill, range, rejectionOf, track } from '../helpers.ts'
 import { inNewSession } from '../sessions.ts'
@@ -21,14 +22,14 @@ async function bootstrapOnDisk(cluster: NodeCluster, size: number, everyEntries 
 clusterTest('resumes from its applied index, with its sessions and membership', async (cluster) => {
   const { leader, machine } = await bootstrapOnDisk(cluster, 1)
   const inSession = await inNewSession(leader)
-  await leader.calls.propose('a', {}, inSession)
+  await callsOf(leader).propose('a', {}, inSession)
   await leader.propose('b', { idempotencyKey: 'b' })
   await leader.changeMembership({ add: 2, as: 'learner', address: 'two' })
   machine(1).sync()
   await leader.propose('lost with the power, and replayed')
   const node = await cluster.restart(1)
   expect(node.members()).toMatchObject([{ id: 1 }, { id: 2, address: 'two' }])
-  expect((await node.calls.propose('a', {}, inSession)).result).toBe(1)
+  expect((await callsOf(node).propose('a', {}, inSession)).result).toBe(1)
   expect((await node.propose('b', { idempotencyKey: 'b' })).result).toBe(2)
   expect(machine(1).calls.filter((call) => call !== 'commit')).toEqual(['apply'])
   expect(machine(1).items).toHaveLength(3)

@@ -4,6 +4,7 @@ import { defaultLimits, withInternals } from '../../../src/node/api/internals.ts
 import { IdempotencyKeys } from '../../../src/node/state/idempotency-keys.ts'
 import type { RecordChanges, StateRecord } from '../../../src/node/state/records.ts'
 import { SessionTable } from '../../../src/node/state/session-table.ts'
+import { callsOf } from '../../support/node-calls.ts'
 import { clusterTest } from '../../support/node-cluster.ts'
 import { outcomeOf, range } from '../helpers.ts'
 import { inNewSession, sessionCommand } from '../sessions.ts'
@@ -32,7 +33,7 @@ clusterTest(
     const inSession = await inNewSession(leader)
     const results = () =>
       Promise.all(
-        cluster.ids.map(async (id) => (await cluster.node(id).calls.propose('a', {}, inSession)).result),
+        cluster.ids.map(async (id) => (await callsOf(cluster.node(id)).propose('a', {}, inSession)).result),
       )
     expect(await results()).toEqual([1, 1, 1])
     for (const id of cluster.ids) await cluster.node(id).snapshot()
@@ -45,9 +46,9 @@ clusterTest(
 clusterTest('an acknowledged request is not applied again', async (cluster) => {
   const node = await cluster.bootstrap(1)
   const session = await node.sessions.open()
-  await node.calls.propose('a', {}, sessionCommand(session))
-  await node.calls.propose('b', {}, sessionCommand(session, 2, 1))
-  await expect(node.calls.propose('a', {}, sessionCommand(session))).rejects.toMatchObject(expired)
+  await callsOf(node).propose('a', {}, sessionCommand(session))
+  await callsOf(node).propose('b', {}, sessionCommand(session, 2, 1))
+  await expect(callsOf(node).propose('a', {}, sessionCommand(session))).rejects.toMatchObject(expired)
   expect(await cluster.converged()).toEqual(['a', 'b'])
 })
 
@@ -56,7 +57,7 @@ clusterTest('a request in a closed or unknown session is not applied', async (cl
   const closed = await node.sessions.open()
   await node.sessions.close(closed)
   for (const session of [closed, 999])
-    await expect(node.calls.propose('a', {}, sessionCommand(session))).rejects.toMatchObject(expired)
+    await expect(callsOf(node).propose('a', {}, sessionCommand(session))).rejects.toMatchObject(expired)
   expect(await cluster.converged()).toEqual([])
 })
 
@@ -106,12 +107,12 @@ clusterTest('a session expires after its idle time, which begins when it is open
   const node = await cluster.bootstrap(1, withInternals({ limits: { sessionIdleMs: 6000 } }))
   const [idle, used] = [await node.sessions.open(), await node.sessions.open()]
   await cluster.sleep(5900)
-  await node.calls.propose('a', {}, sessionCommand(used))
+  await callsOf(node).propose('a', {}, sessionCommand(used))
   await cluster.sleep(200)
-  await node.calls.propose('b', {}, sessionCommand(used, 2))
-  await expect(node.calls.propose('c', {}, sessionCommand(idle))).rejects.toMatchObject(expired)
+  await callsOf(node).propose('b', {}, sessionCommand(used, 2))
+  await expect(callsOf(node).propose('c', {}, sessionCommand(idle))).rejects.toMatchObject(expired)
   await cluster.sleep(6100)
-  await node.calls.propose('d', {}, await inNewSession(node))
+  await callsOf(node).propose('d', {}, await inNewSession(node))
 })
 
 clusterTest('the ids of consecutive sessions have no common difference', async (cluster) => {

@@ -1,5 +1,6 @@
 import { describe, expect } from 'vitest'
 import { restoreBackup } from '../../../src/node/operations/restore.ts'
+import { callsOf } from '../../support/node-calls.ts'
 import {
   clusterTest,
   type NodeOptions,
@@ -39,7 +40,7 @@ describe('an upgrade', () => {
     await upgrade(cluster, [2, 3], upgraded)
     const inSession = await inNewSession(cluster.node(3))
     await expect(cluster.node(2).propose('v2')).rejects.toMatchObject(notActive)
-    await expect(cluster.node(3).calls.propose('v2', {}, inSession)).rejects.toMatchObject(notActive)
+    await expect(callsOf(cluster.node(3)).propose('v2', {}, inSession)).rejects.toMatchObject(notActive)
     expect(await cluster.node(2).propose('a')).toMatchObject({ result: 1 })
     await cluster.node(2).snapshot()
     await cluster.sleep(2000)
@@ -52,7 +53,7 @@ describe('an upgrade', () => {
 
     await upgrade(cluster, [1], upgraded)
     await activated(cluster)
-    expect(await cluster.node(3).calls.propose('v2', {}, inSession)).toMatchObject({ result: 2 })
+    expect(await callsOf(cluster.node(3)).propose('v2', {}, inSession)).toMatchObject({ result: 2 })
     await cluster.node(1).snapshot()
     await upgrade(cluster, [1, 2], upgraded)
     expect(await cluster.converged()).toEqual(['a', 'migrated to 2', 'v2'])

@@ -1,0 +1,18 @@
+/** Gives tests the internal interface through which machines and clients call a node. */
+
+import type { NodeCalls } from '../../src/node/operations/node-calls.ts'
+import type { NodeEnvironment } from '../../src/node/raft-node.ts'
+
+const callsByNode = new WeakMap<object, NodeCalls>()
+
+/** Makes {@link callsOf} work for the node that runs a hand-written state machine. */
+export function exposeCalls<Machine extends object>(machine: Machine): Machine {
+  if ('quorate:attach' in machine) return machine
+  // It returns no machines, so the node's `propose` and `read` remain available.
+  const attach = (node: object, { calls }: NodeEnvironment): void => void callsByNode.set(node, calls)
+  return Object.defineProperty(machine, 'quorate:attach', { value: attach })
+}
+
+export function callsOf(node: object): NodeCalls {
+  return callsByNode.get(node)!
+}
