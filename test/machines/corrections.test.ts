@@ -93,7 +93,7 @@ clusterTest('a release that never served leaves no field behind, and is in the m
 
 const addFee: Migration<State> = {
   name: 'first',
-  step: ({ state }) => void state.prices.set('fee', state.fee!),
+  step: ({ state }) => state.prices.set('fee', state.fee!),
 }
 const inLaterStep: Migration<State> = {
   name: 'first',
@@ -102,7 +102,7 @@ const inLaterStep: Migration<State> = {
 
 for (const [use, first, fee] of [
   ['ignores', cents, 500],
-  ['has a step that ignores', { name: 'first', step: ({ state }) => void state.prices.set('jam', 2) }, 500],
+  ['has a step that ignores', { name: 'first', step: ({ state }) => state.prices.set('jam', 2) }, 500],
   ['reads', addFee, 5],
   ['changes in a later step', inLaterStep, 6],
   ['assigns its initial value to', { name: 'first', step: ({ state }) => void (state.fee = 5) }, 5],
@@ -119,9 +119,11 @@ for (const [use, first, fee] of [
     },
   )
 
+const doubleRates: Migration<Required<State>> = { name: 'first', rows: { rates: (rate) => 2 * rate } }
+
 for (const [use, first, rates] of [
   ['ignores', cents, [500]],
-  ['converts', { name: 'first', rows: { rates: (rate) => 2 * rate } }, [10]],
+  ['converts', doubleRates as Migration<State>, [10]],
 ] satisfies [string, Migration<State>, number[]][])
   clusterTest(`a completed migration that ${use} a new table leaves it consistent`, async (cluster) => {
     const on = await start(cluster, release())

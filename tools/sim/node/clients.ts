@@ -186,7 +186,7 @@ export class Clients {
       // A retry that was delayed in a proxy arrives after the session has acknowledged its result.
       if (previous !== undefined && client.rng.below(8) === 0)
         this.#callInBackground(first, 'propose()', () =>
-          first.node.calls.propose(previous.command, {}, { requestId: previous.requestId }),
+          first.machine.calls.propose(previous.command, {}, { requestId: previous.requestId }),
         )
       if (owner === client && client.rng.below(8) === 0) {
         delete client.session
@@ -248,7 +248,7 @@ export class Clients {
       if (target === undefined) continue
       try {
         const outcome = await this.#attempt(proposal, target, (options) =>
-          target.node.calls.propose(command, { ...options, idempotencyKey }, { requestId: requestId?.() }),
+          target.machine.calls.propose(command, { ...options, idempotencyKey }, { requestId: requestId?.() }),
         )
         if (unknown !== null) this.#world.cover('retry after an unknown outcome')
         if (success?.outcome instanceof CommandRejectedError)

@@ -52,7 +52,9 @@ export const taggedCodec: Codec<TaggedCommand> = {
   decode: (bytes) => ({ id: prefixOf(bytes), bytes: bytes.slice(prefixLength) }),
 }
 
-type Wrapper = StateMachine<TaggedCommand, unknown, TaggedQuery, unknown>
+type Wrapper = StateMachine<TaggedCommand, unknown, TaggedQuery, unknown> & {
+  'quorate:attach'(node: AttachedNode, environment: NodeEnvironment): void
+}
 type Transactions = Omit<AnyDurableStateMachine, keyof StateMachine>
 
 /** The process in which the state machine runs. */
@@ -102,6 +104,8 @@ export class ObservedMachine {
   openViews = 0
   /** The node's live state, which has the index of the entry being applied. */
   systemState: { readonly index: LogIndex } = { index: 0 }
+  /** The internal interface of the node, once it has started. */
+  calls!: NodeEnvironment['calls']
   /** The method whose next call throws `injectedFailure`. */
   #failing: string | null = null
 
@@ -134,16 +138,17 @@ export class ObservedMachine {
           }),
       ...(machine.checksum !== undefined && { checksum: (context) => this.#checksum(context) }),
       ...(isDurable(machine) && this.#transactions(machine)),
-      ...(machine instanceof SimulatedMachines && {
-        'quorate:attach': (node: AttachedNode, environment: NodeEnvironment) =>
-          machine.started(node, environment, {
-            world,
-            clock: owner.clock,
-            rng: this.#rng,
-            cluster: owner.commands,
-          }),
-        'quorate:effects': this.#effects(machine),
-      }),
+      'quorate:attach': (node, environment) => {
+        this.calls = environment.calls
+        if (!(machine instanceof SimulatedMachines)) return
+        machine.started(node, environment, {
+          world,
+          clock: owner.clock,
+          rng: this.#rng,
+          cluster: owner.commands,
+        })
+      },
+      ...(machine instanceof SimulatedMachines && { 'quorate:effects': this.#effects(machine) }),
     }
   }
 
