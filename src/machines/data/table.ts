@@ -98,11 +98,22 @@ interface Row<Value> {
   readonly isWritten: boolean
 }
 
+const brand = /* @__PURE__ */ Symbol.for('quorate:table')
+
+/** `instanceof` would fail if the node and a machine come from the ES and the CommonJS build. */
+export function isBufferedTable(value: unknown): value is BufferedTable {
+  return isObject(value) && brand in value
+}
+
 /**
- * Makes `console.log` show the first rows. An exported class cannot have these keys under
- * `isolatedDeclarations`.
+ * Marks a table, and makes `console.log` show the first rows. An exported class cannot have these keys
+ * under `isolatedDeclarations`.
  */
 const Inspectable: new () => object = class {
+  get [brand](): true {
+    return true
+  }
+
   /** Lets the codec name a table in its error. */
   get [Symbol.toStringTag](): string {
     return 'Table'
@@ -245,7 +256,7 @@ export class BufferedTable<Value = unknown> extends Inspectable implements Table
   close(): void {
     this.#onAccess = refuseLateAccess
     // A handler may have assigned a table of its own to a field.
-    for (const { value } of this.#rows.values()) if (value instanceof BufferedTable) value.close()
+    for (const { value } of this.#rows.values()) if (isBufferedTable(value)) value.close()
   }
 
   #write(key: string, value: Value | undefined, text: string | undefined): void {

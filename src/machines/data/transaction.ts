@@ -12,7 +12,7 @@ import { unexpectedArgumentError } from '../../core/errors.ts'
 import { isObject } from '../../core/validate.ts'
 import { copyText } from './size.ts'
 import { noRows, type Store, type Write } from './store.ts'
-import { BufferedTable, type Table } from './table.ts'
+import { BufferedTable, isBufferedTable, type Table } from './table.ts'
 
 export const tableMarker = 'table'
 
@@ -47,8 +47,7 @@ export class Transaction {
     this.#store = store
     this.#onAccess = onAccess
     this.#fields = new BufferedTable('the state', store.rows('fields'), onAccess, {
-      encode: (value, field) =>
-        value instanceof BufferedTable ? tableMarker : measured(stringifyRow(value), field),
+      encode: (value, field) => (isBufferedTable(value) ? tableMarker : measured(stringifyRow(value), field)),
       decode: (text, field) =>
         text === tableMarker ? this.table(`state.${field}`) : parseValue(measured(text, field)),
     })
