@@ -133,6 +133,29 @@ for (const [use, first, rates] of [
     expect(await on(1).shop.rates()).toEqual(rates)
   })
 
+clusterTest(
+  'a new machine whose migration fails stores only the fields that it has used',
+  async (cluster) => {
+    const on = await start<ReturnType<typeof release>>(cluster, { other: release().shop } as never)
+    const prices = (price: number) => table([['tea', price]])
+    await deploy(cluster, release([cents, { ...faulty, name: 'mills' }], { prices: prices(3), fee: 5 }))
+    expect(new Set(problems(cluster))).toEqual(new Set(['migration-failed']))
+
+    await deploy(cluster, release([cents, mills], { prices: prices(4), fee: 500 }))
+    expect([await on(1).shop.euros(), await on(1).shop.fee()]).toEqual([[3], 500])
+  },
+)
+
+clusterTest('initial values that are too large fail while a rollback is possible', async (cluster) => {
+  const on = await start(cluster, release())
+  await on(1).shop.set('tea', 3)
+  await deploy(cluster, release([cents, mills], { rates: table([['x'.repeat(5e6), 1]]) }))
+  expect(cluster.ids.flatMap((id) => cluster.host(id).warnings).join()).toContain('state() of shop produced')
+
+  await deploy(cluster, release())
+  expect(await on(1).shop.euros()).toEqual([3])
+})
+
 clusterTest('a failing timer and a running migration are in the metrics', async (cluster) => {
   const on = await start(cluster, release())
   await on(1).shop.remind('faulty', 0)

@@ -16,7 +16,7 @@ import { refusePromise } from '../api/synchronous.ts'
 import { isExempt, quotaFactor, wouldExceed } from '../data/quota.ts'
 import type { MachineRows, Store, Write } from '../data/store.ts'
 import { type DueTimer, dueTimer, retryTimer } from '../data/timers.ts'
-import { initializedField } from '../releases/declarations.ts'
+import { usedInitialWrites } from '../releases/declarations.ts'
 import {
   type Attempt,
   failureOf,
@@ -314,14 +314,16 @@ export class MachineDraft implements Draft {
       // An effect escapes its rows, and a converted row may be larger than the old one.
       const maxCharacters = Math.min(maxCharactersPerStep, maxEffectBytes / 16)
       const isFull = (characters: number): boolean => characters > maxCharacters || clock.now() >= endsAt
+
+      // Initial values that do not fit must fail the first migration, while a rollback is still possible.
       const [store, initial] = this.#complete(instance, rows.staged ?? rows.store, entry)
+      if (rows.staged === null)
+        this.#check(`The function state() of ${name}`, '', [name, 'write', initial, []])
+
       const limits = { onAccess: this.#assertInTime, isFull }
       const { writes, usedFields, isDone } = runStep(name, store, next, { ...entry, maxEffectBytes }, limits)
 
-      // If a further migration fails, the release never serves, and its initial values would take precedence
-      // over those of the correction. Only those on which the converted data may depend are stored now.
-      const staysPaused = nextVersion < instance.machine.minVersion
-      const kept = staysPaused ? initial.filter((write) => usedFields.has(initializedField(write))) : initial
+      const kept = nextVersion < instance.machine.version ? usedInitialWrites(initial, usedFields) : initial
       const outcome: MigrationOutcome = isDone ? 'published' : 'staged'
       return this.#check(label, toOutcome(outcome), [
         name,

@@ -19,8 +19,16 @@ export function initializedWrite(store: Store, field: string): Write {
   return ['meta', `field/${field}`, JSON.stringify(outlineOf(store, field))]
 }
 
-/** Returns the field to which a write of initial values belongs. */
-export function initializedField([table, key = '']: Write): string {
+/**
+ * Returns the writes of the initial values on which migrated data may depend. While a further migration is
+ * pending, only those are stored. If it failed, the others would take precedence over the values of the
+ * correction, although their release has never served.
+ */
+export function usedInitialWrites(initial: readonly Write[], usedFields: ReadonlySet<string>): Write[] {
+  return initial.filter((write) => usedFields.has(initializedField(write)))
+}
+
+function initializedField([table, key = '']: Write): string {
   if (table === 'fields') return key
   return table === 'meta' ? key.slice('field/'.length) : table.slice('state.'.length)
 }

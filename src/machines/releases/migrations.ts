@@ -19,7 +19,7 @@ import { refusePromise } from '../api/synchronous.ts'
 import { Store, type Write } from '../data/store.ts'
 import { clearTimer, setTimer, type TimerEntry } from '../data/timers.ts'
 import { isTable, Transaction } from '../data/transaction.ts'
-import { deletionWrites, hasInitialized, initializedWrite } from './declarations.ts'
+import { deletionWrites, hasInitialized, initializedWrite, usedInitialWrites } from './declarations.ts'
 import { callRowFunction } from './row-function.ts'
 
 /** The parts of a definition that determine the shape of its data. */
@@ -36,6 +36,15 @@ export interface Attempt {
   readonly name: string
   /** The term of the leader that has run the latest step. */
   readonly term: number
+}
+
+/** The result of one step of a migration. */
+interface Step {
+  /** They include the cursor for the following step. */
+  readonly writes: Write[]
+  /** The fields that the step has read or written. */
+  readonly usedFields: ReadonlySet<string>
+  readonly isDone: boolean
 }
 
 export interface StepLimits {
@@ -135,28 +144,40 @@ export function withInitialFields(
   }
   if (storedVersion(store) > 0) return [store, writes]
 
+  const initialCount = writes.length
+  const usedFields = new Set<string>()
+  // If the release serves without the failed migration, its commands need all fields.
+  const afterFailure = (): Write[] =>
+    dataVersion(store) >= shape.minVersion
+      ? writes
+      : [...usedInitialWrites(writes.slice(0, initialCount), usedFields), ...writes.slice(initialCount)]
+
   write(versionWrites(1))
   for (;;) {
     const next = nextMigration(shape, store, version)
     if (next === null) break
     const staged = store.clone()
-    const steps: Write[][] = []
+    const steps: Step[] = []
     try {
       for (let isDone = false; !isDone;) {
         // A migration that never ends would block the event loop. As an ordinary migration, it shows in the
         // status instead.
-        if (steps.length === maxInitialSteps) return [store, writes]
+        if (steps.length === maxInitialSteps) return [store, afterFailure()]
         const step = runStep(name, staged, next, { ...entry, term: 0 }, unlimited)
         staged.apply(step.writes)
-        steps.push(step.writes)
+        steps.push(step)
         isDone = step.isDone
       }
     } catch {
       // The leader runs the migration again like any other, and reports its failure.
-      return [store, writes]
+      return [store, afterFailure()]
     }
+
     // All steps become part of one effect, whose size is limited and which needs no cursors.
-    write(steps.flat().filter(([table, key]) => table !== 'meta' || key !== 'progress'))
+    for (const step of steps) {
+      write(step.writes.filter(([table, key]) => table !== 'meta' || key !== 'progress'))
+      for (const field of step.usedFields) usedFields.add(field)
+    }
   }
 
   write(versionWrites(Math.max(storedVersion(store), recordableVersion)))
@@ -168,8 +189,7 @@ export function toAttempt([version, { name }]: [number, AnyMigration], term: num
 }
 
 /**
- * Runs the next step of a migration. Returns its writes, which include the cursor for the following step, and
- * the fields that it has read or written.
+ * Runs the next step of a migration.
  * @throws whatever the migration throws
  */
 export function runStep(
@@ -178,7 +198,7 @@ export function runStep(
   [version, migration]: [number, AnyMigration],
   entry: TimerEntry & { readonly term: number },
   limits: StepLimits,
-): { writes: Write[]; usedFields: ReadonlySet<string>; isDone: boolean } {
+): Step {
   const cursor = progressOf(store)?.cursor
   const label = `${name}.migrations[${version}]`
   const usedFields = new Set('rows' in migration ? Object.keys(migration.rows) : [])
