@@ -261,7 +261,7 @@ export class InvariantError extends RaftError {
 
 /** The advice for `ERR_UNSUPPORTED_FORMAT`, by the version of quorate that wrote the data. */
 export const unsupportedFormatFixes = {
-  later: 'Upgrade quorate to the version that wrote it, or to a later one',
+  later: 'Upgrade quorate-raft to the version that wrote it, or to a later one',
   earlier: 'The data cannot be converted, and was not changed. Read it with the version that wrote it',
 } as const
 

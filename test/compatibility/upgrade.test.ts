@@ -19,7 +19,7 @@ const ungated = { release: await buildNextRelease(supportedFormatLevel) }
 
 const refusal = (cause: string) => ({
   code: 'ERR_UNSUPPORTED_FORMAT',
-  message: expect.stringMatching(`${cause}.*Upgrade quorate`) as string,
+  message: expect.stringMatching(`${cause}.*Upgrade quorate-raft`) as string,
 })
 const tooOld = refusal(`format level ${nextLevel}`)
 

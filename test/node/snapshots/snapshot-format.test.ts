@@ -46,7 +46,9 @@ test('a truncated header is a storage error, and a later version needs an upgrad
   const truncated = Array.from(header, (_, length) => header.subarray(0, length))
   for (const bytes of truncated)
     await expect(readHeader(snapshot, split(bytes, 5), false)).rejects.toThrow(StorageError)
-  await expect(readHeader(snapshot, split(header.with(2, 9), 5), false)).rejects.toThrow('Upgrade quorate')
+  await expect(readHeader(snapshot, split(header.with(2, 9), 5), false)).rejects.toThrow(
+    'Upgrade quorate-raft',
+  )
 })
 
 test('an empty header, which other implementations write, takes the membership from the snapshot', async () => {

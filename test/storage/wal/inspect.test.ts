@@ -89,7 +89,7 @@ test('exits with 2 for a newer format version, without reporting damage', async 
   writeFileSync(join(directory, 'MANIFEST'), bytes)
   const { code, out, error } = await run('inspect', directory)
   expect([code, out]).toEqual([2, ''])
-  expect(error).toMatch(/^quorate-raft: Expected format version 3, got 4 .*Upgrade quorate/)
+  expect(error).toMatch(/^quorate-raft: Expected format version 3, got 4 .*Upgrade quorate-raft/)
 })
 
 test.each([0, 40])('accepts snapshot data of %i bytes that refers to no file', async (size) => {

@@ -373,7 +373,7 @@ test.each(['MANIFEST', '.wal'])(
 
     const opened = WalStorage.open(options)
     await expect(opened).rejects.toMatchObject({ code: 'ERR_UNSUPPORTED_FORMAT' })
-    await expect(opened).rejects.toThrow(/version 3, got 4 .*Upgrade quorate/)
+    await expect(opened).rejects.toThrow(/version 3, got 4 .*Upgrade quorate-raft/)
     await expect(opened).rejects.toThrow(name)
     expect(filesIn(directory)).toEqual(before)
 
