@@ -83,6 +83,7 @@ export interface SnapshotPolicy {
   /**
    * Number of entries retained after compaction, so that a slightly lagging follower needs no snapshot.
    * An entry may hold several commands. The total size is limited to about a quarter of `everyBytes`.
+   * A leader retains more for a follower that was recently active.
    * @defaultValue 1_000
    */
   readonly trailingEntries?: number | undefined
