@@ -131,7 +131,7 @@ export class FileSnapshotStore implements SnapshotStore {
 
   /**
    * Returns the store of a WAL, which holds the directory lock.
-   * @param names - the result of `listSnapshots`
+   * @param names - the snapshot files in the directory. No other file can be read
    * @internal
    */
   static forWal(options: ResolvedOptions, names: readonly string[]): FileSnapshotStore {

@@ -183,8 +183,7 @@ async function tryRecovery(
       lines.push(
         `torn write at byte ${torn.offset} of ${torn.file}; it was never acknowledged and will be ignored`,
       )
-    if (snapshot !== null)
-      await verifySnapshot(openSnapshotStore(fileSystem, `${directory}/snapshots`), snapshot)
+    if (snapshot !== null) await verifySnapshot(openSnapshotStore(fileSystem, directory), snapshot)
     lines.push('INTACT: the log can be opened')
     return { index: lastIndex, term }
   } catch (error) {
@@ -193,7 +192,12 @@ async function tryRecovery(
   }
 }
 
-function openSnapshotStore(fileSystem: FileSystem, directory: string): FileSnapshotStore {
+function openSnapshotStore(fileSystem: FileSystem, logDirectory: string): FileSnapshotStore {
+  const list = (path: string): readonly string[] => runSync(fileSystem, listDirectory(path))
+  const directory = `${logDirectory}/snapshots`
+  // `listSnapshots` would delete unfinished files. A copy of a log may lack the directory if it was empty.
+  const names = list(logDirectory).includes('snapshots') ? list(directory) : []
+
   const options = { directory, fileSystem, chunkSize: defaultChunkSize, random: secureRandom }
-  return FileSnapshotStore.forWal(options, [])
+  return FileSnapshotStore.forWal(options, names)
 }
