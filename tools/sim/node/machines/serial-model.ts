@@ -36,6 +36,8 @@ interface Stored {
   readonly shape: number
   /** The fields whose initial values have been stored. */
   readonly initialized: readonly string[]
+  /** The fields that a completed migration has read or written. */
+  readonly used: readonly string[]
   readonly timers: ReadonlyMap<string, Timer>
   readonly lastEvent: number
 }
@@ -156,7 +158,7 @@ export class SerialModel {
     const stored = this.#stored.get(name)
     // A paused release stores its new fields only with its migration.
     if (stored === undefined || (before !== stored && !isPaused(machine, stored))) {
-      this.#stored.set(name, before)
+      this.#stored.set(name, isPaused(machine, before) ? withoutUnusedFields(before, []) : before)
       return 'initialized'
     }
     if (machines.length === 0) return claimed
@@ -179,8 +181,10 @@ export class SerialModel {
       (after.state.length > before.state.length ||
         [...after.timers.keys()].some((key) => !before.timers.has(key)))
     if (exceedsQuota && hasGrown) return 'failed'
-    if (after !== null) this.#stored.set(name, after)
-    return after === null ? 'failed' : 'published'
+    if (after === null) return 'failed'
+    const isLast = after.shape === machine.version
+    this.#stored.set(name, isLast ? after : withoutUnusedFields(after, stored.initialized))
+    return 'published'
   }
 
   #run(
@@ -231,6 +235,7 @@ export class SerialModel {
       version: 1,
       shape: 1,
       initialized,
+      used: [],
       timers: new Map(),
       lastEvent: 0,
     }
@@ -247,6 +252,27 @@ function isPaused(machine: ResolvedMachine, { shape }: Stored): boolean {
   return shape < machine.minVersion || shape > machine.version
 }
 
+/** Until the last migration of a release, only those new fields are stored that a migration has used. */
+function withoutUnusedFields(data: Stored, oldFields: readonly string[]): Stored {
+  const isKept = (field: string): boolean => oldFields.includes(field) || data.used.includes(field)
+  const state = open(data)
+  for (const field of data.initialized) if (!isKept(field)) Reflect.deleteProperty(state, field)
+  return { ...data, state: encodeState(state), initialized: data.initialized.filter(isKept) }
+}
+
+/** Returns a view of the state that adds to `used` each field that is read, assigned or deleted. */
+function tracked(state: Record<string, unknown>, used: Set<string>): Record<string, unknown> {
+  const use = (field: string): string => {
+    used.add(field)
+    return field
+  }
+  return new Proxy(state, {
+    get: (_, field: string) => state[use(field)],
+    set: (_, field: string, value) => Reflect.set(state, use(field), value),
+    deleteProperty: (_, field: string) => Reflect.deleteProperty(state, use(field)),
+  })
+}
+
 function pendingVersion(
   { migrations }: ResolvedMachine,
   stored: Stored,
@@ -259,7 +285,9 @@ function pendingVersion(
 function migrated(machine: ResolvedMachine, stored: Stored, activeVersion: number): Stored | null {
   const version = pendingVersion(machine, stored, activeVersion) as number
   const migration = machine.migrations.get(version) as AnyMigration
-  const state = open(stored)
+  const fields = open(stored)
+  const used = new Set(stored.used)
+  const state = tracked(fields, used)
   const timers = new Map(stored.timers)
   const context: StepContext = {
     state,
@@ -279,7 +307,7 @@ function migrated(machine: ResolvedMachine, stored: Stored, activeVersion: numbe
   } catch {
     return null
   }
-  return { ...stored, state: encodeState(state), timers, version, shape: version }
+  return { ...stored, state: encodeState(fields), used: [...used], timers, version, shape: version }
 }
 
 /** Returns a copy of the state, as a command sees it. */
