@@ -154,8 +154,9 @@ export class Reference {
     assert.equal(outcome, fails ? 'failed' : 'published')
     this.#hasFailed = fails
     if (fails) return
-    this.#storeFields(moment)
     this.#convert(version)
+    // No migration uses the new fields, so they are stored with the last one of the release.
+    if (this.#pending(release.version) === undefined) this.#storeFields(moment)
   }
 
   #storeFields({ release }: Moment): void {
