@@ -27,14 +27,16 @@ const extended = [
   'test/testing/runner.test.ts',
 
   // Each of these takes more than about 3 s.
-  'test/client/memory.test.ts',
+  'test/client/{memory,overload}.test.ts',
+  'test/codec/malformed-input.test.ts',
   'test/compatibility/upgrade.test.ts',
-  'test/machines/{built-in,leases,scheduler}.test.ts',
+  'test/machines/{built-in,corrections,leases,rollback,scheduler,split,values}.test.ts',
   'test/node/*/{overload,autopilot,clones,health,identity,join,lost-messages}.test.ts',
   'test/node/*/{after-recovery,snapshot-transfer,time,versions,voter-plan}.test.ts',
-  'test/server/{membership,offline,repair,security}.test.ts',
+  'test/server/{membership,offline,repair,security,source-addresses}.test.ts',
   'test/storage/crash/crash-states.test.ts',
-  'test/storage/wal/{inspect,reads,real-files}.test.ts',
+  'test/storage/wal/{inspect,reads,real-files,segment-writer}.test.ts',
+  'test/testing/{minimal-storage,seeded-cluster}.test.ts',
   'test/transport/tcp/{contract,hostile-peer}.test.ts',
 ]
 
