@@ -123,7 +123,7 @@ const doubleRates: Migration<Required<State>> = { name: 'first', rows: { rates: 
 
 for (const [use, first, rates] of [
   ['ignores', cents, [500]],
-  ['converts', doubleRates as Migration<State>, [10]],
+  ['converts', doubleRates, [10]],
 ] satisfies [string, Migration<State>, number[]][])
   clusterTest(`a completed migration that ${use} a new table leaves it consistent`, async (cluster) => {
     const on = await start(cluster, release())

@@ -93,3 +93,8 @@ test('a leader that was rolled back too late does not make another machine skip 
     ['migrate', 'shop'],
   ])
 })
+
+test('a rollback during the second migration of a machine stores the fields that the first has left', async () => {
+  const first = { version: 1, isCompatible: false, isFaulty: false }
+  await run(first, [['deploy', { ...first, version: 4 }, true], ['convert', 7], ['rollBack']])
+})

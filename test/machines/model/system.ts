@@ -205,6 +205,8 @@ export class System {
     // If the machines share the version, one of them may still need its migration.
     for (const name of names.filter((one) => this.#references[one].version === shapeAt(one, version))) {
       this.query(name)
+      // The leader may have to store its initial values before it discards an unfinished migration.
+      this.migrate(name)
       this.migrate(name)
       this.commit()
       assert.equal(this.#references[name].runs(this.#moment), 'yes', `${name} does not run after a rollback`)
