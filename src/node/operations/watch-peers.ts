@@ -130,6 +130,9 @@ function locateMembers(
       if (!responses.some((one) => one.id === leader))
         peers.introduce(members.filter((member) => member.id === leader))
       formation.greet(leader)
+      // A new member that a copy of the leader has admitted ignores the original. Only the hello of another
+      // member corrects that, and it knows of none before its first snapshot.
+      if (applier.membership.confState.voters.length === 0) formation.greet(id)
     } else if (liveness.activeLeader === config.id && !liveness.isActive(id))
       peers.introduce(members.filter((member) => member.id === id))
   }
