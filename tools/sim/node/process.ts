@@ -196,11 +196,7 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
       // A call to a paused process waits like any other input.
       this.clock.defer(() => {
         call.isStarted = true
-        let cancel = this.clock.setTimer(timeoutMs, () => {
-          cancel = afterGracePeriod(this.clock, () =>
-            this.#neverSettled(name, `after its timeout of ${timeoutMs} ms`),
-          )
-        })
+        const cancel = this.#expectWithin(name, timeoutMs)
         const onSettled = (): void => {
           cancel()
           this.#calls.delete(call)
@@ -208,6 +204,16 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
         start().finally(onSettled).then(resolve, reject)
       })
     })
+  }
+
+  /** Reports a violation unless the returned function is called in time. */
+  #expectWithin(name: string, timeoutMs: number): () => void {
+    let cancel = this.clock.setTimer(timeoutMs, () => {
+      cancel = afterGracePeriod(this.clock, () =>
+        this.#neverSettled(name, `after its timeout of ${timeoutMs} ms`),
+      )
+    })
+    return () => cancel()
   }
 
   /** Stops the node, closes the storage and exits. */
@@ -221,13 +227,15 @@ export class Process<Computer extends Host = Host> implements MessageObserver {
     const mayStall = this.#world.faults.isActive || disk.isDelayed || this.machine.isDelayed
     const { timeoutMs, writeTimeoutMs } = stopTimeouts
     try {
-      await this.call('stop()', timeoutMs + writeTimeoutMs, () => {
+      await this.call('stop()', 60_000, () => {
         if (this.rng.below(4) === 0) this.task?.ignoreAbort()
-        const cancel = afterStopTimeout(this.clock, timeoutMs, () => {
+        let cancel = afterStopTimeout(this.clock, timeoutMs, () => {
           if (node.status().state !== 'stopped')
             this.#neverSettled('a graceful phase of stop()', `after the timeout of ${timeoutMs} ms`)
+          // The wait for the storage begins after the graceful phases, which a pause can prolong.
+          cancel = this.#expectWithin('stop()', writeTimeoutMs)
         })
-        return node.stop({ transfer, ...stopTimeouts }).finally(cancel)
+        return node.stop({ transfer, ...stopTimeouts }).finally(() => cancel())
       })
       await this.call('close() of the storage', 60_000, () => disk.close())
       const { openFiles } = disk.files

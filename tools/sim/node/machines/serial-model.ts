@@ -59,6 +59,8 @@ export class SerialModel {
   readonly #stored = new Map<string, Stored>()
   /** For each machine whose migration is in progress, the term in which it began. */
   readonly #migrationTerms = new Map<string, number>()
+  /** The machines whose pending migration has thrown. */
+  readonly #failed = new Set<string>()
   #events = new Map<string, (readonly [string, unknown])[]>()
   /** The highest version that the leader of the current command may record without a migration. */
   #recordable = 1
@@ -181,7 +183,14 @@ export class SerialModel {
       (after.state.length > before.state.length ||
         [...after.timers.keys()].some((key) => !before.timers.has(key)))
     if (exceedsQuota && hasGrown) return 'failed'
-    if (after === null) return 'failed'
+    if (after === null) {
+      // If the effect of a repeated failure is skipped, its leader only discards the copy. The record of the
+      // earlier failure remains.
+      if (claimed === 'idle' && firstTerm === term && this.#failed.has(name)) return claimed
+      this.#failed.add(name)
+      return 'failed'
+    }
+    this.#failed.delete(name)
     const isLast = after.shape === machine.version
     this.#stored.set(name, isLast ? after : withoutUnusedFields(after, stored.initialized))
     return 'published'
