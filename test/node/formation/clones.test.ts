@@ -304,3 +304,30 @@ clusterTest('a follower does not relay a read, and the reader repeats it', async
   cluster.filter = () => true
   expect(await read).toEqual([])
 })
+
+clusterTest(
+  'a new member that has accepted a copy of its leader returns to the original',
+  async (cluster) => {
+    await cluster.bootstrap(1, { autopilot: false })
+    await cluster.join(2, 'learner')
+    cluster.intercept = (request, send) =>
+      request.type === 'snapshot' ? Promise.reject(new Error('lost')) : send()
+    await cluster.start(3, { role: 'learner', join: ['host-1', 'host-2'] })
+    await cluster.sleep(4 * timeoutMs)
+
+    // Only the new member sees the copy, which looks like a restart.
+    await cluster.stop(2)
+    await cluster.stop(1)
+    cluster.host(clone).disk = cluster.host(1).disk.durableCopy()
+    await startClone(cluster, 1, true)
+    await cluster.sleep(10 * timeoutMs)
+    cluster.crash(clone)
+
+    cluster.partition([3], [1, 2])
+    await Promise.all([cluster.start(1), cluster.start(2)])
+    await writeFor(cluster, 10)
+    cluster.intercept = (_, send) => send()
+    cluster.network.heal()
+    await cluster.converged([1, 2, 3])
+  },
+)
