@@ -4,6 +4,7 @@ import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { describeCause, OptionsError, redacted, unknownOptionError } from '../../core/errors.ts'
 import { assertInteger, isObject } from '../../core/validate.ts'
 import { ExpiryMonitor, type Log } from './certificate-expiry.ts'
@@ -68,13 +69,23 @@ export class TlsLoader {
   }
 
   /**
-   * Returns the credentials. The result is the same object as before if the files have not changed.
+   * Returns the credentials. The result is the same object as before if the files have not changed, or
+   * if they changed during this call.
    * @throws OptionsError if a file is unreadable or invalid
    */
   async load(): Promise<TcpTlsOptions> {
-    const next = { ca: await this.#read('ca'), cert: await this.#read('cert'), key: await this.#read('key') }
+    const next = await this.#readAll()
     const current = this.#current
-    if (current !== null && fileOptions.every((option) => next[option] === current[option])) return current
+    if (current !== null) {
+      if (isDeepStrictEqual(next, current)) return current
+
+      // The files are read one by one, so even an atomic replacement can yield the old CA with the new
+      // certificate. That pair passes the checks below. If the new files are then refused, it would stay in
+      // use in place of the credentials that worked.
+      const reread = await this.#readAll()
+      if (!isDeepStrictEqual(next, reread)) return current
+    }
+
     checkTls(next)
     checkUsages(next, this.#name === null ? 'client' : 'member')
     const { subjectAltName = '' } = new X509Certificate(next.cert)
@@ -87,6 +98,7 @@ export class TlsLoader {
         subjectAltName,
         error.message,
       )
+
     this.#current = next
     return next
   }
@@ -121,6 +133,10 @@ export class TlsLoader {
           })
       }
     }
+  }
+
+  async #readAll(): Promise<Contents> {
+    return { ca: await this.#read('ca'), cert: await this.#read('cert'), key: await this.#read('key') }
   }
 
   async #read(option: keyof Contents): Promise<string> {
