@@ -63,7 +63,8 @@ export interface PlacedOperation {
   readonly offset: number
   readonly length: ByteCount
   /**
-   * The CRC-32 of an encoded {@link EntryRun}, which is read back without the rest of its record. Otherwise 0.
+   * The CRC-32 of an encoded {@link EntryRun}, which is read back without the rest of its record.
+   * Otherwise 0.
    */
   readonly checksum: number
 }
