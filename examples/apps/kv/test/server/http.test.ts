@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { WebSocket } from 'ws'
 import type { Counters, NodeStatus } from '../../api.ts'
 import { startHttpServer } from '../../server/http.ts'
@@ -139,6 +139,15 @@ test('supports HEAD on GET routes', async () => {
 const invalid = 'FST_ERR_VALIDATION'
 const tooLarge = 'FST_ERR_CTP_BODY_TOO_LARGE'
 
+/** Retries, because the query can exceed the time limit of a handler on a busy machine. */
+function digest(): Promise<unknown> {
+  return vi.waitFor(async () => {
+    const { json } = await request('GET', '/status?digest=1')
+    expect(json).toHaveProperty('digest')
+    return json['digest']
+  }, 30_000)
+}
+
 test.each<[name: string, args: RequestArgs, status: number, code: string | undefined]>([
   ['an empty key', ['PUT', '/kv/', 'x'], 400, 'ERR_INVALID_KEY'],
   ['an oversized key', ['PUT', `/kv/${'x'.repeat(1025)}`, 'x'], 400, 'ERR_INVALID_KEY'],
@@ -171,7 +180,6 @@ test.each<[name: string, args: RequestArgs, status: number, code: string | undef
   ['an unknown path', ['GET', '/unknown'], 404, 'ERR_ROUTE'],
   ['/events without an upgrade', ['GET', '/events'], 426, 'ERR_UPGRADE'],
 ])('rejects %s', async (_, args, expectedStatus, code) => {
-  const digest = async () => (await request('GET', '/status?digest=1')).json['digest']
   const before = await digest()
   const { status, json } = await request(...args)
   expect([status, json['code'], typeof json['error']]).toEqual([expectedStatus, code, 'string'])
