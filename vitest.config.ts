@@ -83,6 +83,9 @@ const test: TestUserConfig = {
         ...common,
         name: 'extended',
         include: extended,
+        // Some files load a compiler or a browser driver. In a shared worker, the tests that count objects
+        // would traverse those as well, and come close to their timeout.
+        isolate: true,
       },
     },
     {
