@@ -10,6 +10,7 @@ import { map } from 'quorate-raft/machines'
 import type { TcpOptions } from 'quorate-raft/tcp'
 import { expect, test } from 'vitest'
 import { Member } from '../server/nodes.ts'
+import { TestCa } from '../support/certificates.ts'
 import { heartbeat, until } from '../support/recorder.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { startNode, startPair } from '../transport/tcp/nodes.ts'
@@ -63,4 +64,28 @@ test('each run of the commands in docs/reference/transport.md gives the CA anoth
     return new X509Certificate(readFileSync(join(cwd, 'ca.crt'))).subject
   })
   expect(first).not.toBe(second)
+})
+
+/** Returns the extensions of a certificate, except the key identifiers, which only some OpenSSL versions add. */
+function extensionsOf(pem: unknown): string[] {
+  const text = execFileSync('openssl', ['x509', '-noout', '-text'], { input: String(pem), encoding: 'utf8' })
+  const [, section = ''] = /X509v3 extensions:\n(.*?)\n +Signature Algorithm/s.exec(text) ?? []
+  return section
+    .split(/\n(?= {12}\S)/)
+    .map((extension) => extension.replaceAll(/\s+/g, ' ').trim())
+    .filter((extension) => !extension.includes('Key Identifier'))
+    .sort()
+}
+
+// Otherwise the other tests could pass on a runtime that refuses the certificates that users have.
+test('the certificates of the tests have the extensions of those in docs/reference/transport.md', async () => {
+  const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource('docs/reference/transport.md')) ?? []
+  const folder = temporaryDirectory()
+  execFileSync('sh', ['-e'], { cwd: folder, input: commands, stdio: 'pipe' })
+  const documented = (name: string): string[] => extensionsOf(readFileSync(join(folder, name)))
+  expect(documented('ca.crt')).toContain('X509v3 Basic Constraints: critical CA:TRUE')
+
+  const { ca, cert } = await (await TestCa.create()).issue('URI:quorate://orders/orders-0')
+  expect(extensionsOf(ca)).toEqual(documented('ca.crt'))
+  expect(extensionsOf(cert)).toEqual(documented('orders-0.crt'))
 })

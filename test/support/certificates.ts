@@ -8,7 +8,10 @@ const nameTags = { DNS: 2, URI: 6 } as const
 
 type Extensions = NonNullable<NonNullable<Parameters<typeof generate>[1]>['extensions']>
 
-/** A certificate authority in memory. Its own certificate is valid for two days. */
+/**
+ * A certificate authority in memory. Its own certificate is valid for two days. By default, all certificates
+ * have the extensions that the commands in docs/reference/transport.md give them.
+ */
 export class TestCa {
   readonly #ca: { cert: string; key: string }
   #count = 0
@@ -21,7 +24,11 @@ export class TestCa {
     const { cert, private: key } = await generate([{ name: 'commonName', value: name }], {
       ...algorithms,
       ...validity(2),
-      extensions: [{ name: 'basicConstraints', cA: true, critical: true }, ...usages],
+      extensions: [
+        { name: 'basicConstraints', cA: true, critical: true },
+        { name: 'keyUsage', keyCertSign: true, critical: true },
+        ...usages,
+      ],
     })
     return new TestCa(cert, key)
   }
