@@ -174,6 +174,8 @@ export class NodeCluster {
 
   /** The limit that the transports declare. They do not enforce it. */
   maxMessageBytes: number | null = 2 ** 30
+  /** The queue limit that the transports declare. They do not enforce it either. */
+  maxQueueBytes: number = Infinity
   /** The size of the largest request so far, in bytes. */
   largestRequest = 0
   /** The signals of the requests that the transports report as in transit. */
@@ -432,6 +434,7 @@ export class NodeCluster {
     const turn = (): Promise<void> => new Promise((resolve) => clock.dispatch(resolve))
     return {
       ...(this.maxMessageBytes === null ? {} : { maxMessageBytes: this.maxMessageBytes }),
+      maxQueueBytes: this.maxQueueBytes,
       advertisedAddress: transport.advertisedAddress,
       discover: (...args) => this.discover(() => transport.discover(...args)),
       resolve: (address) => this.resolve(address, from),

@@ -257,6 +257,37 @@ clusterTest(
   },
 )
 
+for (const [queueParts, window] of [
+  [2, 1],
+  [8, 3],
+] as const) {
+  clusterTest(
+    `a transport's queue of ${queueParts} parts limits the window to ${window}`,
+    async (cluster) => {
+      cluster.maxQueueBytes = queueParts * 2 ** 16
+      expect(await transferWith(cluster, () => 20)).toMatchObject({ mostInFlight: window })
+    },
+  )
+}
+
+clusterTest('transfers that keep being refused cause a warning with the cause', async (cluster) => {
+  await cluster.bootstrap(3, { snapshots: { trailingEntries: 0 } })
+  await leaveBehind(cluster, 3)
+  const transfers = new Set<number>()
+  cluster.intercept = (request, send) => {
+    if (request.type !== 'snapshot') return send()
+    transfers.add(request.transfer)
+    return Promise.reject(Object.assign(new Error('the queue is full'), { mayHaveArrived: false }))
+  }
+  const warnings = () => cluster.host(1).warnings.filter((warning) => warning.includes('snapshot'))
+
+  await cluster.start(3)
+  await cluster.until(() => transfers.size === 3)
+  expect(warnings()).toEqual([])
+  await cluster.until(() => transfers.size === 4)
+  expect(warnings()).toEqual([expect.stringMatching(/to node n3.*the queue is full.*keeps failing/)])
+})
+
 clusterTest('a slow link carries one part at a time', async (cluster) => {
   expect(await transferWith(cluster, () => 200)).toMatchObject({ mostInFlight: 1 })
 })
