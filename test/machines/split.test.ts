@@ -98,6 +98,59 @@ describe.each(['restore', 'recovery'])('after a %s', (how) => {
     await untilHealth(cluster, 'split')
   })
 
+  describe('once a member has joined at each listed address', () => {
+    /** Node 3 is down, and its address leads to the cluster that `startOther` starts on host 5. */
+    async function complete(cluster: NodeCluster, startOther: () => Promise<unknown>) {
+      const on = await renewAlone(cluster, how)
+      for (const host of [2, 3]) {
+        cluster.wipe(host)
+        await cluster.start(host)
+      }
+      await cluster.until(() => cluster.node(1).clusterStatus().failureTolerance === 1)
+      await cluster.node(1).transferLeadership('n1')
+      await cluster.stop(3)
+      await startOther()
+      return on
+    }
+
+    clusterTest('an unrelated cluster with the same addresses stops nothing', async (cluster) => {
+      const on = await complete(cluster, async () => {
+        // The other cluster records `host-2` too, as it would in another namespace.
+        await cluster.stop(2)
+        await cluster.start(5, { name: 'n3', address: 'host-3' })
+        await cluster.start(6, { name: 'n2', address: 'host-2', join: ['host-3'] })
+        await cluster.stop(6)
+        await cluster.start(2)
+      })
+      await cluster.sleep(10_000)
+      await cluster.restart(1)
+      await cluster.sleep(10_000)
+      expect(cluster.host(1).warnings.join()).toMatch(
+        /host-3 belongs to another cluster, which has unrelated/,
+      )
+      expect(
+        cluster
+          .host(1)
+          .eventsOf('healthChanged')
+          .map(({ to }) => to),
+      ).not.toContain('split')
+      await on(1).values.set('written', 1)
+    })
+
+    clusterTest('a cluster of the same origin causes a split', async (cluster) => {
+      await complete(cluster, async () => {
+        const backup = await concatChunks(cluster.node(1).backup())
+        const clock = cluster.time.createClock()
+        cluster.host(5).clock = clock
+        const storage = await cluster.openStorage(5)
+        await restoreBackup(storage, { name: 'n3', backup, clock })
+        await storage.close()
+        await cluster.start(5, { name: 'n3', address: 'host-3' })
+      })
+      await untilHealth(cluster, 'split', [1, 2])
+    })
+  })
+
   clusterTest('one member whose data has the same origin causes a split', async (cluster) => {
     await renew(cluster, how)
     const backup = await concatChunks(cluster.node(4).backup())
