@@ -71,6 +71,11 @@ describe('certificates', () => {
 
   test.each([
     ['for another member', () => writeFiles(forB), /got one for quorate:\/\/quorate\/b/],
+    [
+      'with an empty CA',
+      () => writeFiles({ ...forA, ca: '' }),
+      /`tls.ca` to be non-empty PEM.*, got "" \(string\)\./,
+    ],
     ['that are missing', () => pathsIn(temporaryDirectory()), /`tls.ca` to be a readable file.*ENOENT/],
     [
       'given as Base64',
@@ -210,7 +215,7 @@ describe('reloading', () => {
     const a = await Member.create('a', { tls })
     await a.open()
     writeFileSync(tls.key, renewed.key)
-    await untilLogged(a.logs.warn, /previous ones stay in use.*`key` matches `cert`/)
+    await untilLogged(a.logs.warn, /previous ones stay in use.*key values mismatch.*`key` matches `cert`/)
     await expectServed(a, forA)
     writeFileSync(tls.cert, renewed.cert)
     await untilLogged(a.logs.info, /reloaded the TLS files/)
@@ -235,6 +240,52 @@ describe('reloading', () => {
       () => expect(intruder.discover(a.address)).rejects.toThrow('untrusted certificate'),
       30_000,
     )
+  })
+
+  const uri = 'URI:quorate://quorate/a'
+  const untrusted = /is from a CA that is not in `ca`, or lacks an intermediate certificate/
+
+  async function fromIntermediate(): Promise<TcpTlsOptions> {
+    return (await authority.intermediate()).issue(uri)
+  }
+
+  /** Opens a member. `reload` replaces its files, and waits until the member has loaded them. */
+  async function openReloadable() {
+    const directory = temporaryDirectory()
+    const a = await Member.create('a', { tls: writeFiles(forA, directory) })
+    await a.open()
+    const reload = async (tls: TcpTlsOptions): Promise<void> => {
+      writeFiles(tls, directory)
+      await vi.waitFor(() => expectServed(a, tls), 30_000)
+    }
+    return { a, reload }
+  }
+
+  test.each([
+    [
+      'is not valid yet',
+      () => authority.issue(uri, 2, undefined, new Date(Date.now() + 7_200_000)),
+      /is not valid before \d{4}-/,
+    ],
+    ['is from another CA', async () => ({ ...(await foreignCa.issue(uri)), ca: forA.ca }), untrusted],
+    ['lacks its intermediate', async () => ({ ...(await fromIntermediate()), ca: forA.ca }), untrusted],
+    ['leads to an intermediate in `ca`, but to no root', fromIntermediate, untrusted],
+  ])('loads a certificate that %s, and logs an error', async (_, create, problem) => {
+    const { a, reload } = await openReloadable()
+    await reload(await create())
+    await untilLogged(a.logs.error, problem)
+  })
+
+  test('logs no error for a complete chain, or during the rotation of a CA', async () => {
+    const { a, reload } = await openReloadable()
+    const [chained, next] = [await fromIntermediate(), await foreignCa.issue(uri)]
+    const bothCas = `${String(forA.ca)}\n${String(next.ca)}`
+
+    await reload({ ...chained, cert: `${String(chained.cert)}\n${String(chained.ca)}`, ca: forA.ca })
+    await reload({ ...renewed, ca: bothCas })
+    await reload({ ...next, ca: bothCas })
+    await reload({ ...(await foreignCa.issue(uri)), ca: next.ca })
+    expect(a.logs.error).toEqual([])
   })
 
   test('warns about invalid files and keeps the old credentials', async () => {

@@ -8,22 +8,28 @@ const nameTags = { DNS: 2, URI: 6 } as const
 
 type Extensions = NonNullable<NonNullable<Parameters<typeof generate>[1]>['extensions']>
 
+interface KeyPair {
+  readonly cert: string
+  readonly key: string
+}
+
 /**
  * A certificate authority in memory. Its own certificate is valid for two days. By default, all certificates
  * have the extensions that the commands in docs/reference/transport.md give them.
  */
 export class TestCa {
-  readonly #ca: { cert: string; key: string }
+  readonly #ca: KeyPair
   #count = 0
 
   private constructor(cert: string, key: string) {
     this.#ca = { cert, key }
   }
 
-  static async create(name = 'quorate test', usages: Extensions = []): Promise<TestCa> {
+  static async create(name = 'quorate test', usages: Extensions = [], ca?: KeyPair): Promise<TestCa> {
     const { cert, private: key } = await generate([{ name: 'commonName', value: name }], {
       ...algorithms,
       ...validity(2),
+      ...(ca === undefined ? {} : { ca }),
       extensions: [
         { name: 'basicConstraints', cA: true, critical: true },
         { name: 'keyUsage', keyCertSign: true, critical: true },
@@ -31,6 +37,11 @@ export class TestCa {
       ],
     })
     return new TestCa(cert, key)
+  }
+
+  /** Returns an intermediate CA. The `ca` of the credentials that it issues is its own certificate. */
+  intermediate(): Promise<TestCa> {
+    return TestCa.create('intermediate CA', [], this.#ca)
   }
 
   /**
@@ -41,6 +52,7 @@ export class TestCa {
     names: string,
     days = 2,
     usages: Extensions = [{ name: 'extKeyUsage', serverAuth: true, clientAuth: true }],
+    notBeforeDate?: Date,
   ): Promise<TcpTlsOptions> {
     const altNames = names.split(', ').map((name) => {
       const [, kind, value] = /^(DNS|URI):(.+)$/.exec(name) ?? []
@@ -50,6 +62,7 @@ export class TestCa {
     const { cert, private: key } = await generate([{ name: 'commonName', value: `node-${++this.#count}` }], {
       ...algorithms,
       ...validity(days),
+      ...(notBeforeDate === undefined ? {} : { notBeforeDate }),
       ca: this.#ca,
       extensions: [{ name: 'subjectAltName', altNames }, ...usages],
     })
