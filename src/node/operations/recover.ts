@@ -104,7 +104,7 @@ export async function recoverCluster(
   // An outgoing voter would be recorded as removed when the joint configuration ends.
   if (!isMember({ ...before, votersOutgoing: before.learnersNext }, id))
     throw argumentError(
-      `Cannot recover from node ${id}: it is not a member of the last configuration in its log`,
+      `Cannot recover from node ${metadata?.name ?? id}: it is not a member of the last configuration in its log`,
       'Use inspectLog to choose another node',
       before,
     )

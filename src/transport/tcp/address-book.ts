@@ -164,7 +164,7 @@ export class AddressBook {
     const isNew = !isSame(this.#reported.get(id), source)
     evictOldest(this.#reported, maxUnknownPeers)
     this.#reported.set(id, source)
-    if (isNew && observed?.incarnation !== source.incarnation) this.#prefer(source)
+    if (isNew && observed?.instanceId !== source.instanceId) this.#prefer(source)
   }
 
   /** Returns the sources that this node tells its peers and clients. */

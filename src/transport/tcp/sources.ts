@@ -18,10 +18,10 @@ import type { MemberProcess } from './member-process.ts'
 export interface Source extends PeerAddress {
   readonly id: NodeId
   /** The `instanceId` of its transport, under the name that it has in JSON on the wire. */
-  readonly incarnation: number
+  readonly instanceId: number
 }
 
-export const isSource = (address: PeerAddress): address is Source => 'incarnation' in address
+export const isSource = (address: PeerAddress): address is Source => 'instanceId' in address
 
 /** That many fit into a frame. */
 const maxReportedSources = 256
@@ -36,8 +36,8 @@ export function needsSource(recorded: PeerAddress | undefined): boolean {
 
 /** A loopback source is a proxy beside the observer, and would lead any other process to its own machine. */
 export function isUsable(source: Source): boolean {
-  const { id, incarnation, host } = source
-  const isValid = isNodeId(id) && isUint(incarnation) && isAddress(source, false)
+  const { id, instanceId, host } = source
+  const isValid = isNodeId(id) && isUint(instanceId) && isAddress(source, false)
   return isValid && isIP(host) !== 0 && !isLoopback(host) && !isWildcard(host)
 }
 
@@ -48,7 +48,7 @@ export function isUsable(source: Source): boolean {
 export function isExpected(expected: MemberProcess, actual: MemberProcess): boolean {
   if (expected.id !== actual.id) return false
   if (expected.clusterId === null || actual.clusterId === null)
-    return expected.incarnation === actual.incarnation
+    return expected.instanceId === actual.instanceId
   return expected.clusterId === actual.clusterId
 }
 

@@ -56,7 +56,7 @@ describe('AddressBook', () => {
 
 describe('source addresses', () => {
   const name = { host: 'b.internal', port: 7100 }
-  const source = (host: string, incarnation = 1) => ({ id: 2, incarnation, host, port: 7100 })
+  const source = (host: string, instanceId = 1) => ({ id: 2, instanceId, host, port: 7100 })
 
   /** Returns the hosts of four consecutive dials that fail. */
   function rotate(book: AddressBook): string[] {

@@ -58,7 +58,7 @@ test.each([false, true])('discovers another cluster (invitation: %s)', async (is
 test.each([
   { release: '1.1.0' },
   { clusterId: 'ours', id: 9, features: ['a'] },
-  { expected: { id: 1, incarnation: 0, clusterId: 'ours', zone: 'a' } },
+  { expected: { id: 1, instanceId: 0, clusterId: 'ours', zone: 'a' } },
 ])('ignores the unknown fields in a hello with %j', async (fields) => {
   const node = await startNode(1)
   setCluster(node, 'ours')
