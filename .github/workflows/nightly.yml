@@ -25,6 +25,7 @@ jobs:
           - differential -- --seed "$SEED"
           - kv -- chaos --minutes 5
           - kv -- chaos --minutes 5 --leases
+          - check:package -- bun deno
     steps:
       - uses: actions/checkout@v6
         with:

@@ -8,6 +8,8 @@ export interface ProcessOptions {
   readonly cwd?: string
   /** Added to the environment of this process. */
   readonly env?: NodeJS.ProcessEnv
+  /** The executable to run in place of this Node.js. */
+  readonly runtime?: string
   /** A command that runs Node.js, such as `unshare` with its flags. */
   readonly commandPrefix?: readonly string[]
   /** Starts a process group, which Ctrl-C does not reach. */
@@ -32,8 +34,11 @@ export class TestProcess {
   output = ''
   #wasKilled = false
 
-  constructor(args: readonly string[], { commandPrefix = [], env, ...options }: ProcessOptions = {}) {
-    const [command, ...prefixArgs] = [...commandPrefix, process.execPath]
+  constructor(
+    args: readonly string[],
+    { runtime = process.execPath, commandPrefix = [], env, ...options }: ProcessOptions = {},
+  ) {
+    const [command, ...prefixArgs] = [...commandPrefix, runtime]
     this.child = spawn(command, [...prefixArgs, ...args], { ...options, env: { ...process.env, ...env } })
     for (const stream of ['stdout', 'stderr'] as const)
       this.child[stream].setEncoding('utf8').on('data', (text: string) => {
