@@ -10,6 +10,14 @@ export function toJson(messages: readonly TransportMessage[]): string {
   })
 }
 
+/** Estimates the size of a value's JSON in bytes, without the cost of encoding it. */
+export function jsonSize(value: unknown): number {
+  if (value instanceof Uint8Array) return Math.ceil(value.length / 3) * 4
+  if (typeof value !== 'object' || value === null) return 0
+  // 128 bytes are an allowance for the keys, numbers and strings of an object.
+  return Object.values(value).reduce((sum: number, field) => sum + jsonSize(field), 128)
+}
+
 /** Parses a batch. Checks only `type` and `to`, because `RawNode.step` validates the other fields. */
 export function fromJson(text: string): TransportMessage[] {
   const list: unknown = JSON.parse(text, (_, value: unknown) => {

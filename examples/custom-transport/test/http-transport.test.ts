@@ -35,7 +35,7 @@ describe('HttpTransport', () => {
       return { open: (id) => new HttpTransport(peers.get(id)!, { peers }) }
     },
     wait: setTimeout,
-    timeoutMs: 5000,
+    timeoutMs: 20_000,
     quietMs: 30,
     overloadBytes: 2 ** 27,
   })

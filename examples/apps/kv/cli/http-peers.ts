@@ -38,7 +38,7 @@ export function withHttpTransport(
     throw new Error('the secret must have at least 16 characters, and differ from the API token')
 
   const onRejected = (error: Error): void =>
-    console.warn(`node ${name} cannot connect to a peer: ${error.message}`)
+    console.warn(`node ${name} cannot send to a peer: ${error.message}`)
   const transport = new HttpTransport(address, { cluster, secret, listen: false, onRejected })
   // `listen` opens a port for the `quorate-raft` command, which the same secret protects.
   return { ...options, transport, ...(options.listen !== undefined && { secret }) }
