@@ -58,8 +58,6 @@ export class Disk {
   #noDescriptorsUntil = 0
   /** The path of each descriptor that has been read from and is still open. */
   readonly #readers = new Map<number, string>()
-  /** The flipped bits of each corrupt file, and their values before. */
-  readonly #corrupted = new Map<string, ReadonlyMap<number, number>>()
   /** The new path of the directory, from the time at which a repair renames it until the next open. */
   #setAsideAs: string | null = null
   /** Called when a repair is about to rename the directory. */
@@ -131,7 +129,13 @@ export class Disk {
   }
 
   get isCorrupt(): boolean {
-    return this.#corrupted.size > 0 && this.files.paths().some((path) => this.#corrupted.has(path))
+    return this.#corruptFiles.length > 0
+  }
+
+  /** Excludes the files that a repair has set aside. */
+  get #corruptFiles(): readonly string[] {
+    const { files } = this
+    return files.paths().filter((path) => path.startsWith(`${directory}/`) && files.hasFlippedBits(path))
   }
 
   /** Whether an injected fault is delaying a call, or would delay the next one. */
@@ -196,7 +200,6 @@ export class Disk {
     this.#setAsideAs = null
     if (path === null || !this.files.paths().some((file) => file.startsWith(`${path}/`))) return
     this.#world.cover('corrupt directory set aside')
-    this.#corrupted.clear()
     this.database.mayBeIncomplete = true
     this.onReplaced()
     this.#storage = null
@@ -248,7 +251,6 @@ export class Disk {
     this.files.wipe()
     this.database = new Database()
     this.#storage = null
-    this.#corrupted.clear()
   }
 
   /**
@@ -311,24 +313,15 @@ export class Disk {
 
   #corrupt(path: string, rng: Rng, positions?: readonly number[]): void {
     const bytes = this.#read(path)
-    if (bytes.length === 0 || this.#corrupted.has(path)) return
+    if (bytes.length === 0 || this.files.hasFlippedBits(path)) return
     const bits = positions ?? [rng.below(8 * bytes.length)]
-    this.#corrupted.set(path, new Map(bits.map((bit) => [bit, bitAt(bytes, bit)])))
     for (const bit of bits) this.files.flipBit(path, bit)
     this.#exposedTo.add('corruption')
   }
 
   /** Undoes corruption, as if the operator had a copy of the files. */
   restoreFiles(): void {
-    for (const path of this.files.paths()) {
-      const bits = this.#corrupted.get(path)
-      if (bits === undefined) continue
-      this.#corrupted.delete(path)
-      const bytes = this.#read(path)
-      // A file that is being deleted may have been truncated, and the end of a segment may have been written
-      // again.
-      for (const [bit, value] of bits) if (bitAt(bytes, bit) === 1 - value) this.files.flipBit(path, bit)
-    }
+    for (const path of this.#corruptFiles) this.files.restoreBits(path)
   }
 
   /** Returns the contents of a file, without injected faults. */
@@ -465,12 +458,6 @@ export class Disk {
     if (code !== undefined) this.#exposedTo.add(code)
     return code
   }
-}
-
-/** Returns -1 beyond the end of the file. */
-function bitAt(bytes: Uint8Array, bit: number): number {
-  const byte = bytes[bit >> 3]
-  return byte === undefined ? -1 : (byte >> (bit % 8)) & 1
 }
 
 function pickLogBits(

@@ -147,6 +147,22 @@ test('flips a bit durably', () => {
   expect(() => disk.flipBit('/a', 16)).toThrow(UsageError)
 })
 
+test('restores only the flipped bits that have not been overwritten or truncated, also after a power loss', () => {
+  const { disk, file } = setUp('dsync')
+  disk.callSync({ op: 'write', file, position: 0, bytes: Uint8Array.of(0, 0, 0) })
+  for (const bit of [0, 8, 16]) disk.flipBit('/a', bit)
+  disk.callSync({ op: 'write', file, position: 1, bytes: Uint8Array.of(3) })
+  for (const size of [2, 3]) disk.callSync({ op: 'truncate', file, size })
+  disk.callSync({ op: 'sync', file })
+  disk.powerLoss()
+  expect(disk.hasFlippedBits('/a')).toBe(true)
+
+  disk.restoreBits('/a')
+  expect(disk.hasFlippedBits('/a')).toBe(false)
+  for (const copy of [disk, disk.durableCopy()])
+    expect(copy.callSync({ op: 'readFile', path: '/a' })).toEqual(Uint8Array.of(0, 3, 0))
+})
+
 test('rejects an unknown option', () => {
   expect(() => new SimulatedFileSystem({ seed: 1 } as never)).toThrow(OptionsError)
 })

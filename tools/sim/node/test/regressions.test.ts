@@ -195,6 +195,30 @@ test('the simulated transport fails a request whose signal is already aborted', 
     await until(() => errors.length === 20)
   }))
 
+test('restoring corrupt files does not change a segment that has been replaced since its damage', () =>
+  runScript(async ({ deployment }, first) => {
+    const { disk } = first
+    const { files } = disk
+    const read = (path: string): Uint8Array => files.callSync({ op: 'readFile', path }) as Uint8Array
+    turnOff(first)
+    const before = new Map(files.paths().map((path) => [path, read(path)]))
+    disk.corruptLog(deployment.world.rng.fork('damage'))
+    expect(disk.isCorrupt).toBe(true)
+
+    // After a crash, the WAL replaces a segment that the manifest does not list yet, under the same name.
+    const path = files.paths().find((one) => read(one).join() !== before.get(one)?.join()) as string
+    // Every bit differs from the old file, so the damaged position has the value that the flip gave it.
+    const bytes = (before.get(path) as Uint8Array).map((byte) => ~byte)
+    const file = files.callSync({ op: 'open', path: `${path}.new`, mode: 'create' }) as number
+    files.callSync({ op: 'write', file, position: 0, bytes })
+    files.callSync({ op: 'rename', from: `${path}.new`, to: path })
+    const { isCorrupt } = disk
+
+    disk.restoreFiles()
+    expect(read(path)).toEqual(bytes)
+    expect(isCorrupt).toBe(false)
+  }))
+
 test('availability is required despite replayed messages, unless they delay an ordered link', () => {
   const config = randomConfig(1, ['replay', 'scale'])
   expect(hasOnlyHarmlessFaults({ ...config, fifo: false })).toBe(true)
