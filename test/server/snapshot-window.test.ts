@@ -15,7 +15,9 @@ test('a snapshot that is larger than `maxQueueBytes` arrives although the disk s
   await a.open({ stateMachine: { ...counter(), snapshot: () => Buffer.from('7'.padEnd(4096 * KIB)) } })
 
   // By the middle of the transfer, the window has its full size. The stall outlasts the sender's retries.
-  async function* stalling(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  async function* stalling(
+    chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  ): AsyncGenerator<Uint8Array> {
     let bytes = 0
     for await (const chunk of chunks) {
       if (bytes < 2048 * KIB && bytes + chunk.length >= 2048 * KIB) await sleep(500)

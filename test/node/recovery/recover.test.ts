@@ -114,6 +114,12 @@ clusterTest('an interrupted recovery can be repeated', async (cluster) => {
   expect(await cluster.converged()).toEqual(['a'])
 })
 
+clusterTest('the refusal to recover a removed member names that member', async (cluster) => {
+  await (await cluster.bootstrap(3)).changeMembership({ remove: 'n3' })
+  await cluster.until(() => cluster.node(3).status().state === 'removed')
+  await expect(recover(cluster, 3)).rejects.toThrow('Cannot recover from node n3: it is not a member')
+})
+
 test.each<[object, string]>([
   [{ id: 1 }, '`acceptDataLoss`'],
   [{ id: 1, acceptDataLoss: 'yes' }, '`acceptDataLoss`'],
