@@ -196,7 +196,7 @@ test('the simulated transport fails a request whose signal is already aborted', 
   }))
 
 test('restoring corrupt files does not change a segment that has been replaced since its damage', () =>
-  runScript(async ({ deployment }, first) => {
+  runScript(({ deployment }, first) => {
     const { disk } = first
     const { files } = disk
     const read = (path: string): Uint8Array => files.callSync({ op: 'readFile', path }) as Uint8Array
@@ -217,6 +217,7 @@ test('restoring corrupt files does not change a segment that has been replaced s
     disk.restoreFiles()
     expect(read(path)).toEqual(bytes)
     expect(isCorrupt).toBe(false)
+    return Promise.resolve()
   }))
 
 test('availability is required despite replayed messages, unless they delay an ordered link', () => {
