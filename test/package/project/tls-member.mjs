@@ -6,7 +6,7 @@ import { openNode } from 'quorate-raft/node'
 
 const [name, membersJson, httpPort] = process.argv.slice(2)
 const members = JSON.parse(membersJson)
-const logAt = (level) => (_fields, message) => console.log(`${level}: ${message}`)
+const logAt = (level) => (_fields, message) => process.stdout.write(`${level}: ${message}\n`)
 
 const node = await openNode({
   name,
