@@ -1,11 +1,13 @@
 /** Pairs each contract suite with the deliberately broken implementations that it must reject. */
 
 import { storageSuite, type TestFunction, transportSuite } from 'quorate-raft/testing'
+import { brokenCaches } from './storage-suite/broken-caches.ts'
 import { brokenContents } from './storage-suite/broken-contents.ts'
 import { brokenDisks } from './storage-suite/broken-disks.ts'
 import { brokenLoaders } from './storage-suite/broken-loaders.ts'
 import { brokenLogs } from './storage-suite/broken-logs.ts'
 import { brokenMetadata } from './storage-suite/broken-metadata.ts'
+import { brokenReplays } from './storage-suite/broken-replays.ts'
 import { brokenSnapshotStores } from './storage-suite/broken-snapshot-stores.ts'
 import { brokenSnapshots } from './storage-suite/broken-snapshots.ts'
 import { brokenWrites } from './storage-suite/broken-writes.ts'
@@ -26,6 +28,8 @@ type BrokenImplementation = readonly [
 const storages = [
   ...brokenLogs,
   ...brokenWrites,
+  ...brokenCaches,
+  ...brokenReplays,
   ...brokenContents,
   ...brokenSnapshots,
   ...brokenDisks,
