@@ -3,6 +3,7 @@
  *
  * - {@link startTestCluster} starts a cluster in memory.
  * - {@link storageSuite} and {@link transportSuite} test custom implementations against their contracts.
+ * - {@link assertPersisted} checks that a Ready loop writes before it sends.
  *
  * @example
  * ```ts
@@ -27,6 +28,7 @@ export { storageSuite, type StorageSuiteOptions } from './storage-suite/storage-
 export type { StorageHooks } from './storage-suite/fixture.ts'
 export { transportSuite, type TransportSuiteOptions } from './transport-suite/transport-suite.ts'
 export type { TransportHooks, TransportNetwork } from './transport-suite/fixture.ts'
+export { assertPersisted } from './assert-persisted.ts'
 export type { TestFunction } from './runner.ts'
 export { ConformanceError } from './assert.ts'
 export { invariants } from '../core/invariants.ts'

@@ -112,6 +112,33 @@ test('the rollout property finds the bug that the testing guide plants', () => {
   expect(status).toBe(1)
 })
 
+test.each([
+  {
+    mistake: 'applying uncommitted entries',
+    from: 'ready.committedEntries',
+    to: 'ready.entries',
+    error: 'AssertionError',
+  },
+  {
+    mistake: 'sending before the write',
+    from: /(this\.storage\.append\(ready\))(\s+)(ready\.persistedMessages\.forEach\(send\))/,
+    to: '$3$2$1',
+    error: 'Send persistedMessages (step 3 of the Ready loop) only after the write (step 2) has completed.',
+  },
+])('the property test of the core finds the mistake of $mistake', ({ mistake, from, to, error }) => {
+  const codeOf = (name: string) => snippets.find(({ file }) => file === `docs/guide/${name}`)!.code
+  const name = mistake.replaceAll(' ', '-')
+  const property = codeOf('raw-cluster.test.ts')
+    .replace('./raw-cluster.ts', `./${name}-cluster.ts`)
+    .replace('numRuns:', 'seed: 1, endOnFailure: true, $&')
+  writeFileSync(join(project, `${name}-cluster.ts`), codeOf('raw-cluster.ts').replace(from, to))
+  writeFileSync(join(project, `${name}.ts`), property)
+  const { status, stdout } = runNode(['--test-reporter=tap', runnable(project, `${name}.ts`)], project)
+  expect(stdout).toContain('Counterexample')
+  expect(stdout).toContain(error)
+  expect(status).toBe(1)
+})
+
 test('the restoreFrom of the state machine guide accepts chunks of every size', () => {
   const { code } = snippets.find(({ file }) => file === 'docs/guide/streaming-store.ts')!
   const check = String.raw`

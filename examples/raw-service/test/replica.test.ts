@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
-import { bootstrapBatch, MemStorage, type PeerMessage, type Transport } from 'quorate-raft'
+import { bootstrapBatch, MemStorage, type PeerMessage, type Transport, type WriteBatch } from 'quorate-raft'
 import type { TcpTransport } from 'quorate-raft/tcp'
+import { assertPersisted } from 'quorate-raft/testing'
 import type { WalStorage } from 'quorate-raft/wal'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { encode, Machine } from '../machine.ts'
@@ -13,7 +14,11 @@ function createStorage(): WalStorage {
   const batch = bootstrapBatch({ voters: [1, 2, 3] })
   storage.append({ ...batch, snapshot: { ...batch.snapshot, data: new Machine().snapshot() } })
   return Object.assign(storage, {
-    write: storage.append.bind(storage),
+    // The write is visible only when it completes, so that `assertPersisted` detects a missing `await`.
+    async write(written: WriteBatch) {
+      await Promise.resolve()
+      storage.append(written)
+    },
     writeSnapshot: storage.createSnapshot.bind(storage),
   }) as unknown as WalStorage
 }
@@ -25,6 +30,7 @@ async function startReplicas() {
   const log = vi.spyOn(console, 'log').mockReturnValue()
   onTestFinished(() => log.mockRestore())
   const handlers = new Map<number, Handlers>()
+  const storages = new Map([1, 2, 3].map((id) => [id, createStorage()]))
   const disconnected = new Set<number>()
   const snapshots: PeerMessage[] = []
 
@@ -40,13 +46,15 @@ async function startReplicas() {
   const transport = {
     start: (id: number, handler: Handlers) => handlers.set(id, handler),
     send(messages: PeerMessage[]) {
-      for (const message of messages)
+      for (const message of messages) {
+        assertPersisted(storages.get(message.from)!, message)
         if (message.type === 'MsgSnap') setTimeout(() => deliver(message), 1000)
         else deliver(message)
+      }
     },
     releasePeer() {},
   } as unknown as TcpTransport
-  const create = (id: number) => new Replica(id, createStorage(), transport)
+  const create = (id: number) => new Replica(id, storages.get(id)!, transport)
   const replicas = [create(1), create(2), create(3)] as const
   const [leader, , follower] = replicas
 
