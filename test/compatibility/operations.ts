@@ -10,7 +10,6 @@ const prefixes: readonly Partial<CommandOperation>[] = [
   {},
   { version: 2 },
   { caller: { minVersion: 2, version: 3 } },
-  { inputChecksum: 4, caller: { minVersion: 2, version: 3 } },
   { evaluation: { counter: 1, base: [2, 3], checksum: 4, context } },
 ]
 const command = { type: 'command', command: Uint8Array.of(1, 2, 3) } as const

@@ -79,7 +79,7 @@ export class Deduplication {
     if (operation.type !== 'command') return false
     const { requestId, idempotencyKey, command, evaluation } = operation
     if (requestId === null && idempotencyKey === null) return false
-    const checksum = evaluation?.checksum ?? operation.inputChecksum ?? crc32(command)
+    const checksum = evaluation?.checksum ?? crc32(command)
     const byKey = idempotencyKey === null ? null : this.#useKey(idempotencyKey, checksum, step)
     const hasResult = (wasExecuted && !step.hasFailed) || byKey === answeredByKey
     const bySession = requestId === null ? null : this.#useSession(requestId, hasResult, step)
