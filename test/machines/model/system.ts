@@ -34,11 +34,6 @@ const limits = {
 }
 
 class Replica extends MachineSet {
-  /** Returns the call that this member would forward to the leader. */
-  forward(name: Name, args: ChangeArguments): MachineCall {
-    return [name, 'change', ...this.instances.get(name)!.signatures.validate('change', [...args])]
-  }
-
   /** Returns the counterpart of {@link Reference.data}. */
   data(name: Name): object {
     const instance = this.instances.get(name)!
@@ -74,8 +69,6 @@ export class System {
   readonly #references: Record<Name, Reference>
   #moment: Moment
   #leader: Replica
-  /** The member that is called. It has the release before the latest deployment. */
-  #caller: Replica
   #draft: Draft
   #inFlight: Entry[] = []
   #timerCalls: [Name, string][] = []
@@ -87,7 +80,6 @@ export class System {
     this.#references = { bank: new Reference('bank', version), shop: new Reference('shop', version) }
     this.#moment = { release, version, now: 0, isConfirmed: false, completed: version, next: undefined }
     this.#leader = this.#createReplica()
-    this.#caller = this.#leader
     this.#draft = this.#leader['quorate:effects'].draft(limits)
     this.#setVersion(version)
     this.#leader['quorate:effects'].upgrade().require(version)
@@ -102,7 +94,7 @@ export class System {
 
   change(name: Name, args: ChangeArguments): void {
     const [reference, moment] = [this.#references[name], this.#moment]
-    this.#evaluate(this.#caller.forward(name, args), (outcome) => {
+    this.#evaluate([name, 'change', ...args], (outcome) => {
       const isRefused = outcome instanceof RefusedError
       assert.notEqual(reference.runs(moment), isRefused ? 'yes' : 'no', `Whether ${name} runs is wrong`)
       if (!isRefused) assert.deepEqual(outcome, reference.change(args, moment))
@@ -170,7 +162,6 @@ export class System {
    */
   async deploy(release: Release): Promise<void> {
     const former = this.#leader
-    this.#caller = former
     this.#moment = { ...this.#moment, release }
     this.#leader = this.#createReplica()
     await this.#leader.restoreFrom(former.snapshot().serialize() as AsyncIterable<Uint8Array>, this.#moment)
