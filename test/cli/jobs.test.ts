@@ -3,6 +3,7 @@
 import { type MachineNode, scheduler } from 'quorate-raft/machines'
 import { expect, test, vi } from 'vitest'
 import { systemClock } from '../../src/common/clock.ts'
+import { aborted } from '../machines/cluster.ts'
 import { Member } from '../server/nodes.ts'
 import { quorate } from '../support/command.ts'
 
@@ -53,6 +54,21 @@ test('lists, pauses, triggers, resumes and removes a job', async () => {
       code: 1,
       error: expect.stringContaining('No job is named "report"') as string,
     })
+})
+
+test('names the member of a hung run, and aborts the run when the job is removed', async () => {
+  const { jobs, run, expectOutput } = await open()
+  const signals: AbortSignal[] = []
+  jobs.schedule('report', yearly, (attempt) => {
+    signals.push(attempt.signal)
+    return aborted(attempt)
+  })
+  await expectOutput('job trigger report', 'has been triggered')
+  await expectOutput('job show report', 'attempt 1 is running on a')
+  await vi.waitFor(() => expect(signals).toHaveLength(1), waiting)
+
+  await run('job remove report --yes')
+  await vi.waitFor(() => expect(signals[0]?.aborted).toBe(true), waiting)
 })
 
 test('the status names a failed job until it succeeds, and the member stays ready', async () => {
