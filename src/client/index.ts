@@ -2,8 +2,6 @@
  * {@link connect} gives a Node.js process the machines of a cluster, without making it a member. This entry
  * point loads neither the Raft core, nor `RaftNode`, nor the write-ahead log.
  *
- * The API of this entry point may change in a minor release.
- *
  * @example
  * ```ts
  * import { connect, OutcomeUnknownError } from 'quorate-raft/client'
@@ -23,7 +21,6 @@
  * }
  * ```
  *
- * @experimental
  * @module quorate-raft/client
  */
 

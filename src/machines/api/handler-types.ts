@@ -5,7 +5,10 @@ import type { StandardSchema } from './schema.ts'
 
 type Leaf = string | number | bigint | boolean | Date | Uint8Array | Error
 
-/** The state as a query sees it. */
+/**
+ * The state as a query sees it.
+ * @experimental
+ */
 export type DeepReadonly<T> = T extends Leaf
   ? T
   : T extends ReadonlyMap<infer Key, infer Value>
@@ -25,6 +28,7 @@ export type DeepReadonly<T> = T extends Leaf
 /**
  * The result of a query as its caller receives it. It is a copy, so it may be changed although the state is
  * read-only.
+ * @experimental
  */
 export type DeepWritable<T> = T extends Leaf
   ? T
@@ -80,7 +84,10 @@ type WithOptionalEnd<Args> = Args extends [...infer First, infer Last]
     : Args
   : Args
 
-/** The handlers as their callers see them: an argument with a schema has its input type. */
+/**
+ * The handlers as their callers see them: an argument with a schema has its input type.
+ * @experimental
+ */
 export type CallerSignatures<Commands, Queries, Schemas> = {
   [Name in keyof (Commands & Queries)]: (Commands & Queries)[Name] extends (
     context: never,

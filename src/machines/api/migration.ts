@@ -24,6 +24,7 @@ type RowOf<State, Name> = State extends unknown
  *
  * The `name` must not be empty, and is stored with the data. A member whose code has another migration for
  * the same version refuses to start.
+ * @experimental
  */
 export type Migration<State> =
   /**

@@ -24,7 +24,10 @@ export interface WatchOptions {
   readonly failIfStale?: boolean | undefined
 }
 
-/** An item of the stream that `watch` returns. */
+/**
+ * An item of the stream that `watch` returns.
+ * @experimental
+ */
 export interface Watched<Event> {
   /** A copy of the emitted event. */
   readonly event: Event

@@ -31,7 +31,6 @@ export interface FollowerMetrics {
 /**
  * A job of a `scheduler`, by this node's replicated state. The counts are those of the cluster, since the job
  * was created.
- * @experimental
  */
 export interface JobMetrics {
   /** The name of the scheduler in the `machines` option. */
@@ -53,10 +52,7 @@ export interface JobMetrics {
   readonly error: string | null
 }
 
-/**
- * A machine, by this node's replicated state.
- * @experimental
- */
+/** A machine, by this node's replicated state. */
 export interface MachineMetrics {
   readonly name: string
   /** The estimated memory of its rows and timers, which counts toward `maxDataBytes`. */
@@ -64,6 +60,7 @@ export interface MachineMetrics {
   /**
    * The first of these problems that applies on this member, or `null`. `quorate-raft status` has the
    * details. A machine is `paused` while the member's release cannot run on its data.
+   * @experimental
    */
   readonly problem: 'migration-failed' | 'paused' | 'migrating' | 'timer-failed' | null
 }
@@ -119,20 +116,11 @@ export interface Metrics {
   readonly applyBacklog: number
   /** On the leader, the other members. Empty on any other node. */
   readonly followers: readonly FollowerMetrics[]
-  /**
-   * The scheduled jobs. Empty unless the node has a `scheduler`.
-   * @experimental
-   */
+  /** The scheduled jobs. Empty unless the node has a `scheduler`. */
   readonly jobs: readonly JobMetrics[]
-  /**
-   * The machines, including those whose data only another release declares. Empty with a `stateMachine`.
-   * @experimental
-   */
+  /** The machines, including those whose data only another release declares. Empty with a `stateMachine`. */
   readonly machines: readonly MachineMetrics[]
-  /**
-   * This node's quota for the sum of the machines' `dataBytes`: the option of this name, or its default.
-   * @experimental
-   */
+  /** This node's quota for the sum of the machines' `dataBytes`: the option of this name, or its default. */
   readonly maxDataBytes: number
 }
 
