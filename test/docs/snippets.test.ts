@@ -25,9 +25,13 @@ function runNode(args: readonly string[], cwd: string) {
   return { status, stdout, stderr }
 }
 
-// The recipes need their frameworks, so tools/check-package compiles them.
+// The recipes for frameworks need those frameworks, so tools/check-package compiles them.
 test.each([
-  { place: 'Markdown files', pattern: /^(?!docs\/recipes|src\/).*\.m?ts$/, globals: context },
+  {
+    place: 'Markdown files',
+    pattern: /^(?!docs\/recipes\/(?!election|leader-)|src\/).*\.m?ts$/,
+    globals: context,
+  },
   { place: 'doc comments', pattern: /^src\/.*\.m?ts$/, globals: '' },
 ])('every TypeScript snippet in $place compiles with strict options', ({ pattern, globals }) => {
   const files = snippets.map(({ file }) => file).filter((file) => pattern.test(file))

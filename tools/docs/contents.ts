@@ -24,7 +24,7 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
       'locks schedules map machines migrations client testing coming-from-redis-or-etcd',
     ),
     Operations: under('docs/guide', 'deployment operations membership troubleshooting'),
-    Recipes: under('docs/recipes', 'nextjs nestjs processes'),
+    Recipes: under('docs/recipes', 'leader-election nextjs nestjs processes'),
     'In depth': under(
       'docs/guide',
       'guarantees retries reads machine-or-state-machine tutorial state-machine on-disk-state scaling',
@@ -79,6 +79,6 @@ export const optionGroups: Readonly<Record<string, string>> = {
 /** Queries, with the result that the search must show first. Every error code is checked too. */
 export const searches: Readonly<Record<string, string>> = {
   'remove a member': 'guide/membership.html#removing-a-member',
-  'leader election': 'guide/locks.html#leader-election',
+  'leader election': 'recipes/leader-election.html#leader-election',
   openNode: 'api/quorate-raft/node/functions/openNode.html#opennode',
 }
