@@ -23,6 +23,12 @@ export const firstClusterVersion: ClusterVersion = { version: 1, formatLevel: 1 
  * Raise it with any change to the replicated formats or to the way in which an entry is applied, and use that
  * change only once `Applier.formatLevel` has reached the new level. Otherwise, the first upgraded leader
  * would write entries at which the other members stop, or from which they compute another state.
+ *
+ * In a built-in machine, a new meaning needs a new command, which the leader refuses below the new level. A
+ * new option of an existing command is not enough, because a leader of an earlier release ignores the option:
+ * it would run `set(key, value, { ifAbsent: true })` as a plain `set`, overwrite the key and report success.
+ * The level does not cover clients, so the existing commands and their results must stay as they are
+ * (docs/reference/compatibility.md).
  */
 export const supportedFormatLevel = 1
 
