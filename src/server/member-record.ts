@@ -63,7 +63,7 @@ export function keepRecordCurrent(
     tasks.wake()
   }
 
-  tasks.watch(() => {
+  tasks.pollAfterPasses(() => {
     const { cluster } = identity
     const { membership, index } = applier
     if (isSaving || cluster === null || lifecycle.hasStopped()) return false

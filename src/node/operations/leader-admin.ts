@@ -79,7 +79,7 @@ export class LeaderAdmin {
     if (typeof target === 'number' && !applier.membership.confState.voters.includes(target))
       throw this.#refusal('not-a-voter', `Node ${this.#nameOf(target)} is not a voter`)
 
-    const transferee = await tasks.race(
+    const transferee = await tasks.raceAsRequest(
       succession.findTransferee(typeof target === 'number' ? [target] : target),
       context,
       (cancellation) => refusalError('No voter has confirmed that it can take over', cancellation),
@@ -105,7 +105,7 @@ export class LeaderAdmin {
       const status = core.status()
       return status.leader !== null && status.leader === core.leader && status.transferee === null
     }
-    await tasks.until(hasEnded, context, (cancellation) => unknownOutcomeError(started, cancellation))
+    await tasks.waitAsRequest(hasEnded, context, (cancellation) => unknownOutcomeError(started, cancellation))
     if (core.leader === transferee) return transferee
     throw new OutcomeUnknownError(`${started}, but did not complete in time`)
   }
@@ -225,7 +225,7 @@ export class LeaderAdmin {
       return hasEnded()
     }
     const what = 'Another membership change is in progress'
-    return this.#parts.tasks.until(condition, context, (cancellation) =>
+    return this.#parts.tasks.waitAsRequest(condition, context, (cancellation) =>
       cancellation.reason === 'timeout'
         ? this.#refusal('conf-change-in-progress', `${what}: ${cancellation.message}`)
         : refusalError(what, cancellation),
@@ -329,7 +329,7 @@ export class LeaderAdmin {
     this.#lastAppended = { term, index }
 
     const appended = `The change was appended at index ${index}`
-    await tasks.until(
+    await tasks.waitAsRequest(
       () => applier.index >= index || applier.term > term,
       context,
       (cancellation) => unknownOutcomeError(appended, cancellation),
@@ -391,7 +391,7 @@ export class LeaderAdmin {
       return duration < electionTimeoutMs
     }
 
-    await tasks.until(hasCaughtUp, context, (cancellation) =>
+    await tasks.waitAsRequest(hasCaughtUp, context, (cancellation) =>
       cancellation.reason === 'stopped'
         ? refusalError(`Node ${this.#nameOf(learner)} is catching up`, cancellation)
         : this.#refusal(
@@ -469,7 +469,7 @@ export class LeaderAdmin {
         null,
         'Keep the removed nodes running until the other members no longer list them',
       )
-    await tasks.until(hasQuorum, context, toError).finally(() => pending.clear())
+    await tasks.waitAsRequest(hasQuorum, context, toError).finally(() => pending.clear())
   }
 
   // Refusals.
@@ -496,7 +496,9 @@ export class LeaderAdmin {
 
   /** Waits before anything has been submitted, so that a cancellation is a refusal. */
   #until(condition: () => boolean, context: RequestContext, what: string): Promise<void> {
-    return this.#parts.tasks.until(condition, context, (cancellation) => refusalError(what, cancellation))
+    return this.#parts.tasks.waitAsRequest(condition, context, (cancellation) =>
+      refusalError(what, cancellation),
+    )
   }
 
   #nameOf(id: NodeId): string {

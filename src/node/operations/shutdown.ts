@@ -45,7 +45,7 @@ export class Shutdown {
     lifecycle.beginStop()
     if (timeoutMs > 0)
       await settlesWithin(clock, Math.min(timeoutMs, heartbeatIntervalMs), reports.announceStop(liveness))
-    await tasks.waitUpTo(deadline - clock.now(), () => tasks.requests.size === 0)
+    await tasks.waitUntilOrTimeout(deadline - clock.now(), () => tasks.requests.size === 0)
     this.#driver.flush()
     lifecycle.stop({ reason: 'stopped', message: 'the node stopped' })
     await this.#release(writeTimeoutMs).finally(this.#settle)

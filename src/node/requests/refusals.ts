@@ -8,7 +8,7 @@ import type { Tasks } from '../runtime/tasks.ts'
 type Options = Config<'clock' | 'tickMs' | 'limits'>
 
 interface Parts {
-  readonly tasks: Pick<Tasks, 'when'>
+  readonly tasks: Pick<Tasks, 'waitUntil'>
   readonly health: Pick<HealthCheck, 'recordOverload'>
 }
 
@@ -50,7 +50,7 @@ export class Refusals {
       delayMs ??= Math.min(tickMs / 2 + this.#count * delayPerRefusalMs, limits.maxBacklogMs / 4)
       return waitedMs >= delayMs
     }
-    return (this.#pending = this.#parts.tasks.when(isDue).then(() => {
+    return (this.#pending = this.#parts.tasks.waitUntil(isDue).then(() => {
       this.#pending = null
       this.#count = 0
       throw refusal

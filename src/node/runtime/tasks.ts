@@ -1,4 +1,4 @@
-/** The pending work of a node: what it is waiting for, and what it must wait for before it can stop. */
+/** The pending work of a node: what the node is waiting for, and what must finish before it can stop. */
 
 import { settlesWithin } from '../../common/async.ts'
 import { type Cancellation, type RequestContext, Waiters } from '../../common/waiters.ts'
@@ -11,8 +11,16 @@ type Options = Config<'clock' | 'electionTimeoutMs' | 'limits'>
 type ToError = (cancellation: Cancellation) => Error
 
 /**
- * Only `waitUpTo` sets a timer of its own. The driver calls `evaluate` after each pass, and `expire` when its
- * timer fires.
+ * The ways to wait differ in what happens if the node stops or the time runs out:
+ *
+ * - `sleep`, `nextPass`, `waitUntil` and `waitUntilOrTimeout` resolve, so the caller must check afterward
+ *   whether the node is still running.
+ * - `waitAsRequest` and `raceAsRequest` reject. They count as pending requests, which delay a graceful stop.
+ * - `raceInBackground` rejects, and does not delay a stop.
+ * - `pollEveryTick` and `pollAfterPasses` return no promise, and report nothing.
+ *
+ * Only `waitUntilOrTimeout` sets a separate timer. The other methods rely on the driver, which calls
+ * `evaluate` after each pass, and `expire` when the driver's timer fires.
  */
 export class Tasks {
   /** The requests that callers are waiting for. A graceful stop gives them time to complete. */
@@ -21,13 +29,13 @@ export class Tasks {
   readonly #lifecycle: Lifecycle
   readonly #loop: Loop
   /** The node's own timeouts, which do not delay a stop. */
-  readonly #timeouts = new Waiters()
+  readonly #backgroundWaiters = new Waiters()
   readonly #conditions: Conditions
-  /** The conditions that do not need every tick. */
-  #longSleeps = 0
-  #watchers: (() => boolean)[] = []
+  /** How many conditions are sleeps of an election timeout or more, which do not need every tick. */
+  #longSleepCount = 0
+  #polledSteps: (() => boolean)[] = []
   readonly #spawned = new Set<Promise<unknown>>()
-  /** Whether a mass timeout continues in the next turn of the event loop. */
+  /** Whether more requests timed out than one turn of the event loop may reject, so the next continues. */
   #isExpiring = false
 
   constructor(options: Options, lifecycle: Lifecycle, loop: Loop) {
@@ -37,19 +45,19 @@ export class Tasks {
     this.#conditions = new Conditions(options.clock)
     lifecycle.onStopped((cancellation) => {
       this.requests.close(cancellation)
-      this.#timeouts.close(cancellation)
+      this.#backgroundWaiters.close(cancellation)
       this.#conditions.close()
     })
   }
 
   /** Whether a condition must be evaluated more often than once per heartbeat interval. */
   get needsEveryTick(): boolean {
-    return this.#conditions.size > this.#longSleeps
+    return this.#conditions.size > this.#longSleepCount
   }
 
   /** Whether anything is waiting for time to pass. */
   get hasDeadlines(): boolean {
-    return this.requests.size + this.#timeouts.size + this.#conditions.size > 0
+    return this.requests.size + this.#backgroundWaiters.size + this.#conditions.size > 0
   }
 
   /** The work that was passed to {@link Tasks.spawn} and has not settled. */
@@ -72,8 +80,8 @@ export class Tasks {
   }
 
   /**
-   * Tracks work that uses the storage or the state machine, so that neither is closed under it. A rejection
-   * is fatal.
+   * Tracks work that uses the storage or the state machine, so that neither is closed while the work is in
+   * progress. A rejection is fatal.
    */
   spawn(work: Promise<unknown>): Promise<unknown> {
     const task = work
@@ -90,30 +98,30 @@ export class Tasks {
     else this.#loop.setRate('every-tick')
     const slept = this.#conditions.sleep(ms)
     if (!isLong) return slept
-    this.#longSleeps++
-    return slept.finally(() => this.#longSleeps--)
+    this.#longSleepCount++
+    return slept.finally(() => this.#longSleepCount--)
   }
 
   /** Resolves once `condition` holds, or when the node stops. Rejects if `condition` throws. */
-  when(condition: () => boolean): Promise<void> {
+  waitUntil(condition: () => boolean): Promise<void> {
     this.#loop.setRate('every-tick')
     return this.#conditions.when(condition)
   }
 
   /**
-   * Like {@link Tasks.when}, but resolves after `ms` milliseconds at the latest, without waiting for the next
-   * tick.
+   * Like {@link Tasks.waitUntil}, but resolves after `ms` milliseconds at the latest, without waiting for
+   * the next tick.
    */
-  async waitUpTo(ms: number, condition: () => boolean): Promise<void> {
+  async waitUntilOrTimeout(ms: number, condition: () => boolean): Promise<void> {
     const { clock } = this.#options
     const deadline = clock.now() + ms
-    const met = this.when(() => condition() || clock.now() >= deadline)
+    const met = this.waitUntil(() => condition() || clock.now() >= deadline)
     if (ms > 0) await settlesWithin(clock, ms, met)
   }
 
-  /** Runs `step` now and after each pass, until it returns true or the node stops. It must not throw. */
-  repeat(step: () => boolean): void {
-    void this.when(step)
+  /** Runs `step` now and after each pass, until it returns true or the node stops. `step` must not throw. */
+  pollEveryTick(step: () => boolean): void {
+    void this.waitUntil(step)
   }
 
   /** Schedules a pass, and resolves when it has run or the node stops. */
@@ -127,37 +135,38 @@ export class Tasks {
   }
 
   /**
-   * Like {@link Tasks.when}, but rejects with `toError(cancellation)` if the request is cancelled or the node
-   * stops.
+   * Like {@link Tasks.waitUntil}, but rejects with `toError(cancellation)` if the request is cancelled or
+   * the node stops.
    */
-  until(condition: () => boolean, context: RequestContext, toError: ToError): Promise<void> {
+  waitAsRequest(condition: () => boolean, context: RequestContext, toError: ToError): Promise<void> {
     let isSettled = false
-    const met = this.when(() => isSettled || condition())
+    const met = this.waitUntil(() => isSettled || condition())
     return this.requests.race(context, met, toError).finally(() => (isSettled = true))
   }
 
   /** Settles like `promise`, or rejects with `toError(cancellation)` if the request is cancelled first. */
-  race<T>(promise: Promise<T>, context: RequestContext, toError: ToError): Promise<T> {
+  raceAsRequest<T>(promise: Promise<T>, context: RequestContext, toError: ToError): Promise<T> {
     this.#loop.startTimer()
     return this.requests.race(context, promise, toError)
   }
 
-  /** Like {@link Tasks.race}, for work that no caller is waiting for directly. */
-  timeout<T>(promise: Promise<T>, timeoutMs: number, toError: ToError): Promise<T> {
+  /** Like {@link Tasks.raceAsRequest}, for work that no caller is waiting for directly. */
+  raceInBackground<T>(promise: Promise<T>, timeoutMs: number, toError: ToError): Promise<T> {
     this.#loop.startTimer()
-    return this.#timeouts.race(this.context(timeoutMs), promise, toError)
+    return this.#backgroundWaiters.race(this.context(timeoutMs), promise, toError)
   }
 
   /**
-   * Calls `watcher` after each pass until it returns true. Unlike a condition, it does not make the timer
-   * fire at every tick.
+   * Runs `step` after each pass, until it returns true. Unlike {@link Tasks.pollEveryTick}, this method does
+   * not run `step` immediately, and does not make the timer fire at every tick.
    */
-  watch(watcher: () => boolean): void {
-    this.#watchers.push(watcher)
+  pollAfterPasses(step: () => boolean): void {
+    this.#polledSteps.push(step)
   }
 
+  /** Runs the polled steps, and settles the promises whose condition now holds. */
   evaluate(): void {
-    if (this.#watchers.length > 0) this.#watchers = this.#watchers.filter((watcher) => !watcher())
+    if (this.#polledSteps.length > 0) this.#polledSteps = this.#polledSteps.filter((step) => !step())
     this.#conditions.evaluate()
   }
 
@@ -167,7 +176,7 @@ export class Tasks {
    */
   expire(explain: () => string | null): void {
     if (!this.#isExpiring) this.#expireRequests(explain)
-    this.#timeouts.expire(this.#options.clock.now())
+    this.#backgroundWaiters.expire(this.#options.clock.now())
   }
 
   #expireRequests(explain: () => string | null): void {

@@ -13,7 +13,7 @@ import { commandEntry, forgeRequest, outcomeOf, recordRequests, rejectionOf } fr
 /** Sends a request through a transport whose `request` method is `respond`. */
 function requestWith(respond: () => Promise<Uint8Array>): Promise<unknown> {
   let now = 0
-  const timeout: Tasks['timeout'] = (promise, ms, toError) =>
+  const raceInBackground: Tasks['raceInBackground'] = (promise, ms, toError) =>
     new Promise((resolve, reject) => {
       promise.then(resolve, reject)
       setImmediate(() => {
@@ -30,7 +30,7 @@ function requestWith(respond: () => Promise<Uint8Array>): Promise<unknown> {
     } as never,
     1,
     {
-      tasks: { timeout },
+      tasks: { raceInBackground },
       core: { leaderTerm: 1 },
       identity: { fingerprint: 1, incarnation: null },
       peers: { nameOf: String },
