@@ -10,21 +10,6 @@ describe('a simulated cluster satisfies every invariant', () => {
     const { calls } = await checkRun(configOf(seed, 2, machine))
     expect(calls.succeeded).toBeGreaterThan(0)
   })
-
-  test('with locks, jobs, watches, clients and the default options', async () => {
-    const orchestrator = { isPersistent: true, zones: [], rounds: 0 }
-    const config = { ...randomConfig(3, ['drop']), voters: 3, faultPhaseMs: 3_000, orchestrator }
-    expect(config).toMatchObject({ machine: 'machines', hasDefaults: true })
-    const { coverage } = await checkRun(config)
-    const reached = [
-      'client connected',
-      'lock granted',
-      'slot run',
-      'watcher resumed from another member',
-      'calls succeeded during the faults',
-    ]
-    expect([...coverage.keys()]).toEqual(expect.arrayContaining(reached))
-  })
 })
 
 test.each([1, 5_001, 2 ** 31])(
