@@ -3,10 +3,10 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { CompilerState, Extractor, ExtractorConfig, ExtractorLogLevel } from '@microsoft/api-extractor'
-import { type Project, repository } from './project.ts'
+import { type Packed, repository } from './project.ts'
 
 /** @param update - whether to rewrite the reports instead of failing on a difference */
-export function checkApiReports({ folder, staged }: Project, update: boolean): void {
+export function checkApiReports({ staged }: Packed, update: boolean): void {
   // API Extractor would treat the chunks of an installed copy as other packages.
   const packageJson = join(staged, 'package.json')
   const { exports } = JSON.parse(readFileSync(packageJson, 'utf8')) as {
@@ -28,7 +28,7 @@ export function checkApiReports({ folder, staged }: Project, update: boolean): v
               enabled: true,
               reportFileName: `quorate${path.slice(1).replaceAll('/', '-')}`,
               reportFolder: join(repository, 'test/package/api-report'),
-              reportTempFolder: join(folder, 'api-report'),
+              reportTempFolder: join(staged, 'api-report'),
             },
             // typedoc validates the comments, and that every referenced type is exported by some entry point.
             messages: { extractorMessageReporting: silent, tsdocMessageReporting: silent },
