@@ -36,7 +36,7 @@ export class Appender {
 
   /**
    * Returns the index of the last entry of `term` that may change the state machine or the revision, or 0 if
-   * there is none. Checksums and membership changes do not.
+   * there is none. Checksums and membership changes affect neither.
    */
   lastChangeIndex(term: Term): LogIndex {
     return this.#lastChange.term === term ? this.#lastChange.index : 0
@@ -44,7 +44,7 @@ export class Appender {
 
   /**
    * Appends entries as the leader of `term`, and returns the index of the first.
-   * @param time - the time that their commands have seen. The default is the present
+   * @param time - the time that the commands in the entries have seen. The default is the present
    * @throws RefusedError if nothing was appended
    */
   append(raw: CoreRequests, entries: readonly Uint8Array[], term: Term, time?: ClusterTime): LogIndex {
@@ -72,8 +72,8 @@ export class Appender {
     const { core, peers, writes } = this.#parts
     this.assertLeader(term)
     if (writes.isFull) throw overloadedError(`The disk of node ${peers.nameOf(id)} is behind with its writes`)
-    // The last batch may exceed the limit. If each had to fit, as with the core's `maxUncommittedSize`, a
-    // steady trickle of small entries would keep a large one out forever.
+    // The last batch may exceed the limit. If each batch had to fit, as with the core's `maxUncommittedSize`,
+    // a steady trickle of small entries would keep a large entry out forever.
     if (core.status().uncommittedSize >= maxPendingBytes)
       throw overloadedError('The leader has `maxPendingBytes` of entries to apply')
   }
@@ -83,12 +83,14 @@ export class Appender {
     const { id } = this.#options
     const { core, applier, peers, timekeeper } = this.#parts
     const { role, term: currentTerm } = core.status()
-    // A submission is valid only in its own term. Once the proposer has applied an entry of a later term, it
-    // concludes that the submission is lost and submits the commands again. If a delayed copy of the first
-    // request were still appended, by this node after its re-election, the commands would be applied twice.
+    // A submission is valid only in its own term. Once the proposer has applied an entry of a later term, the
+    // proposer concludes that the submission is lost and submits the commands again. If a delayed copy of the
+    // first request were still appended, by this node after its re-election, the commands would
+    // be applied twice.
     //
-    // The leader also waits until it has applied an entry of its own term. Before that, it may not know that
-    // the proposer has been removed from the cluster, or the time of the last command.
+    // The leader also waits until it has applied an entry of its own term. Before that, the leader may not
+    // know that the proposer has been removed from the cluster, and may not know the time of
+    // the last command.
     const isEstablished = role === 'leader' && currentTerm === term && applier.term >= term
     if (isEstablished) timekeeper.prepare(term)
     if (!isEstablished || !timekeeper.isReady)

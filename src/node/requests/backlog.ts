@@ -1,5 +1,6 @@
 /**
- * Estimates the time that this node needs to apply its log, and slows down the peers that would add to it.
+ * Estimates the time that this node needs to apply its log, and slows down the peers that would add
+ * to the backlog.
  */
 
 import { overloadedError } from '../../common/errors.ts'
@@ -27,8 +28,8 @@ interface Parts {
 }
 
 /**
- * A follower with a backlog applies this many commands for each one that it accepts, so that the backlog
- * shrinks.
+ * A follower with a backlog applies this many commands for each command that it accepts, so that
+ * the backlog shrinks.
  */
 const drainRatio = 1.1
 /**
@@ -61,8 +62,8 @@ export class Backlog {
 
   /** The time that a command has recently taken to apply. */
   get msPerCommand(): number {
-    // A fast leader commits thousands of entries during one asynchronous batch, so that batch counts before
-    // it ends.
+    // A fast leader commits thousands of entries during one asynchronous batch, so the estimate includes the
+    // batch in progress.
     return Math.max(this.#msPerCommand ?? 0, this.#parts.applier.msPerCommandInProgress)
   }
 
@@ -99,13 +100,13 @@ export class Backlog {
   }
 
   /**
-   * Returns the message with the entries that a follower takes now, or `null` to drop it. The leader resends
-   * the rest.
+   * Returns the message with the entries that a follower takes now, or `null` to drop the message. The leader
+   * resends the rest.
    *
-   * If a majority applied more slowly than the leader commits, its backlog would grow for as long as the load
-   * lasts, and so would the delay of its reads and of the next failover. A follower with a backlog therefore
-   * accepts uncommitted entries only as fast as it applies. A slow minority does not delay the cluster,
-   * because the others commit without it.
+   * If a majority applied more slowly than the leader commits, the backlog of those followers would grow for
+   * as long as the load lasts, and so would the delay of their reads and of the next failover. A follower
+   * with a backlog therefore accepts uncommitted entries only as fast as it applies. A slow minority does not
+   * delay the cluster, because the others commit without it.
    */
   admit(message: MsgApp): MsgApp | null {
     const { entries, commit } = message
@@ -142,15 +143,15 @@ export class Backlog {
   }
 
   /**
-   * A follower measures the delay until it applies its own proposals, which does not include the leader's
-   * backlog.
+   * Limits the leader's backlog of forwarded proposals. A follower cannot enforce this limit, because it
+   * measures only the delay until it applies its own proposals, which does not include the leader's backlog.
    * @throws RefusedError if this leader is too far behind to append a follower's proposals
    */
   assertCanAppend(commands: number, isHighPriority: boolean): void {
     const { maxBacklogMs, maxBacklogCommands } = this.#options.limits
     const unapplied = this.#unapplied
-    // The leader's own proposals alone keep the backlog near `maxBacklogMs`, and those of followers near
-    // twice that.
+    // The leader's own proposals alone keep the backlog near `maxBacklogMs`, and the proposals of followers
+    // keep it near twice that value.
     const maxMs = (isHighPriority ? 4 : 2) * maxBacklogMs
     const fits = unapplied < maxBacklogCommands && (unapplied + commands) * this.msPerCommand <= maxMs
     if (unapplied === 0 || fits) return

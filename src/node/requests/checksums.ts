@@ -1,6 +1,6 @@
 /**
  * Detects replicas that have diverged. The leader appends a request, each node computes its checksum when it
- * applies that entry and appends the result, and each node compares those results with its own.
+ * applies that entry and appends the result, and each node compares those results with its own checksum.
  */
 
 import { promiseTry } from '../../common/async.ts'
@@ -61,15 +61,18 @@ export class Checksums {
     if (this.#parts.applier.revision !== this.#checkedRevision) this.#propose({ type: 'requestChecksums' })
   }
 
-  /** Compares the reports in the batch that was just applied, and answers a request at its end. */
+  /**
+   * Compares the reports in the batch that was just applied, and answers a checksum request at the end
+   * of the batch.
+   */
   applied({ checksumReports, needsChecksum }: AppliedBatch): void {
     const { id, clock, checksumIntervalMs, stateMachine } = this.#options
     const { tasks, applier } = this.#parts
     for (const report of checksumReports) this.#compare(report)
     if (needsChecksum) this.#checkedRevision = applier.revision
     if (!needsChecksum || applier.index <= this.#startIndex || stateMachine.checksum === undefined) return
-    // A new member replays the requests from before it joined. It would report the divergence of the member
-    // that it replaces.
+    // A new member replays the requests from before it joined. If the new member answered them, it would
+    // report the divergence of the member that it replaces.
     if (!isMember(applier.membership.confState, id)) return
     this.#dueAt = clock.now() + checksumIntervalMs
     void tasks.spawn(this.#report(applier.index))
@@ -83,8 +86,8 @@ export class Checksums {
       this.#propose(this.#own)
     } catch (error) {
       log('warn', `could not compute the checksum: ${withoutFix(error)}`, { err: error })
-      // The same cause often makes snapshots fail. Taking one now reports that, whereas the next regular one
-      // may be days away.
+      // The same cause often makes snapshots fail. Taking a snapshot now reveals such a failure, whereas the
+      // next regular snapshot may be days away.
       snapshots.request()
     }
     tasks.wake()

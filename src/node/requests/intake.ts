@@ -1,6 +1,7 @@
 /**
- * The leader's side of proposals. It takes batches from this node and from the followers. The commands of
- * machines go to the evaluator, which appends their effects, and everything else is appended as it is.
+ * The leader's side of proposals. The intake takes batches from this node and from the followers. The
+ * commands of machines go to the evaluator, which appends their effects, and everything else is appended as
+ * it is.
  */
 
 import { CommandRejectedError, RefusedError } from '../../common/errors.ts'
@@ -47,7 +48,9 @@ export class Intake {
     this.#parts = parts
   }
 
-  /** Prepares the leader of `term` for a batch of its own proposals. Returns false if they must wait. */
+  /**
+   * Prepares the leader of `term` for a batch of its own proposals. Returns false if the proposals must wait.
+   */
   prepareLocal(term: Term): boolean {
     const { writes, applier, timekeeper } = this.#parts
     // Proposals that arrive during a write form the next batch. The time limit lets followers commit if the
@@ -58,7 +61,9 @@ export class Intake {
     return timekeeper.isReady
   }
 
-  /** Appends this node's proposals, within a pass. It may respond at once. */
+  /**
+   * Appends this node's proposals, within a pass. `batch.respond` may be called before this method returns.
+   */
   appendLocal(raw: CoreRequests, batch: LocalBatch): void {
     const { evaluator } = this.#parts
     const { entries, term, isHighPriority, respond } = batch
@@ -105,8 +110,8 @@ export class Intake {
   }
 
   /**
-   * Appends an internal operation ahead of all waiting batches. Returns its index, or `null` if it is
-   * refused.
+   * Appends an internal operation ahead of all waiting batches. Returns the index of the entry, or `null` if
+   * the operation is refused.
    */
   appendNow(entry: Uint8Array): LogIndex | null {
     const { core, appender } = this.#parts
@@ -119,7 +124,8 @@ export class Intake {
   }
 
   /**
-   * The follower has decoded the commands with its own codec, but during an upgrade the leader's may differ.
+   * Returns a refusal for each command that the leader cannot decode. The follower has decoded the commands
+   * with its own codec, but during an upgrade the leader's codec may differ.
    */
   #findUndecodable(envelopes: readonly Envelope[]): CommandRefusal[] {
     const { applier } = this.#parts

@@ -1,11 +1,11 @@
 /**
  * Decides which requests are refused at the two ends of a queue: when they arrive, and when they are about to
- * start (docs/internals/overload.md). It needs only the throughput, and not whether the state machine, a disk
- * or a link limits it.
+ * start (docs/internals/overload.md). The decision needs only the throughput, regardless of whether the state
+ * machine, a disk or a link is the bottleneck.
  *
  * A request is never refused while it waits in between. The throughput is an estimate, and a single pause of
- * the network can lower it. Applying it to the whole queue would then refuse most of a burst that has plenty
- * of time to finish.
+ * the network can lower the estimate. Applying the estimate to the whole queue would then refuse most of a
+ * burst that has plenty of time to finish.
  */
 
 import { overloadedError, type RefusedError } from '../../common/errors.ts'
@@ -23,13 +23,13 @@ const maxSamples = 4
 /** A new request must fit with this margin, because the estimate is optimistic. */
 const arrivalMargin = 1.25
 /**
- * The margin for starting a request. One that starts and then times out wastes capacity, and has an unknown
- * outcome.
+ * The margin for starting a request. A request that starts and then times out wastes capacity, and has an
+ * unknown outcome.
  */
 const startMargin = 1.5
 /**
- * Requests exceed the capacity if this many arrive per completed one. Callers that wait for their responses
- * never do.
+ * Requests exceed the capacity if this many arrive per completed request. Callers that wait for their
+ * responses never reach this ratio.
  */
 const excessFactor = 1.1
 
@@ -94,8 +94,8 @@ export class LoadShedder {
   errorAtArrival(context: RequestContext, ahead: number, queued: number): RefusedError | null {
     if (this.#interval === null) return null
     this.#interval.arrivals++
-    // All earlier work is done, and the next may be much cheaper. After a refusal, however, the callers are
-    // about to retry.
+    // All earlier work is done, and the next work may be much cheaper. After a refusal, however, the callers
+    // are about to retry.
     if (ahead === 0 && this.#options.clock.now() - this.#refusedAt > 2 * this.#intervalMs) this.reset()
     return this.#errorIfStanding(context, queued) ?? this.errorIfLate(context, arrivalMargin * ahead)
   }
@@ -103,8 +103,8 @@ export class LoadShedder {
   /**
    * Returns an error if a request should not start, or else `null`.
    *
-   * It always starts if nothing is running. Only completed work corrects the estimate. After a period of very
-   * slow requests, every later one would otherwise be refused, however fast it is.
+   * A request always starts if nothing is running. Only completed work corrects the estimate. After a period
+   * of very slow requests, every later request would otherwise be refused, however fast it is.
    * @param running - the work in progress
    * @param joining - further work that is about to start
    */
@@ -131,9 +131,9 @@ export class LoadShedder {
 
   /**
    * A long queue absorbs a burst, but is of no use under a lasting overload, which only keeps it full (CoDel,
-   * RFC 8289). On a fast node it then holds so many objects that garbage collection takes most of the time,
-   * so a standing queue is kept short. An overload counts as a burst for half of a request's timeout, so that
-   * a caller can choose to wait through a long one.
+   * RFC 8289). On a fast node the queue then holds so many objects that garbage collection takes most of the
+   * time, so a standing queue is kept short. An overload counts as a burst for half of a request's timeout,
+   * so that a caller can choose to wait through a long burst.
    */
   #errorIfStanding({ timeoutMs }: RequestContext, queued: number): RefusedError | null {
     const { maxStandingQueue, maxBacklogMs } = this.#options.limits

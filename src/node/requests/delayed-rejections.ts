@@ -15,7 +15,7 @@ interface Parts {
 /** Several times the CPU time that a refusal costs. */
 const delayPerRefusalMs = 0.025
 
-export class Refusals {
+export class DelayedRejections {
   readonly #options: Options
   readonly #parts: Parts
   /** The rejection that is about to be delivered, and the number of requests that share it. */
@@ -33,9 +33,10 @@ export class Refusals {
    *
    * A caller that retries an immediate rejection in a loop runs in microtasks only. No timer or socket would
    * be served, so the overload would never end and the node would lose its leadership. The delay grows with
-   * the number of requests refused at its start, so that thousands of such callers still leave most of the
-   * time to the others. Later ones are not retries. If they counted, a high rate of them would always cause
-   * the longest delay, and keep their callers in memory.
+   * the number of requests refused at the start of the delay, so that thousands of such callers still leave
+   * most of the time to other work. Requests that are refused later in the delay are not retries. If those
+   * requests counted, a high rate of arrivals would always cause the longest delay, and keep their
+   * callers in memory.
    */
   reject(refusal: RefusedError): Promise<never> {
     const { clock, tickMs, limits } = this.#options
