@@ -18,8 +18,8 @@ export interface StopOptions {
   readonly transfer?: boolean | undefined
   /**
    * The total time in milliseconds for running jobs, locks, leader tasks, the transfer and pending requests.
-   * Jobs get at most two thirds of it, and each phase leaves time for the later ones. 0 skips them all.
-   * `writeTimeoutMs` applies afterwards.
+   * Jobs get at most two thirds of this time, and each phase leaves time for the later phases. 0 skips all
+   * phases. `writeTimeoutMs` applies afterwards.
    * @defaultValue 5,000 for running jobs, and 1,000 for each other phase
    */
   readonly timeoutMs?: number | undefined

@@ -77,8 +77,8 @@ function mayAwaitVote({ config, applier }: MemberParts): boolean {
 }
 
 /**
- * A member also loses its vote without a restart, while it is cut off. It is then not ready until the vote
- * has returned.
+ * A member can also lose its vote without a restart, while it is cut off. This function keeps such a member
+ * from being ready until its vote has returned.
  */
 function watchOwnVote(parts: MemberParts): void {
   const { lifecycle, events } = parts

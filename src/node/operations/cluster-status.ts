@@ -1,4 +1,4 @@
-/** Describes all members from the reports that this node has of them. It keeps no state. */
+/** Describes all members from the reports that this node has received. This module keeps no state. */
 
 import type { Health } from '../../common/health.ts'
 import { majoritySize } from '../../core/quorum/majority.ts'
@@ -10,38 +10,45 @@ import { membersOf } from '../state/membership.ts'
 import { leaderNameOf } from './status.ts'
 
 /**
- * One member in {@link ClusterStatus}. What it has reported is up to two election timeouts old while it is
- * alive.
+ * One member in {@link ClusterStatus}. While the member is alive, the values that it has reported are up to
+ * two election timeouts old.
  */
 export interface MemberStatus extends Member {
-  /** Its `zone` option, or `null` if it has none or that is unknown. */
+  /** The member's `zone` option, or `null` if the option is not set or is unknown. */
   readonly zone: string | null
-  /** Whether it is alive, and has called `leave`. */
+  /** Whether the member is alive, and has called `leave`. */
   readonly isLeaving: boolean
-  /** Whether any member has heard from it within four election timeouts. */
+  /** Whether any member has heard from the described member within four election timeouts. */
   readonly isAlive: boolean
-  /** The time since a member last heard from it, in milliseconds. */
+  /** The time since any member last heard from the described member, in milliseconds. */
   readonly silenceMs: number
-  /** The health that it has reported, or `null` if it is not alive. */
+  /** The health that the member has reported, or `null` if the member is not alive. */
   readonly health: Health | null
-  /** Whether it is alive, and has refused a request with `overloaded` within ten election timeouts. */
+  /**
+   * Whether the member is alive, and has refused a request with `overloaded` within ten election timeouts.
+   */
   readonly isOverloaded: boolean
-  /** The number of committed entries that it has not applied, or `null` if that is unknown. */
+  /** The number of committed entries that the member has not applied, or `null` if unknown. */
   readonly lagEntries: number | null
-  /** The 99th percentile of its recent log writes in milliseconds, or `null` if it is not alive. */
+  /**
+   * The 99th percentile of the durations of the member's recent log writes in milliseconds, or `null` if the
+   * member is not alive.
+   */
   readonly diskLatencyMs: number | null
   /**
-   * The latest version of the application that it supported when it last reported, or `null` if that is
-   * unknown.
+   * The latest version of the application that the member supported at its last report, or `null` if unknown.
    */
   readonly version: number | null
-  /** The highest format level that its version of quorate supported then, or `null` if that is unknown. */
+  /**
+   * The highest format level that the member's version of quorate supported at the last report, or
+   * `null` if unknown.
+   */
   readonly formatLevel: number | null
-  /** Its version of quorate then, such as `'1.0.0'`, or `null` if that is unknown. */
+  /** The member's version of quorate at its last report, such as `'1.0.0'`, or `null` if unknown. */
   readonly packageVersion: string | null
   /**
-   * How far its wall clock is ahead of a majority of the voters, or `null` if it is not alive or no majority
-   * agrees.
+   * How far the member's wall clock is ahead of the clocks of a majority of the voters, in milliseconds, or
+   * `null` if the member is not alive or no majority agrees.
    */
   readonly clockOffsetMs: number | null
 }
@@ -52,18 +59,18 @@ export interface ClusterStatus {
   readonly clusterId: string | null
   /**
    * When the cluster was bootstrapped, recovered or restored, in milliseconds since the epoch, or `null` if
-   * `clusterId` is. An unexpectedly recent time means that empty members have created a new cluster.
+   * `clusterId` is `null`. An unexpectedly recent time means that empty members have created a new cluster.
    */
   readonly createdAt: number | null
   /** The latest term that this member knows. */
   readonly term: Term
-  /** The name of the leader, or `null` if this member is not in contact with one. */
+  /** The name of the leader, or `null` if this member is not in contact with a leader. */
   readonly leader: string | null
   /**
    * The number of voters that can fail now without the loss of the quorum. Negative if the quorum is lost.
    */
   readonly failureTolerance: number
-  /** The number of voters that the autopilot keeps, or `null` if this member runs without it. */
+  /** The number of voters that the autopilot keeps, or `null` if this member runs without the autopilot. */
   readonly voterCount: number | null
   /** Whether the quorum would now survive the loss of any one zone, or `null` if no member has a `zone`. */
   readonly toleratesZoneLoss: boolean | null
@@ -72,9 +79,9 @@ export interface ClusterStatus {
   /** The level of quorate's own formats in effect. Only {@link RaftNode.activateVersion} raises it. */
   readonly formatLevel: number
   /**
-   * While a member supports a later version or format level, the names of those that prevent its activation
-   * because they are down, are rejoining or run an earlier one. A member that only has `holdVersion` is not
-   * listed.
+   * While a member supports a later version or format level, the names of the members that prevent the
+   * activation because they are down, are rejoining or run an earlier version or level. A member that only
+   * has `holdVersion` is not listed.
    */
   readonly blockedBy: readonly string[]
   /** The names that have been revoked. */
@@ -120,8 +127,9 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
     }
   })
 
-  // Reports also arrive from a member that nobody can connect to. If the others have a leader and it has
-  // none, it is cut off. If nobody has a leader, those that are alive lack a quorum however many they are.
+  // Reports also arrive from a member that nobody can connect to. If the other members have a leader and that
+  // member has none, that member is cut off. If nobody has a leader, the live members lack a quorum however
+  // many they are.
   const isLeaderless =
     liveness.activeLeader === null &&
     members.some(({ health }) => health === 'no-quorum') &&

@@ -1,10 +1,11 @@
 /**
- * Lets the empty members find a recovered or restored node (docs/internals/adr/0017-named-members.md).
+ * Lets empty members find a recovered or restored node (docs/internals/adr/0017-named-members.md).
  *
- * Their `members` or `join` option may not list that node, for example because it has replaced an initial
- * member. They would then assume that no cluster exists, and bootstrap an empty cluster beside it. The node
- * therefore contacts the addresses in its own options and those of the old cluster's initial members, and an
- * empty node there joins it.
+ * The `members` or `join` option of the empty members may not list that node, for example because the node
+ * has replaced an initial member. The empty members would then assume that no cluster exists, and bootstrap
+ * an empty cluster beside the real cluster. The recovered node therefore contacts the addresses in its own
+ * options and the addresses of the old cluster's initial members. An empty node at such an address then joins
+ * the recovered node.
  */
 
 import { isSameCluster } from '../cluster/cluster-record.ts'
@@ -17,8 +18,8 @@ import type { MemberParts } from './clearance.ts'
 const invitationsPerElectionTimeout = 5
 
 /**
- * Sends invitations until another member runs at one of the addresses, through which the remaining nodes find
- * the cluster.
+ * Sends invitations until another member runs at one of the addresses. The remaining nodes find the cluster
+ * through that member.
  */
 export function inviteEmptyNodes({ config, lifecycle, tasks, identity }: MemberParts): void {
   const { cluster, invitees } = identity

@@ -28,7 +28,7 @@ import {
   membersOf,
   planChange,
   type ResolvedChange,
-  type Step,
+  type PlanStep,
   withPromotion,
 } from '../state/membership.ts'
 import { stateOf } from './status.ts'
@@ -67,8 +67,9 @@ export class LeaderAdmin {
   // Leadership transfers.
 
   /**
-   * Transfers leadership to `target`, or to the first of several or all voters that is ready, and returns the
-   * new leader.
+   * Transfers leadership to `target`, and returns the new leader. If `target` is a list, the leader chooses
+   * whichever of those voters first confirms that it is ready. If `target` is `null`, every voter
+   * is a candidate.
    * @throws RefusedError if the transfer was not started
    */
   async transfer(target: NodeId | readonly NodeId[] | null, context: RequestContext): Promise<NodeId> {
@@ -99,7 +100,7 @@ export class LeaderAdmin {
       )
 
     // The core abandons the transfer after an election timeout, but a delayed MsgTimeoutNow can still
-    // complete it.
+    // complete the transfer.
     const started = `Leadership transfer to node ${this.#nameOf(transferee)} was started`
     const hasEnded = (): boolean => {
       const status = core.status()
@@ -114,7 +115,7 @@ export class LeaderAdmin {
 
   /**
    * Adds a named node, which may have been evicted, as a learner. A member with the same name is removed
-   * first, unless it is running.
+   * first, unless that member is running.
    * @throws RefusedError if the node was not added
    */
   async join(id: NodeId, name: string, address: string, context: RequestContext): Promise<void> {
@@ -150,15 +151,16 @@ export class LeaderAdmin {
       await this.change({ remove: namesake.id, isReplaced: true }, null, context, id)
     }
 
-    // The node's address has changed during its join. The leader updates it only if the node has never run.
-    // Otherwise a process with a copy of a member's storage could change that member's address.
+    // The node's address has changed during its join. The leader updates the address only if the node has
+    // never run. Otherwise a process with a copy of a member's storage could change that member's address.
     if (namesake?.id === id && namesake.address !== address && !formation.hasRun(id))
       await this.change({ update: id, address }, null, context, id)
     try {
       await this.change({ add: id, as: 'learner', address, name }, null, context, id)
     } catch (error) {
-      // The response to an earlier request may have been lost, and the node may have been promoted since. It
-      // would take the refusal to demote it for a mistake in its configuration, and stop.
+      // The response to an earlier request may have been lost, and the node may have been promoted since. The
+      // change is then refused as a demotion. The node would mistake that refusal for an error in its
+      // configuration, and stop.
       const member = findMember(applier.membership, name)
       const hasJoined = member?.id === id && member.role === 'voter' && member.address === address
       if (!(hasJoined && error instanceof RefusedError && error.reason === 'invalid-conf-change')) throw error
@@ -166,8 +168,8 @@ export class LeaderAdmin {
   }
 
   /**
-   * Carries out all steps of a change, after any that is in progress. Once it resolves, the nodes that it has
-   * removed may be switched off.
+   * Carries out all steps of a change, after any other change that is in progress. Once the promise resolves,
+   * the nodes that the change has removed may be switched off.
    * @throws RefusedError if nothing changed, for example because this node is not the leader
    * @throws IncompleteChangeError if only some steps took effect
    */
@@ -183,8 +185,9 @@ export class LeaderAdmin {
     this.#isChanging = true
     try {
       // The plan is based on the applied membership. A new leader may not have applied the changes of its
-      // predecessor, and a deposed one does not know those of its successor (§8). Either could find that
-      // there is nothing to do, and report a removal as complete although the node is a member.
+      // predecessor, and a deposed leader does not know the changes of its successor (§8). Either leader
+      // could find that there is nothing to do, and report a removal as complete although the node
+      // is a member.
       await reads.barrier('linearizable', context).catch((error: unknown) => {
         // If this node was removed, report `not-leader`. The requester would interpret the reason `removed`
         // as its own removal.
@@ -195,7 +198,7 @@ export class LeaderAdmin {
       const { term, index } = this.#lastAppended
       if (term === applier.term && applier.index < index)
         await this.#awaitOtherChange(() => applier.index >= index, context)
-      await this.#leaveJoint(context)
+      await this.#awaitEndOfJointConfig(context)
 
       const steps = this.#plan(change, expectedConfIndex, requester)
       const { confIndex } = applier.membership
@@ -210,7 +213,7 @@ export class LeaderAdmin {
         members: membersOf(applier.membership),
         index: applier.index,
       }
-      // This includes a change without steps, which may be the retry of one whose outcome was unknown.
+      // A change without steps waits too, because it may be the retry of a change whose outcome was unknown.
       if (['remove', 'replace', 'revoke', 'reassign', 'evict', 'voterCount'].some((kind) => kind in change))
         await this.#awaitVoters(result, context)
       return result
@@ -233,7 +236,7 @@ export class LeaderAdmin {
   }
 
   /** Returns the steps of a change, or refuses it. All earlier changes must be applied. */
-  #plan(change: ResolvedChange, expectedConfIndex: LogIndex | null, requester: NodeId): readonly Step[] {
+  #plan(change: ResolvedChange, expectedConfIndex: LogIndex | null, requester: NodeId): readonly PlanStep[] {
     const { applier } = this.#parts
     this.#assertLeader()
     // The requester's removal may be among the changes that were applied just now.
@@ -252,7 +255,7 @@ export class LeaderAdmin {
   }
 
   /** Refuses a request that the autopilot would undo at once, or would never carry out. */
-  #assertVoterCount(change: ResolvedChange, steps: readonly Step[]): void {
+  #assertVoterCount(change: ResolvedChange, steps: readonly PlanStep[]): void {
     const { confState, voterCount } = this.#parts.applier.membership
     if (this.#options.autopilot === null) {
       if ('voterCount' in change)
@@ -272,10 +275,10 @@ export class LeaderAdmin {
 
   /**
    * Returns a learner that has caught up and should take the vote that `steps` remove, or `null`. If the
-   * autopilot promoted it afterwards, three voters would be two for a moment, and a restart of either would
-   * pause the cluster.
+   * autopilot promoted the learner after the removal, three voters would be two for a moment, and a restart
+   * of either voter would pause the cluster.
    */
-  async #findSubstitute(steps: readonly Step[], context: RequestContext): Promise<NodeId | null> {
+  async #findSubstitute(steps: readonly PlanStep[], context: RequestContext): Promise<NodeId | null> {
     const { clock, autopilot, electionTimeoutMs } = this.#options
     const { tasks, applier } = this.#parts
     const { confState } = applier.membership
@@ -296,14 +299,14 @@ export class LeaderAdmin {
 
   // The steps of a change.
 
-  async #runSteps(steps: readonly Step[], context: RequestContext): Promise<void> {
+  async #runSteps(steps: readonly PlanStep[], context: RequestContext): Promise<void> {
     const { applier } = this.#parts
     const initial = applier.membership.confIndex
     let reached = initial
     try {
       for (const step of steps) {
         reached = await this.#runStep(step, reached, context)
-        await this.#leaveJoint(context)
+        await this.#awaitEndOfJointConfig(context)
       }
     } catch (error) {
       // A refusal promises that nothing has changed.
@@ -312,7 +315,7 @@ export class LeaderAdmin {
   }
 
   /** Commits and applies one configuration change, and returns its index. */
-  async #runStep(step: Step, confIndex: LogIndex, context: RequestContext): Promise<LogIndex> {
+  async #runStep(step: PlanStep, confIndex: LogIndex, context: RequestContext): Promise<LogIndex> {
     const { core, tasks, applier } = this.#parts
     for (const learner of step.promoted) await this.#catchUp(learner, context)
     await this.#awaitQuorum(step, context)
@@ -335,9 +338,9 @@ export class LeaderAdmin {
       (cancellation) => unknownOutcomeError(appended, cancellation),
     )
 
-    // Only this node appends entries in this term. If one of them is applied at or after the index, the log
-    // matches this node's up to there (§5.3), so it includes the change, even if that entry has been
-    // compacted.
+    // Only this node appends entries in this term. If an entry of this term is applied at or after `index`,
+    // the committed log matches this node's log up to that entry (§5.3). The committed log thus includes the
+    // change, even if the entry of the change has been compacted.
     const { index: applied, term: appliedTerm } = applier
     const committedTerm = applied >= index ? this.#options.storage.term(index) : null
     if (appliedTerm === term || committedTerm === term) return index
@@ -349,49 +352,56 @@ export class LeaderAdmin {
    * Waits for a learner in rounds, each of which replicates the entries that existed at its start. The
    * learner has caught up after a round that was shorter than an election timeout (thesis §4.2.1).
    *
-   * A round ends only when the learner confirms that it has also applied the entries. It acknowledges a
-   * snapshot as soon as that is stored, and the restore may then take minutes or fail. If it had replaced a
-   * voter by then, the cluster would have one copy of the state fewer than it appears to have.
+   * A round ends only when the learner confirms that it has also applied the entries. A learner acknowledges
+   * a snapshot as soon as the snapshot is stored, and the restore may then take minutes or fail. If the
+   * learner had replaced a voter by then, the cluster would have one copy of the state fewer than it appears
+   * to have.
    */
   async #catchUp(learner: NodeId, context: RequestContext): Promise<void> {
     const { core, tasks, applier, rpc } = this.#parts
     const { clock, electionTimeoutMs } = this.#options
-    const newRound = () => ({ target: core.status().lastIndex, applied: applier.index, start: clock.now() })
+    const newRound = () => ({
+      lastIndex: core.status().lastIndex,
+      appliedIndex: applier.index,
+      startedAt: clock.now(),
+    })
     let round = newRound()
-    let confirmed: LogIndex = 0
-    let askAt = -Infinity
+    let confirmedIndex: LogIndex = 0
+    let nextRequestAt = -Infinity
     let refusal: RefusedError | null = null
 
-    const ask = async (index: LogIndex): Promise<void> => {
-      askAt = Infinity
+    // Asks the learner to confirm that it has applied `index`. At most one request is in flight.
+    const requestConfirmation = async (index: LogIndex): Promise<void> => {
+      nextRequestAt = Infinity
       try {
         await rpc.request(learner, { type: 'applied', index, isPromotion: true }, 3 * electionTimeoutMs)
-        confirmed = index
-        askAt = -Infinity
+        confirmedIndex = index
+        nextRequestAt = -Infinity
       } catch (error) {
         if (error instanceof RefusedError && error.reason === 'invalid-conf-change') refusal = error
-        askAt = clock.now() + electionTimeoutMs / 4
+        nextRequestAt = clock.now() + electionTimeoutMs / 4
       }
       tasks.wake()
     }
 
-    const hasCaughtUp = (): boolean => {
+    // Runs after each pass. Requests the confirmation once the learner has the entries of the round, and
+    // starts the next round once the learner has confirmed. Returns true if a round has ended in time.
+    const advanceRounds = (): boolean => {
       this.#assertLeader()
       if (refusal !== null) throw refusal
-      const match = core.status().progress.find(({ id }) => id === learner)?.match
-      if (match === undefined)
-        throw this.#refusal('invalid-conf-change', `Node ${this.#nameOf(learner)} is not a member`)
-      if (match < round.target) return false
-      if (confirmed < round.applied) {
-        if (clock.now() >= askAt) void ask(round.applied)
+      if (this.#matchIndexOf(learner) < round.lastIndex) return false
+
+      if (confirmedIndex < round.appliedIndex) {
+        if (clock.now() >= nextRequestAt) void requestConfirmation(round.appliedIndex)
         return false
       }
-      const duration = clock.now() - round.start
+
+      const durationMs = clock.now() - round.startedAt
       round = newRound()
-      return duration < electionTimeoutMs
+      return durationMs < electionTimeoutMs
     }
 
-    await tasks.waitAsRequest(hasCaughtUp, context, (cancellation) =>
+    await tasks.waitAsRequest(advanceRounds, context, (cancellation) =>
       cancellation.reason === 'stopped'
         ? refusalError(`Node ${this.#nameOf(learner)} is catching up`, cancellation)
         : this.#refusal(
@@ -402,9 +412,20 @@ export class LeaderAdmin {
   }
 
   /**
+   * Returns the last index that a member is known to have replicated.
+   * @throws RefusedError if the node is not a member
+   */
+  #matchIndexOf(member: NodeId): LogIndex {
+    const match = this.#parts.core.status().progress.find(({ id }) => id === member)?.match
+    if (match === undefined)
+      throw this.#refusal('invalid-conf-change', `Node ${this.#nameOf(member)} is not a member`)
+    return match
+  }
+
+  /**
    * Refuses a configuration without an active quorum, which could not even commit the change that reverts it.
    */
-  #awaitQuorum(step: Step, context: RequestContext): Promise<void> {
+  #awaitQuorum(step: PlanStep, context: RequestContext): Promise<void> {
     const { applier, liveness } = this.#parts
     const { clock, electionTimeoutMs } = this.#options
     const voters = votersAfter(applier.membership.confState, [step])
@@ -423,7 +444,7 @@ export class LeaderAdmin {
   }
 
   /** Waits until the leader has left a joint configuration, which completes a change (thesis §4.3). */
-  #leaveJoint(context: RequestContext): Promise<void> {
+  #awaitEndOfJointConfig(context: RequestContext): Promise<void> {
     const hasLeft = (): boolean => {
       if (!isJoint(this.#parts.applier.membership.confState)) return true
       this.#assertLeader()
@@ -433,9 +454,9 @@ export class LeaderAdmin {
   }
 
   /**
-   * Waits until a quorum of the new voters has applied a change, which each does only after it has synced the
-   * commit index (docs/internals/adr/0004-configuration-change-takes-effect-when-applied.md). It does not
-   * need this node to remain the leader.
+   * Waits until a quorum of the new voters has applied a change, which a voter does only after it has synced
+   * the commit index (docs/internals/adr/0004-configuration-change-takes-effect-when-applied.md). The wait
+   * continues even if this node is no longer the leader.
    *
    * Suppose that the leader of {1,2} removes itself, and is switched off as soon as the change is committed.
    * Node 2 has the entry but does not know that it is committed, so it waits for the vote of node 1 forever.
@@ -449,7 +470,7 @@ export class LeaderAdmin {
       while (pending.has(voter) && !lifecycle.hasStopped()) {
         const hasApplied = await rpc.request(voter, { type: 'applied', index }, 3 * electionTimeoutMs).then(
           () => true,
-          // If the change removes this node, a voter that has applied it refuses the request.
+          // If the change removes this node, a voter that has applied the change refuses the request.
           (error: unknown) =>
             !isMember(confState, self) && error instanceof RefusedError && error.reason === 'removed',
         )
@@ -510,7 +531,7 @@ export class LeaderAdmin {
   }
 }
 
-function votersAfter({ voters: before }: ConfState, steps: readonly Step[]): ReadonlySet<NodeId> {
+function votersAfter({ voters: before }: ConfState, steps: readonly PlanStep[]): ReadonlySet<NodeId> {
   const voters = new Set(before)
   for (const { type, nodeId } of steps.flatMap(({ change }) => change.changes)) {
     if (type === 'AddNode') voters.add(nodeId)

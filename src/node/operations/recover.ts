@@ -40,7 +40,7 @@ export function inspectLog(storage: AsyncStorage | Storage): LogSummary {
 export interface RecoveryOptions {
   /**
    * The id of the node that owns the storage. Required only for the storage of a `RawNode`, which does not
-   * record it.
+   * record the id.
    */
   readonly id?: NodeId | undefined
   /**
@@ -60,13 +60,14 @@ export interface RecoveryOptions {
 }
 
 /**
- * Makes a stopped node the only voter of a new cluster that continues its log. Use it only if a quorum cannot
- * be restored, and only on the node with the most up-to-date log. Then start the node, and let empty nodes
- * join or add them under new ids.
+ * Makes a stopped node the only voter of a new cluster that continues its log. Use this function only if a
+ * quorum cannot be restored, and only on the node with the most up-to-date log. Then start the node, and let
+ * empty nodes join or add them under new ids.
  *
- * The whole log is marked as committed. The cluster gets a new identity, so it ignores the old members if
- * they return. Terms and revisions skip ahead to values derived from this machine's clock, so fencing tokens
- * keep increasing. For a `RawNode`, only the term does. If the call is interrupted, repeat it.
+ * The whole log is marked as committed. The cluster gets a new identity, so the cluster ignores the old
+ * members if they return. Terms and revisions skip ahead to values derived from this machine's clock, so
+ * fencing tokens keep increasing. For a `RawNode`, only the term skips ahead. If the call is interrupted,
+ * repeat it.
  *
  * @throws OptionsError if an option is invalid, data loss is not accepted, or the storage belongs to another
  * node
@@ -115,8 +116,8 @@ export async function recoverCluster(
   const isRaftNode = metadata !== null && metadata.cluster !== null
   const { term, index } = await skipAhead({ index: lastIndex + maxAddedEntries, term: lastTerm }, clock)
   const entries = changesTo(id, before, { term, index: lastIndex })
-  // Indexes are consecutive, so only a snapshot can skip some. That needs the state machine, and is left to
-  // the next start.
+  // Indexes are consecutive, so only a snapshot can skip indexes. Taking a snapshot needs the state machine,
+  // and is left to the next start.
   if (isRaftNode) {
     const data = encodeEnvelope({ incarnation: 0, proposal: 0, operation: { type: 'skipTo', index } })
     entries.push({ type: 'EntryNormal', term, index: lastIndex + entries.length + 1, data })

@@ -1,4 +1,4 @@
-/** Stops a node, on request or after a failure, and releases what it uses. */
+/** Stops a node, on request or after a failure, and releases the node's resources. */
 
 import { detached } from '../../common/async-context.ts'
 import { deferred, settlesWithin } from '../../common/async.ts'
@@ -79,7 +79,8 @@ export class Shutdown {
   }
 
   /**
-   * Waits for background work and the transport, then calls `onStopped`. That still happens after a timeout.
+   * Waits for background work and the transport, then calls `onStopped`. If the wait times out, `onStopped`
+   * is still called once the work has ended.
    */
   async #release(timeoutMs: number): Promise<void> {
     const { id, clock, onStopped } = this.#options

@@ -6,8 +6,8 @@
  * revisions and terms as fencing tokens. If the new cluster used the same numbers again, a resource would
  * accept writes from the holder of an old token. Skipping a distance from the old position is not enough: an
  * earlier restore may have skipped further, from this backup or from a newer one. The position is therefore
- * derived from the time. A cluster uses up indexes, revisions and terms more slowly than these rates, so it
- * stays below the position of every later restore or recovery.
+ * derived from the time. A cluster uses up indexes, revisions and terms more slowly than these rates, so the
+ * cluster stays below the position of every later restore or recovery.
  */
 
 import type { Clock } from '../../common/clock.ts'
@@ -17,8 +17,8 @@ import type { EntryId } from '../../core/types.ts'
 const indexesPerMs = 1000
 const termsPerMs = 1
 /**
- * The distance to skip from a position that is not in the past, which shows that this clock or an earlier one
- * was wrong.
+ * The distance to skip from a position that is not in the past, which shows that either this clock or the
+ * clock of an earlier restore or recovery was wrong.
  */
 const fallbackMs = 1e6
 /** The year 2200. Later times would leave too few indexes that are safe integers. */

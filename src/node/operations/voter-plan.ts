@@ -1,6 +1,6 @@
 /**
- * Chooses the voters of a cluster (docs/internals/adr/0017-named-members.md). This is the only place that
- * does so. It is a pure function of what the leader has observed; `autopilot.ts` makes the observations and
+ * Chooses the voters of a cluster (docs/internals/adr/0017-named-members.md). No other module chooses voters.
+ * The plan is a pure function of what the leader has observed; `autopilot.ts` makes the observations and
  * carries out the plan.
  */
 
@@ -18,14 +18,14 @@ export interface MemberFacts {
   readonly state: 'serving' | 'suspect' | 'dead'
   readonly departure: Departure | null
   readonly isVoter: boolean
-  /** Whether it may be promoted. */
+  /** Whether the member may be promoted. */
   readonly mayVote: boolean
   /**
-   * Whether it has been serving for several election timeouts. A member in a crash loop must not take the
-   * vote of one that works.
+   * Whether the member has been serving for several election timeouts. A member in a crash loop must not take
+   * the vote of a member that works.
    */
   readonly isStable: boolean
-  /** Whether it has caught up, and remains `starting` until the plan clears it. */
+  /** Whether the member has caught up, and remains `starting` until the plan clears it. */
   readonly isAwaitingVote: boolean
 }
 
@@ -40,11 +40,11 @@ export interface ClusterFacts {
 }
 
 export interface VoterPlan {
-  /** The voters after the next change, or `null` if they stay. */
+  /** The voters after the next change, or `null` if the voters do not change. */
   readonly next: readonly NodeId[] | null
   /** If the leader's own vote is the next to move: the voters that may take over its leadership. */
   readonly successors: readonly NodeId[]
-  /** The members that may be `ready`, and those that may complete their `leave()`. */
+  /** The members that may be `ready`, and the members that may complete their `leave()`. */
   readonly cleared: Readonly<Record<'start' | 'leave', readonly NodeId[]>>
 }
 
@@ -64,7 +64,7 @@ export function planVoters(facts: ClusterFacts): VoterPlan {
   const keepsLeader = target.some(({ id }) => id === leader)
   const next = keepsLeader ? idsOf(target) : stepWithoutLeader(facts, target)
   const isChange = next.length !== voters.length || voters.some(({ id }) => !next.includes(id))
-  // A vote has returned only once the leader that stood in has given up its own.
+  // A vote has returned only once the leader that stood in has given up its own vote.
   const awaited = new Set([...awaitedMembers(facts), ...(voters.length > target.length ? idsOf(voters) : [])])
   return {
     next: isChange ? next : null,
@@ -78,7 +78,7 @@ export function planVoters(facts: ClusterFacts): VoterPlan {
 
 /**
  * Returns the learners that may take the vote of a member that is being removed, best first. An excess voter
- * has none.
+ * has no substitutes.
  */
 export function substitutesFor(removed: NodeId, facts: ClusterFacts): readonly NodeId[] {
   const members = facts.members.map((one): MemberFacts =>
@@ -91,8 +91,8 @@ export function substitutesFor(removed: NodeId, facts: ClusterFacts): readonly N
 
 /**
  * Returns the next voters on the way to a target without the leader. A leader that demotes itself leaves the
- * cluster without one for an election timeout (thesis §4.2.2). It therefore keeps its vote and transfers
- * leadership, and its successor demotes it.
+ * cluster leaderless for an election timeout (thesis §4.2.2). The leader therefore keeps its vote and
+ * transfers leadership, and the successor demotes the former leader.
  */
 function stepWithoutLeader(
   { leader, members, voterCount }: ClusterFacts,
@@ -106,8 +106,8 @@ function stepWithoutLeader(
 }
 
 /**
- * Returns the voters that the cluster should have. Unless they are the present ones, they can commit a
- * change.
+ * Returns the voters that the cluster should have. The result is either the present voters, or a set of
+ * voters that can commit a change.
  */
 function chooseVoters(facts: ClusterFacts): readonly MemberFacts[] {
   const { leader, members } = facts
@@ -120,7 +120,7 @@ function chooseVoters(facts: ClusterFacts): readonly MemberFacts[] {
   const withoutAbsent = select(facts, (member) => !works(member))
   if (hasQuorum(withoutAbsent)) return withoutAbsent
   // Suppose that one of three voters is down and another leaves. The two that remain would have no quorum, so
-  // the one that is down must give up its vote as well.
+  // the voter that is down must give up its vote as well.
   const working = withoutAbsent.filter(works)
   if (working.length > 0)
     return [...working, ...withoutAbsent.filter((one) => !works(one)).slice(0, working.length - 1)]
@@ -143,7 +143,7 @@ function select(
   const absent = staying.filter((voter) => !works(voter) && !isReplaceable(voter))
   const learners = members.filter((member) => !member.isVoter && member.mayVote && works(member))
 
-  // A second or fourth voter adds no fault tolerance, and a second one makes the cluster depend on both. An
+  // A second or fourth voter adds no fault tolerance, and a second voter makes the cluster depend on both. An
   // even `voterCount` is reached only with members that work, or the learner could not replace a voter that
   // stays down.
   const usable = working.length + absent.length + learners.length
@@ -176,7 +176,7 @@ function select(
  *
  * A rolling replacement stops the next machine as soon as the previous replacement is ready. If the vote of
  * the first machine had not moved by then, two of three voters would be gone. If that vote is due to a member
- * that is ready already, the new members wait in its place.
+ * that is ready already, the new members wait in that member's place.
  */
 function awaitedMembers(facts: ClusterFacts): readonly NodeId[] {
   const members = facts.members.map((member): MemberFacts => {
