@@ -32,7 +32,7 @@ export const firstClusterVersion: ClusterVersion = { version: 1, formatLevel: 1 
  */
 export const supportedFormatLevel = 1
 
-/** Returns whether either number of `a` is higher than that of `b`. */
+/** Returns whether either number of `a` is higher than the same number of `b`. */
 export function exceeds(a: ClusterVersion, b: ClusterVersion): boolean {
   return a.version > b.version || a.formatLevel > b.formatLevel
 }
@@ -55,8 +55,8 @@ export function lowestOf(...all: readonly ClusterVersion[]): ClusterVersion {
 
 /**
  * Returns what an operator's activation aims at: the highest numbers that any member supports. While a
- * version of the application is pending, the format level is the one that all members share, so that it
- * cannot delay that version.
+ * version of the application is pending, the format level is the highest level that all members support, so
+ * that the level cannot delay that version.
  */
 export function nextActivation(current: ClusterVersion, members: readonly ClusterVersion[]): ClusterVersion {
   const newest = highestOf(current, ...members)
@@ -82,7 +82,7 @@ export function allowedBy({
   }
 }
 
-/** Names the numbers of `next` that exceed those of `current`, as in "version 2 and format level 3". */
+/** Names the numbers of `next` that are higher than in `current`, as in "version 2 and format level 3". */
 export function describeUpgrade(next: ClusterVersion, current: ClusterVersion): string {
   return [
     ...(next.version > current.version ? [`version ${next.version}`] : []),
@@ -101,7 +101,8 @@ export function assertFormatLevel(subject: string, formatLevel: number): void {
 /**
  * Checks that this member can take part in a cluster.
  * @throws VersionError if the cluster has a later version of the application than `supportedVersion`
- * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if it has a later format level than this release
+ * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if the cluster has a later format level than this
+ * release reads
  */
 export function assertSupported(
   { version = 1, formatLevel = 1 }: { readonly [Name in keyof ClusterVersion]?: number | undefined },

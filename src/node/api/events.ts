@@ -78,7 +78,7 @@ export interface NodeEvents {
   }
   /** The result of `health()` changed. */
   healthChanged: { readonly from: Health; readonly to: Health }
-  /** The node learned that it was removed from the cluster. It refuses all further requests. */
+  /** The node learned that it was removed from the cluster. The node refuses all further requests. */
   removed: { readonly term: Term }
   /**
    * `peer` belongs to another cluster or was configured with other initial members or another initial state,
@@ -86,7 +86,8 @@ export interface NodeEvents {
    */
   clusterMismatch: { readonly peer: string; readonly message: string }
   /**
-   * The checksum of `peer`'s state at `index` differs from this node's, so at least one of the two is wrong.
+   * The checksum of `peer`'s state at `index` differs from this node's, so at least one of the two states
+   * is wrong.
    */
   stateMismatch: {
     readonly peer: string
@@ -96,7 +97,7 @@ export interface NodeEvents {
   }
   /**
    * This machine's wall clock no longer agrees with a majority of the voters, or agrees again. `offsetMs` is
-   * how far it is ahead of them, or `null` if no majority agrees.
+   * how far this clock is ahead of that majority, or `null` if no majority agrees.
    */
   clockChanged: { readonly agrees: boolean; readonly offsetMs: number | null }
   /** The node stopped because of an unrecoverable error. */
@@ -216,7 +217,8 @@ export class EventQueue {
 
   /**
    * Returns a stream of all future events that ends when the queue is closed or `signal` is aborted.
-   * @param capacity - the number of events buffered for a slow reader; the oldest are dropped beyond it
+   * @param capacity - the number of events buffered for a slow reader; beyond this number, the oldest events
+   * are dropped
    */
   stream(capacity: number, signal: AbortSignal | null): EventStream {
     const buffer: NodeEvent[] = []

@@ -7,11 +7,11 @@ import type { LogIndex, NodeId, Term } from '../../core/types.ts'
 export interface Latency {
   /** The number of operations since the node started. */
   readonly count: number
-  /** Their total duration in milliseconds. */
+  /** The total duration of these operations in milliseconds. */
   readonly sumMs: number
   /** The median of the last 1,024 operations in milliseconds, or 0 if there was none. */
   readonly p50Ms: number
-  /** The 99th percentile of the same operations. */
+  /** The 99th percentile of the last 1,024 operations in milliseconds, or 0 if there was none. */
   readonly p99Ms: number
 }
 
@@ -29,8 +29,8 @@ export interface FollowerMetrics {
 }
 
 /**
- * A job of a `scheduler`, by this node's replicated state. The counts are those of the cluster, since the job
- * was created.
+ * A job of a `scheduler`, according to this node's replicated state. The counts cover the whole cluster,
+ * since the job was created.
  */
 export interface JobMetrics {
   /** The name of the scheduler in the `machines` option. */
@@ -39,27 +39,27 @@ export interface JobMetrics {
   /** Counter: the slots that have completed. */
   readonly completed: number
   /**
-   * The slots that have failed after their last attempt. It decreases if an attempt reports its success
-   * afterwards.
+   * The slots that have failed after their last attempt. The count decreases if an attempt reports its
+   * success afterwards.
    */
   readonly failed: number
   /**
    * `failed` if the last slot that ended has failed, and `overdue` if a run should have started more than 30
-   * seconds ago. A paused job has no problem. Neither affects the health of the node.
+   * seconds ago. A paused job has no problem. Neither problem affects the health of the node.
    */
   readonly problem: 'failed' | 'overdue' | null
-  /** The error of the last slot that ended, if it has failed. */
+  /** The error of the last slot that ended, if that slot has failed. */
   readonly error: string | null
 }
 
-/** A machine, by this node's replicated state. */
+/** A machine, according to this node's replicated state. */
 export interface MachineMetrics {
   readonly name: string
-  /** The estimated memory of its rows and timers, which counts toward `maxDataBytes`. */
+  /** The estimated memory of the machine's rows and timers, which counts toward `maxDataBytes`. */
   readonly dataBytes: number
   /**
    * The first of these problems that applies on this member, or `null`. `quorate-raft status` has the
-   * details. A machine is `paused` while the member's release cannot run on its data.
+   * details. A machine is `paused` while the member's release cannot run on the machine's data.
    * @experimental
    */
   readonly problem: 'migration-failed' | 'paused' | 'migrating' | 'timer-failed' | null
@@ -70,7 +70,7 @@ export interface Metrics {
   /** Whether {@link RaftNode.health} is `ready`. */
   readonly isReady: boolean
   readonly isLeader: boolean
-  /** Whether the node is the leader or has recently heard from one. */
+  /** Whether the node is the leader or has recently heard from a leader. */
   readonly hasLeader: boolean
   readonly term: Term
   readonly commitIndex: LogIndex
@@ -88,19 +88,22 @@ export interface Metrics {
   readonly stateMismatches: number
   /**
    * Counter: with `machines`, the effects of commands that this node has found in the log and not applied.
-   * Their commands were evaluated again. A few follow the eviction of a client session, and more indicate a
-   * bug in quorate.
+   * Their commands were evaluated again. A few effects are skipped after the eviction of a client session. A
+   * larger number indicates a bug in quorate.
    * @experimental
    */
   readonly skippedEffects: number
   /**
-   * The snapshots and backups that have failed since the last success. While it is above 0, the log may grow
-   * without bound.
+   * The snapshots and backups that have failed since the last success. While this number is above 0, the log
+   * may grow without bound.
    */
   readonly snapshotFailures: number
-  /** The time from the start of a log write until it is durable, including its wait for an earlier fsync. */
+  /**
+   * The time from the start of a log write until the write is durable, including the wait for an
+   * earlier fsync.
+   */
   readonly fsync: Latency
-  /** On the leader, the time from appending a batch of proposals until it is committed. */
+  /** On the leader, the time from appending a batch of proposals until the batch is committed. */
   readonly commit: Latency
   /** The time to apply a batch of entries, including the commit of an on-disk state machine. */
   readonly apply: Latency
@@ -118,9 +121,15 @@ export interface Metrics {
   readonly followers: readonly FollowerMetrics[]
   /** The scheduled jobs. Empty unless the node has a `scheduler`. */
   readonly jobs: readonly JobMetrics[]
-  /** The machines, including those whose data only another release declares. Empty with a `stateMachine`. */
+  /**
+   * The machines, including any machine whose data only another release declares. Empty with
+   * a `stateMachine`.
+   */
   readonly machines: readonly MachineMetrics[]
-  /** This node's quota for the sum of the machines' `dataBytes`: the option of this name, or its default. */
+  /**
+   * This node's quota for the sum of the machines' `dataBytes`: the `maxDataBytes` option, or the
+   * option's default.
+   */
   readonly maxDataBytes: number
 }
 
