@@ -1,9 +1,9 @@
 /**
- * The wall time on which a majority of the voters' clocks agree. It also reports a large step of that time,
- * and when this node's clock is wrong.
+ * The wall time on which a majority of the voters' clocks agree. This file also reports a large step of the
+ * agreed time, and a wrong clock on this node.
  *
- * Each member's report carries its wall time. It is stored as an offset from this node's monotonic clock, so
- * it remains valid if this node's wall clock jumps before the next exchange.
+ * Each member's report carries its wall time. That time is stored as an offset from this node's monotonic
+ * clock, so the sample remains valid if this node's wall clock jumps before the next exchange.
  */
 
 import { majoritySize } from '../../core/quorum/majority.ts'
@@ -22,8 +22,8 @@ interface Parts {
 }
 
 /**
- * The range of a wall clock's offset from this node's monotonic clock. It is as wide as the round trip that
- * measured it.
+ * The range of a wall clock's offset from this node's monotonic clock. The range is as wide as the round trip
+ * that measured the offset.
  */
 interface Sample {
   readonly low: number
@@ -33,10 +33,10 @@ interface Sample {
 
 /**
  * The most by which a clock may differ from the agreed time, and thus the most by which wrong clocks can
- * change it.
+ * change the agreed time.
  */
 export const maxClockErrorMs = 1000
-/** A larger change of the agreed time is logged. A minority of wrong clocks cannot cause one. */
+/** A larger change of the agreed time is logged. A minority of wrong clocks cannot cause such a step. */
 const largeStepMs = 5000
 /** A sample outlasts a few lost exchanges. The clock of a member that stays silent no longer counts. */
 const sampleLifetimeTimeouts = 4
@@ -85,11 +85,12 @@ export class AgreedClock {
     })
   }
 
-  /** Whether there has been an agreement, or the voters were asked for one long enough ago. */
+  /** Whether there has been an agreement, or the voters were asked for their clocks long enough ago. */
   get isReady(): boolean {
     if (this.now() !== null) return true
     const { clock, electionTimeoutMs } = this.#options
-    // A request that was sent to a voter before it started must time out before another can be sent.
+    // A request that was sent to a voter before the voter started must time out before another request can
+    // be sent.
     const timeouts = this.#condition === 'disputed' ? 1 : 3
     return this.#firstAskedAt !== null && clock.now() - this.#firstAskedAt >= timeouts * electionTimeoutMs
   }
@@ -131,9 +132,9 @@ export class AgreedClock {
    * Discards all samples, as at a start, if the agreed time is too far before `timestamp`.
    *
    * The samples are relative to the monotonic clock, which stops while a machine is suspended. Suppose that a
-   * member resumes after an hour, and is elected before its next exchange. It would take its own wall clock
-   * for wrong, and set the time back by an hour, so that jobs would repeat their slots. Only new samples can
-   * show that the time has gone back.
+   * member resumes after an hour, and is elected before its next exchange. The member would consider its own
+   * wall clock wrong, and set the time back by an hour, so that jobs would repeat their slots. Only new
+   * samples can show that the time has gone back.
    */
   resetIfBefore(timestamp: number): void {
     const now = this.now()
@@ -167,8 +168,8 @@ export class AgreedClock {
     const quorum = majoritySize(voters.length)
 
     // A cluster often starts with one voter, and a restarted node passes through that configuration while it
-    // replays its log. If that voter's clock is wrong, its agreement with itself must not count for the
-    // larger cluster.
+    // replays its log. If that voter's clock is wrong, the voter's agreement with itself must not count for
+    // the larger cluster.
     const isReplaying = quorum === 1 && applier.index < this.#lastIndexAtStart
     if (isReplaying) this.#compared = null
     const agreed = isReplaying ? null : findAgreement(samples, quorum, own)
@@ -238,8 +239,8 @@ function findAgreement(
 ): number | null {
   if (samples.length < quorum) return null
   // A quorum of the clocks is at or after `from`, and a quorum is at or before `to`, so the true time is
-  // between the two. This node's clock is preferred within that range, because it is read without a network
-  // delay.
+  // between the two. This node's clock is preferred within that range, because this clock is read without a
+  // network delay.
   const from = samples.map(({ low }) => low).sort((a, b) => b - a)[quorum - 1] as number
   const to = samples.map(({ high }) => high).sort((a, b) => a - b)[quorum - 1] as number
   const offset = Math.min(Math.max(own, from), to)

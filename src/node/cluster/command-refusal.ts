@@ -1,4 +1,6 @@
-/** The errors of the commands that a leader has not appended, as its response carries them. */
+/**
+ * The errors of the commands that a leader has not appended, in the form that the leader's response carries.
+ */
 
 import { HandlerError, type RefusalReason, RefusedError, withoutFix } from '../../common/errors.ts'
 import { argumentError, UsageError } from '../../core/errors.ts'
@@ -7,8 +9,8 @@ import { isUint } from '../../core/validate.ts'
 type Issues = UsageError['issues']
 
 /**
- * The operations of a submission that were refused with the same error. Its `code` gives the class, because a
- * later release may have more reasons.
+ * The operations of a submission that were refused with the same error. The error's `code` identifies the
+ * error class, because a later release may have more reasons.
  */
 export type CommandRefusal = readonly [
   reason: string,
@@ -22,8 +24,9 @@ export type CommandRefusal = readonly [
 const maxRefusalLength = 300
 
 /**
- * Returns the approximate number of characters that it has added to the response.
- * @throws `error`, unless it concerns only one command
+ * Adds the refusal of the command at `position`, and returns the approximate number of characters that the
+ * refusal adds to the response.
+ * @throws `error`, unless the error concerns only one command
  */
 export function addRefusal(refusals: CommandRefusal[], position: number, error: unknown): number {
   if (error instanceof UsageError && error.issues !== undefined) {

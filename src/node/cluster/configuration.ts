@@ -25,7 +25,7 @@ export function adoptMembership(options: Config<'id'>, parts: Parts): void {
   const { index, membership } = applier
   const { confState, confIndex, evicted, removed } = membership
   const before = peers.update(membership)
-  // The membership with which a node starts is not a change, and most snapshots contain none.
+  // The membership with which a node starts is not a change, and most snapshots contain no change.
   const isChange = confIndex !== before.confIndex || isJoint(confState) !== isJoint(before.confState)
   if (isChange && lifecycle.hasCore) {
     monitor.membershipChanged(before, membership, index)

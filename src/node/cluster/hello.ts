@@ -18,7 +18,7 @@ export interface Hello {
    * The latest version of the application with which the sender would bootstrap a cluster. The default is 1.
    */
   readonly version?: number | undefined
-  /** The same for the format level. */
+  /** The highest format level with which the sender would bootstrap a cluster. The default is 1. */
   readonly formatLevel?: number | undefined
   /** The number of voters with which the sender would bootstrap a cluster. */
   readonly voterCount: number

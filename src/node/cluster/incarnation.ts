@@ -13,9 +13,9 @@ export interface Incarnation {
   readonly progress: number
   /** Counts the starts of the storage. */
   readonly generation: number
-  /** The wall time of the start. It only breaks ties, so it need not be accurate. */
+  /** The wall time of the start. The time only breaks ties, and need not be accurate. */
   readonly startedAt: number
-  /** Random for each start. It accompanies every message and request. */
+  /** A random number for each start, which accompanies every message and request. */
   readonly token: number
 }
 
@@ -23,17 +23,17 @@ export interface Incarnation {
 export type IncarnationList = readonly (readonly [id: NodeId, incarnation: Incarnation])[]
 
 /**
- * The latest incarnations of one storage, newest first, each with the last progress that this storage has of
- * it.
+ * The latest incarnations of one storage, newest first, each with the last progress that this storage has
+ * recorded for that incarnation.
  */
 export type Lineage = readonly Incarnation[]
 
 /** The part of a hello that identifies processes. */
 export interface IncarnationReport {
-  /** That of the sender. */
+  /** The lineage of the sender's storage. */
   readonly lineage: Lineage
   readonly accepted: IncarnationList
-  /** Whether the sender is in contact with a leader, or is one. */
+  /** Whether the sender is in contact with a leader, or is itself the leader. */
   readonly hasLeader: boolean
   /**
    * The token of a process that claims to be a restart of the recipient, and that the sender has not
@@ -45,9 +45,10 @@ export interface IncarnationReport {
 /**
  * Returns whether a storage has everything that was seen of an incarnation.
  *
- * An incarnation and its progress are durable before any peer sees them, so this holds for the whole past of
- * a storage, and a delayed message cannot make it look like a copy. Once it is false, no write or restart of
- * the storage makes it true, for as long as the lineage reaches back to that generation.
+ * An incarnation and its progress are durable before any peer sees them, so the result is true for the whole
+ * past of a storage, and a delayed message cannot make the storage look like a copy. Once the result is
+ * false, no write or restart of the storage makes the result true, for as long as the lineage reaches back to
+ * that generation.
  */
 export function includes(lineage: Lineage, seen: Incarnation): boolean {
   const own = lineage.findLast(({ generation }) => generation >= seen.generation)

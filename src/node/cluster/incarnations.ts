@@ -6,8 +6,9 @@
  * copy could help to elect a leader that lacks committed entries.
  *
  * Each member therefore accepts one process of every other member, and ignores any other process with that
- * id. It accepts a successor only if that has all the data that was seen of the member, and answers a hello
- * that was sent to the member. While the original runs, it gets those hellos itself.
+ * id. A successor is accepted only if it has all the data that was seen of the member, and answers a hello
+ * that was sent to the member. While the original process runs, those hellos reach the original and not
+ * the copy.
  */
 
 import { ShutOutError } from '../../common/errors.ts'
@@ -50,15 +51,18 @@ interface Parts {
 /** The accepted process of a member. */
 interface Accepted {
   incarnation: Incarnation
-  /** Its predecessors, if this node has accepted it by its own hello. */
+  /**
+   * The predecessors of the process, if this node has accepted the process through a hello that the process
+   * itself sent.
+   */
   readonly ancestors: Lineage
-  /** The token of the latest process that has claimed to succeed it. */
+  /** The token of the latest process that has claimed to succeed the accepted process. */
   challenger: number | null
   /** The token of the latest process that was ignored because it lacks data. */
   rolledBack?: number
 }
 
-/** These keep the metadata and hellos within their size limits. */
+/** These limits keep the metadata and hellos within their size limits. */
 const maxListed = 200
 const maxAncestors = 8
 
@@ -138,7 +142,7 @@ export class Incarnations {
     }
   }
 
-  /** Shuts the node out again if it was shut out before its restart. */
+  /** Shuts the node out again if the node was shut out before its restart. */
   resumeShutOut(): void {
     const { shutOutFor } = this.#parts.identity
     if (shutOutFor !== null) this.#enterShutOut(shutOutFor)
@@ -160,7 +164,8 @@ export class Incarnations {
   }
 
   /**
-   * Returns false if a message or request with this token comes from another process than the accepted one.
+   * Returns false if a message or request with this token comes from a process other than the peer's
+   * accepted process.
    */
   accepts(peer: NodeId, token: unknown): boolean {
     return token === undefined || token === (this.#accepted.get(peer)?.incarnation.token ?? token)
@@ -168,7 +173,7 @@ export class Incarnations {
 
   /**
    * Decides about the sender of a hello.
-   * @param isResponse - whether the hello answers one that this node has sent to the member
+   * @param isResponse - whether the hello answers a hello that this node has sent to the member
    * @returns `challenger` for the first hello of a possible successor. The caller must then greet the member
    */
   admit(peer: NodeId, lineage: Lineage, isResponse: boolean): 'accepted' | 'challenger' | 'ignored' {
@@ -197,7 +202,8 @@ export class Incarnations {
   }
 
   /**
-   * Records the sender of a hello and the processes that it accepts, without replacing an accepted process.
+   * Records the sender of a hello and the processes that the sender accepts, without replacing an
+   * accepted process.
    */
   recordReport(peer: NodeId, { lineage, accepted }: IncarnationReport): void {
     if (lineage[0] !== undefined) this.#record(peer, lineage[0])
@@ -213,8 +219,8 @@ export class Incarnations {
     this.#isAccepted ||= seen?.token === this.#token
 
     // Members can accept different copies during a partition. The view of the leader then decides, because a
-    // quorum works with it. Without a leader, the order of the incarnations lets all members choose the same
-    // copy.
+    // quorum works with the leader. Without a leader, the order of the incarnations lets all members choose
+    // the same copy.
     const { leader } = this
     const prevails = (theirs: Incarnation, ours: Incarnation): boolean =>
       leader === null ? hasLeader || outranks(theirs, ours) : leader === peer
@@ -234,15 +240,16 @@ export class Incarnations {
       )
     }
 
-    // The copy of an idle member looks like a restart of it, and would be accepted whenever this process is
-    // unreachable for a moment. After this step, the copy lacks something that the peers have seen.
+    // The copy of an idle member looks like a restart of that member, and would be accepted whenever
+    // this process is unreachable for a moment. After this step, the copy lacks something that the peers
+    // have seen.
     const token = rival?.token ?? challenger
     if (token === null || token === this.#token || token === this.#lastRival || !this.#isAccepted) return
     this.#lastRival = token
     await this.#save(true)
   }
 
-  /** Durably takes this node out of the cluster. A failure to store that is fatal. */
+  /** Durably takes this node out of the cluster. A failure to store the evidence is fatal. */
   async shutOut(evidence: string): Promise<void> {
     const { lifecycle, tasks, identity } = this.#parts
     if (lifecycle.shutOut !== null || lifecycle.hasStopped()) return
@@ -264,7 +271,7 @@ export class Incarnations {
     }
     for (const id of this.#accepted.keys()) if (removed.has(id)) this.#accepted.delete(id)
     // An old copy also writes before anyone has accepted it, and must not outrank the original because of
-    // that.
+    // those writes.
     const hasProgressed = this.#isAccepted && writes.dataWrites > this.#countedWrites
     if (hasProgressed || this.#hasUnsaved) void tasks.spawn(this.#save(hasProgressed))
   }
@@ -276,8 +283,8 @@ export class Incarnations {
     const known = this.#accepted.get(id)
     if (known === undefined) {
       // A node that has just been added knows no members until its first snapshot, which can take minutes. If
-      // it recorded nobody meanwhile, it would follow a copy of its leader, and then report that copy to the
-      // original.
+      // the node recorded no process meanwhile, it would follow a copy of its leader, and then report that
+      // copy to the original.
       const { confState } = this.#parts.applier.membership
       if (id !== this.#options.id && (confState.voters.length === 0 || isMember(confState, id)))
         this.#accept(id, incarnation)

@@ -1,11 +1,12 @@
 /**
  * Decides whether a peer is alive. There are three kinds of evidence:
  *
- * - A peer is *active* while its Raft messages reach this node. Followers exchange none, so this describes
- *   only a leader and its followers.
- * - A member is *alive* while its reports reach this node, directly or through others. That needs no leader.
- * - A member is *serving* while it is active and reports that it is ready. The leader observes for how long
- *   that has been true or false, and only then calls a member stable, silent or dead.
+ * - A peer is *active* while its Raft messages reach this node. Followers exchange no Raft messages with each
+ *   other, so the term describes only a leader and its followers.
+ * - A member is *alive* while its reports reach this node, directly or through others. Reports need
+ *   no leader.
+ * - A member is *serving* while it is active and reports that it is ready. The leader observes for how long a
+ *   member has or has not been serving, and only then calls a member stable, silent or dead.
  */
 
 import { memberIds } from '../../core/conf-state.ts'
@@ -33,7 +34,7 @@ interface Parts {
 const activeTimeouts = 2
 /** A report may be relayed once, and one exchange may be lost. */
 const aliveTimeouts = 4
-/** After this long without a leader, a quorum is presumed lost. It allows for two split votes. */
+/** After this long without a leader, a quorum is presumed lost. The limit allows for two split votes. */
 export const noQuorumTimeouts = 5
 /** A learner must have served for this long before it takes the vote of a working member. */
 const stableTimeouts = 10
@@ -44,11 +45,14 @@ export class Liveness {
   readonly #activeMs: number
   /** The time of each peer's last message. */
   readonly #seenAt = new Map<NodeId, number>()
-  /** The time since which the node has had no active leader, or `null` while it has one or takes no part. */
+  /**
+   * The time since which the node has had no active leader, or `null` while the node has a leader or takes no
+   * part in Raft.
+   */
   #leaderlessSince: number | null = null
   /**
-   * Whether each member can serve, and the time since which this leader has observed that without
-   * interruption.
+   * Whether each member can serve, and the time since which this leader has observed that state
+   * without interruption.
    */
   #observed = new Map<NodeId, { readonly canServe: boolean; readonly since: number }>()
   #lastObservation: { readonly term: Term; readonly at: number } = { term: 0, at: -Infinity }
@@ -113,7 +117,7 @@ export class Liveness {
   countsTowardQuorum(member: NodeId): boolean {
     if (member === this.#options.id) return true
     const { progress } = this.#parts.core.status()
-    // Only ticks clear `recentActive`, so it may be outdated after a pause of this process.
+    // Only ticks clear `recentActive`, so the flag may be outdated after a pause of this process.
     return progress.some(({ id, recentActive }) => id === member && recentActive) && this.isActive(member)
   }
 
@@ -157,7 +161,7 @@ export class Liveness {
 
   // The leader's observations.
 
-  /** Records which members are serving. The leader calls it at least once per election timeout. */
+  /** Records which members are serving. The leader calls this method at least once per election timeout. */
   observe(): void {
     const { core, applier } = this.#parts
     const now = this.#options.clock.now()
@@ -194,8 +198,8 @@ export class Liveness {
   }
 
   /**
-   * The silence may have begun under another leader, but this one must have had the time to hear from the
-   * member.
+   * The silence may have begun under another leader, but this leader must have had the time to hear from
+   * the member.
    */
   isSilent(id: NodeId, ms: number): boolean {
     const isConfirmed = this.#hasBeen(id, 'failing', this.#activeMs)

@@ -31,22 +31,25 @@ export interface MemberReport {
   readonly zone: string | null
   readonly departure: Departure | null
   /**
-   * Whether the member has caught up, and is `starting` only until the leader has decided whether it votes.
+   * Whether the member has caught up, and is `starting` only until the leader has decided whether the
+   * member votes.
    */
   readonly isAwaitingVote: boolean
   /** The latest version of the application that the member supports. */
   readonly version: number
-  /** The same, limited by the member's `holdVersion`. */
+  /** The member's `version`, limited by the member's `holdVersion`. */
   readonly allowedVersion: number
   /** The highest format level that the member's version of quorate supports. */
   readonly formatLevel: number
-  /** The member's version of quorate. It is only displayed. */
+  /** The member's version of quorate, which is only displayed. */
   readonly packageVersion: string
-  /** The voters in its applied configuration, from which a lagging member learns of a new leader. */
+  /** The voters in the member's applied configuration, from which a lagging member learns of a new leader. */
   readonly voters: readonly Member[]
   /** The member's own wall clock. */
   readonly wallTime: number
-  /** How far that clock is ahead of the agreed time, or `null` if the member sees no agreement. */
+  /**
+   * How far the member's wall clock is ahead of the agreed time, or `null` if the member sees no agreement.
+   */
   readonly clockOffsetMs: number | null
   /** The member's estimate of the cluster's elapsed time, as of `applied`. */
   readonly elapsed: number
@@ -79,8 +82,8 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
 }
 
 /**
- * The latest report of another member and its age, or else `null` and the time for which one has been
- * awaited.
+ * The latest report of another member and the report's age, or else `null` and the time for which a report
+ * has been awaited.
  */
 export type RelayedReport = readonly [id: NodeId, ageMs: number, report: MemberReport | null]
 
@@ -97,8 +100,8 @@ export function isMemberReport(value: unknown): boolean {
 
 /**
  * Gives the values of a later release their cautious meaning, so that the member is neither promoted nor
- * evicted because of them. An unknown health is kept for the operator. Like any other except `ready`, it
- * means that the member cannot serve.
+ * evicted because of them. An unknown health is kept for the operator. Like any health except `ready`, the
+ * unknown value means that the member cannot serve.
  */
 export function withKnownValues(report: MemberReport): MemberReport {
   const departure =

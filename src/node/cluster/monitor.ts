@@ -127,7 +127,8 @@ export class Monitor {
   }
 
   /**
-   * Warns from half of an election timeout on, so that the cause can be found before it costs an election.
+   * Warns if the event loop was blocked for half of an election timeout or more, so that the cause can be
+   * found before a longer delay costs an election.
    */
   #reportBlockedLoop(): void {
     const { clock, log, electionTimeoutMs, heartbeatIntervalMs } = this.#options

@@ -26,9 +26,9 @@ interface Sender {
 
 /**
  * A request that must not be executed twice is valid for one term. The leader of that term pins the sender's
- * record until a later term, so it knows whether it has executed the request. No other process ever executes
- * it, because a node that restarts must win a new term before it leads again. The cache therefore need not be
- * durable.
+ * record until a later term, and therefore knows whether it has executed the request. No other process ever
+ * executes the request, because a node that restarts must win a new term before it leads again. The cache
+ * therefore need not be durable.
  */
 export class ResponseCache {
   readonly #options: Config<'limits'>
@@ -42,9 +42,9 @@ export class ResponseCache {
 
   /**
    * Executes a request, unless it has been executed or cancelled.
-   * @param term - the term of the request, if this node is its leader and the peer is a member
+   * @param term - the term of the request, if this node is the leader of that term and the peer is a member
    * @param execute - must not reject
-   * @throws RefusedError if it has been cancelled
+   * @throws RefusedError if the request has been cancelled
    */
   async serve(
     peer: NodeId,
@@ -71,8 +71,8 @@ export class ResponseCache {
   }
 
   /**
-   * Returns the state of a request, and cancels it if it has not arrived. It may only be delayed, and would
-   * otherwise be executed in addition to the request that the peer sends in its place.
+   * Returns the state of a request, and cancels the request if it has not arrived. The request may merely be
+   * delayed, and would otherwise be executed in addition to the request that the peer sends in its place.
    * @param term - as for {@link ResponseCache.serve}
    */
   poll(peer: NodeId, id: RequestId, term: Term | null, isIdempotent: boolean): RpcResponses['poll'] {
@@ -88,7 +88,7 @@ export class ResponseCache {
     return 'cancelled'
   }
 
-  /** Returns the record of a process, after it has made room for one more request. */
+  /** Returns the record of a process, after making room in the record for one more request. */
   #senderOf(peer: NodeId, [process, , oldest]: RequestId, term: Term | null): Sender {
     const { maxCachedSenders, maxCachedResponses } = this.#options.limits
     const key = `${peer} ${process}`

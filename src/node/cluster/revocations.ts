@@ -34,7 +34,7 @@ export class Revocations {
   }
 
   has(name: string | undefined): boolean {
-    // A restored membership becomes readable shortly before it is passed to `add`.
+    // A restored membership becomes readable shortly before its revoked names are passed to `add`.
     return (
       name !== undefined && (this.#names.includes(name) || this.#parts.applier.membership.revoked.has(name))
     )
@@ -53,8 +53,8 @@ export class Revocations {
 
   /**
    * A node restarts from its snapshot, and listens before it has applied the later entries again. A name that
-   * one of them revokes could connect until then, so they are read ahead. The stored commit index covers each
-   * change that was applied.
+   * one of those entries revokes could connect until then, so the entries are read ahead. The stored commit
+   * index covers each change that was applied.
    */
   #load(): void {
     const { id, storage } = this.#options

@@ -2,10 +2,10 @@
  * Decides whether to accept input from a stranger: a peer that is not in this node's membership.
  *
  * Raft accepts a leader or a candidate from outside the configuration, because the recipient may have missed
- * its addition (thesis §4.1). Without a further check, a removed node could claim an unused id and a high
- * term, append a command to each replica, and declare it committed. A stranger is therefore accepted only if
- * there is reason to believe that this node lags: a member lists the stranger as a voter, or this node has
- * been without a leader for longer than an election takes.
+ * the addition of that member (thesis §4.1). Without a further check, a removed node could claim an unused id
+ * and a high term, append a command to each replica, and declare the command committed. A stranger is
+ * therefore accepted only if there is reason to believe that this node lags: a member lists the stranger as a
+ * voter, or this node has been without a leader for longer than an election takes.
  */
 
 import { isMember } from '../../core/conf-state.ts'
@@ -59,7 +59,7 @@ export class Strangers {
     const { confState, removed } = applier.membership
     const isUnknown = (id: NodeId): boolean => !isMember(confState, id) && !removed.has(id)
     const added = voters.filter(({ id }) => isUnknown(id) && !this.#confirmed.includes(id))
-    // This binds each id to its name, so that a peer with another certificate cannot use it.
+    // This binds each id to its name, so that a peer with another certificate cannot use the id.
     peers.introduce(added)
     this.#confirmed = [...this.#confirmed.filter(isUnknown), ...added.map(({ id }) => id)]
   }

@@ -2,9 +2,9 @@
  * Determines the time that a leader writes into its entries (docs/internals/adr/0022-cluster-time.md).
  *
  * Elapsed time continues from the last applied command by this node's monotonic clock. That command was
- * stamped before this node applied it, so elapsed time can fall behind real time, but never runs ahead of it.
- * The timestamp follows the agreed wall time, also backward. Without one, it continues from the last command
- * as elapsed time does.
+ * stamped before this node applied it, so elapsed time can fall behind real time, but never runs ahead of
+ * real time. The timestamp follows the agreed wall time, also backward. Without an agreed wall time, the
+ * timestamp continues from the last command as elapsed time does.
  */
 
 import type { ClusterTime } from '../../common/state-machine.ts'
@@ -25,7 +25,10 @@ export class Timekeeper {
   readonly #parts: Parts
   /** The time that was last taken from the applier. */
   #applied: AppliedTime
-  /** The cluster time at the monotonic time `at`. It is not rounded, so that frequent stamps lose no time. */
+  /**
+   * The cluster time at the monotonic time `at`. The time is not rounded, so that frequent stamps lose
+   * no time.
+   */
   #base: ClusterTime & { readonly at: number }
   /** The last term in which this node stamped entries. */
   #stampedTerm: Term = -1
@@ -42,8 +45,8 @@ export class Timekeeper {
   }
 
   /**
-   * Whether this node may stamp entries. It is `false` for a short time while {@link Timekeeper.prepare}
-   * awaits clocks.
+   * Whether this node may stamp entries. The value is `false` for a short time while
+   * {@link Timekeeper.prepare} awaits clocks.
    */
   get isReady(): boolean {
     return this.#parts.agreedClock.isReady
@@ -51,7 +54,8 @@ export class Timekeeper {
 
   /**
    * Asks for the clocks of the other voters after a start, and if this node would set the time back from the
-   * last command of an earlier term. It must have applied an entry of `term`, which it leads.
+   * last command of an earlier term. This node must be the leader of `term`, and must have applied an entry
+   * of that term.
    */
   prepare(term: Term): void {
     const { agreedClock } = this.#parts
@@ -73,8 +77,8 @@ export class Timekeeper {
   }
 
   /**
-   * Returns the time for entries that this node appends now. It must have applied an entry of `term`, which
-   * it leads.
+   * Returns the time for entries that this node appends now. This node must be the leader of `term`, and must
+   * have applied an entry of that term.
    */
   stamp(term: Term): ClusterTime {
     if (term !== this.#stampedTerm) this.#parts.agreedClock.checkLastCommand(this.#currentBase().timestamp)
@@ -84,15 +88,15 @@ export class Timekeeper {
   }
 
   /**
-   * Takes over the elapsed time of a peer that has applied `index`, if it is later. A node that restarts in
-   * an idle cluster does not know how old the last command is. Without this, a rolling restart would lose all
-   * the time since that command.
+   * Takes over the elapsed time of a peer that has applied `index`, if that time is later than this node's
+   * estimate. A node that restarts in an idle cluster does not know how old the last command is. Without
+   * this, a rolling restart would lose all the time since that command.
    */
   learn(index: LogIndex, elapsed: number): void {
     const { applier } = this.#parts
     // The time must continue from every command that this node knows. Suppose that a leader lags ten seconds
-    // behind a peer's count, and grants a lease of five seconds. If it then took over that count, the lease
-    // would expire at once.
+    // behind a peer's count, and grants a lease of five seconds. If the leader then took over that count, the
+    // lease would expire at once.
     if (index < applier.index || applier.term <= this.#stampedTerm) return
     const lagMs = elapsed - this.elapsed()
     if (lagMs > 1) this.#base = { ...this.#base, at: this.#base.at - (lagMs - 1) }
