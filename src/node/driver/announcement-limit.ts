@@ -8,8 +8,8 @@ const maxCredits = 16
 /**
  * An announcement costs a message to each follower and a response, which is wasted if entries follow within a
  * tick and carry the commit index themselves. A steady stream of entries therefore uses up the credits, even
- * if a leader is idle for a moment between them. A pause restores the credits. That includes the pause of
- * clients who take turns, such as those of a lock, and each of whom is waiting for the announcement.
+ * if a leader is idle for a moment between them. A pause restores the credits. Such a pause also occurs when
+ * clients take turns, for example at a lock, and the next client is waiting for the announcement.
  */
 export class AnnouncementLimit {
   readonly #clock: Clock

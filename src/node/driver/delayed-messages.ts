@@ -9,20 +9,23 @@ import type { LogIndex, NodeId } from '../../core/types.ts'
 /**
  * Delays a MsgApp without entries until the leader is idle or its timer fires. Under load, the next entries
  * carry the commit index instead, which halves the number of messages. Raft tolerates the delay and the loss,
- * as it does on any network.
+ * as on any network.
  */
 export class DelayedMessages {
   /** The latest delayed message for each follower. */
   readonly #delayed = new Map<NodeId, MsgApp>()
-  /** For each follower, the last entry that it has forwarded and is waiting to apply. */
+  /** For each follower, the last entry that the follower has forwarded and is waiting to apply. */
   readonly #awaited = new Map<NodeId, LogIndex>()
   /** For each follower, the commit index of the last message that a heartbeat has replaced. */
   readonly #announced = new Map<NodeId, LogIndex>()
-  /** The latest acknowledgment that this node has sent as a follower, and a delayed repetition of it. */
+  /**
+   * The latest acknowledgment that this node has sent as a follower, and a delayed repetition of
+   * that acknowledgment.
+   */
   #acknowledged: MsgAppResp | null = null
   #repetition: MsgAppResp | null = null
 
-  /** Stops delaying messages to a follower until it has been sent commit index `index`. */
+  /** Stops delaying messages to a follower until the follower has been sent commit index `index`. */
   expedite(follower: NodeId, index: LogIndex): void {
     this.#awaited.set(follower, index)
   }
@@ -47,7 +50,8 @@ export class DelayedMessages {
         if (this.#repetition !== null) continue
         this.#acknowledged = message
       } else if (type === 'MsgHeartbeat') {
-        // Overdue ticks produce several heartbeats, which would add to the overload that has delayed them.
+        // Overdue ticks produce several heartbeats, which would add to the overload that has delayed
+        // the ticks.
         if (lastHeartbeat(messages, to) !== message) continue
         this.#dropIfRedundant(message)
       } else if (type === 'MsgReadIndexResp') {
@@ -62,8 +66,8 @@ export class DelayedMessages {
   }
 
   /**
-   * Drops a delayed message that only announces a commit index. A repeated one is a probe, which needs a
-   * response.
+   * Drops a delayed message that only announces a commit index. A message that repeats the last announced
+   * index is a probe, which needs a response.
    */
   #dropIfRedundant({ to, commit }: MsgHeartbeat): void {
     const delayed = this.#delayed.get(to)
@@ -82,8 +86,8 @@ export class DelayedMessages {
   }
 
   /**
-   * Whether a delayed message says that all entries sent to a follower are committed, so that no later one
-   * will replace it.
+   * Whether a delayed message says that all entries sent to a follower are committed, so that no later
+   * message will replace the delayed message.
    */
   get hasFinalCommit(): boolean {
     for (const { commit, prevLogIndex } of this.#delayed.values()) if (commit === prevLogIndex) return true
