@@ -14,7 +14,7 @@ import { decodeEnvelopes } from '../state/envelope.ts'
  * If the log ends with a `skipTo` entry, applies the whole log and replaces it with a snapshot at that
  * entry's target. The commands keep their revisions while they are applied, because the state may contain
  * them as fencing tokens. The node is not active yet, so no entry can follow, and after a crash the next
- * start finds the same one.
+ * start finds the same `skipTo` entry.
  */
 export async function completeRecovery(
   { storage, clock, limits }: Config<'storage' | 'clock' | 'limits'>,
@@ -37,7 +37,7 @@ export async function completeRecovery(
 export function skipTarget(log: LogReader): LogIndex | null {
   const last = log.lastIndex()
   const hardState = log.hardState()
-  // This spares most starts the read.
+  // With this check, most starts do not need to read the last entry.
   if (last < log.firstIndex() || hardState?.commit !== last || hardState.vote !== null) return null
   const [entry] = log.entries(last, last + 1, Infinity) as Entry[]
   if (entry?.type !== 'EntryNormal' || entry.data === null) return null

@@ -1,4 +1,4 @@
-/** Finds out which cluster runs at the configured addresses. Unlike a hello, this needs no node ids. */
+/** Finds out which cluster runs at the configured addresses. Unlike a hello, discovery needs no node ids. */
 
 import { encodeText } from '../../codec/bytes.ts'
 import { promiseTry, settlesWithin } from '../../common/async.ts'
@@ -34,24 +34,24 @@ export interface Description {
   readonly members: readonly Member[]
 }
 
-/** The response of any other node. */
+/** The response of a node that is not a running member. */
 interface NonMember {
   readonly advertised: string | null
-  /** Its id, if it has joined a cluster but has not received the membership yet. */
+  /** The node's id, if the node has joined a cluster but has not received the membership yet. */
   readonly joinedAs?: NodeId | undefined
-  /** Its `members` option, if it is waiting for the other initial members. */
+  /** The node's `members` option, if the node is waiting for the other initial members. */
   readonly initialMembers: readonly InitialMember[] | null
-  /** The address of the node that has invited it, if any. */
+  /** The address of the node that has invited the responder, if any. */
   readonly inviter: string | null
 }
 
 export interface Discovery {
-  /** The responses of running members, those that know a leader first. */
+  /** The responses of running members. Members that know a leader come first. */
   readonly responses: readonly (Description & { readonly address: string })[]
   readonly nonMembers: readonly (NonMember & { readonly address: string })[]
   /** Describes the addresses without a running member. */
   readonly problems: string
-  /** Whether any node responded, even one that is not a member yet. */
+  /** Whether any node responded, even a node that is not a member yet. */
   readonly isReachable: boolean
 }
 

@@ -87,8 +87,8 @@ export class Handshake {
     const cluster = this.#identity.cluster
     if (cluster === null) {
       const verdict = this.#receiveAsNewNode(peer, hello)
-      // The report is stored, so that the node also refuses to start while that peer is down. A named node
-      // stores a new id instead.
+      // The peer's report of the wipe is stored, so that this node also refuses to start while that peer is
+      // down. A named node stores a new id instead.
       if (verdict.type === 'wiped' && this.#options.name === null) await this.#identity.markWiped(peer)
       return verdict
     }
@@ -120,8 +120,8 @@ export class Handshake {
   }
 
   /**
-   * Compares the `members` option of an initial member with this node's, and returns the mismatch, if any. A
-   * hello cannot reveal it if the two options give that member different ids.
+   * Compares the `members` option of an initial member with this node's option, and returns the mismatch, if
+   * any. A hello cannot reveal the mismatch if the two options give that member different ids.
    */
   compareMembers(peer: NodeId, theirs: readonly InitialMember[]): string | null {
     const ours = { initialMembers: this.#identity.initialMembers ?? [], initialState: null }
@@ -135,7 +135,8 @@ export class Handshake {
   }
 
   /**
-   * Returns the initial members that have not confirmed that they are new, and that they agree with this one.
+   * Returns the initial members that have not confirmed that they are new, and that they agree with
+   * this node.
    *
    * A majority would not be enough. If two of three members had lost their disks while the third was
    * unreachable, they would create an empty cluster beside the data, and report that they are ready.
@@ -194,8 +195,8 @@ export class Handshake {
 
   #receiveAsNewNode(peer: NodeId, hello: Hello): Verdict {
     const { storageId, isRemoved, hasRun } = hello.recipient
-    // The node has derived its id from `members`, but that member was replaced. It must join under another
-    // id.
+    // The node has derived its id from `members`, but that member was replaced. The node must join under
+    // another id.
     if (isRemoved) return { type: this.#options.name === null ? 'removed' : 'wiped' }
     if (storageId !== null && storageId !== this.#identity.storageId) return { type: 'wiped' }
     // The storage was rolled back to a time before it had a cluster, and the member may have voted since.
@@ -209,7 +210,7 @@ export class Handshake {
     const theirs = cluster ?? (bootstrap && { initialMembers: bootstrap, initialState })
     if (ours === null || theirs === null) return compatible
     const verdict = compareOrigins(peer, { initialMembers: ours, initialState: this.#initialState }, theirs)
-    // Once the cluster exists, its own count applies.
+    // Once the cluster exists, the cluster's `voterCount` applies instead of the option.
     if (verdict.type === 'mismatch' || cluster !== null || voterCount === this.#options.voterCount)
       return verdict
     const name = ours.find((initial) => initial.id === peer)?.name ?? peer

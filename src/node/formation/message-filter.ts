@@ -1,4 +1,4 @@
-/** Decides which messages and requests a node accepts, and whether it sends any. */
+/** Decides which messages and requests a node accepts, and whether the node sends any messages. */
 
 import { RefusedError } from '../../common/errors.ts'
 import { isMember } from '../../core/conf-state.ts'
@@ -41,16 +41,17 @@ export class MessageFilter {
 
   /**
    * Returns whether the core may see the message. If the sender's identity is in doubt, the node exchanges
-   * hellos with it.
+   * hellos with the sender.
    */
   accepts(message: TransportMessage): boolean {
     const { applier, strangers, incarnations } = this.#parts
     const { type, from, fingerprint, incarnation } = message
-    // Nodes use requests in place of these messages, so one that arrives here has bypassed the checks of
-    // those requests.
+    // Nodes use requests in place of these messages, so such a message that arrives here has bypassed the
+    // checks of those requests.
     if (type === 'MsgProp' || type === 'MsgSnap' || type === 'MsgTransferLeader') return false
-    // A reader counts toward the quorum of its read, so all later checks apply to it too. Otherwise an old
-    // copy of a member, which has forgotten the latest term, could read stale data from a deposed leader.
+    // A reader counts toward the quorum of its read, so all later checks apply to the reader too.
+    // Otherwise an old copy of a member, which has forgotten the latest term, could read stale data from a
+    // deposed leader.
     if (type === 'MsgReadIndex' && !isMember(applier.membership.confState, from)) return false
     if (!this.isSameCluster(from, fingerprint)) return this.#greet(from)
     if (!strangers.accepts(from)) return false

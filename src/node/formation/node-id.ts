@@ -3,7 +3,7 @@
 import type { Random } from '../../core/random.ts'
 import type { NodeId } from '../../core/types.ts'
 
-/** The ids that follow from the `members` option are lower. */
+/** The ids that are derived from the `members` option are lower than any random id. */
 export const minRandomId = 1e6
 // The range is small enough for ids to be readable. The leader refuses a duplicate.
 const maxRandomId = 1e9

@@ -14,7 +14,8 @@ import type { Identity } from '../cluster/identity.ts'
 import { discover } from './discovery.ts'
 
 /**
- * Returns the stored cluster if this node is its only member although the options name peers, or else `null`.
+ * Returns the stored cluster if this node is the cluster's only member although the options name peers, or
+ * else `null`.
  */
 export function soleMemberCluster(
   { storage, seeds }: ResolvedNodeOptions,
@@ -25,8 +26,9 @@ export function soleMemberCluster(
 }
 
 /**
- * After a restore or a recovery, an old member without a leader is tolerated, or it could keep a working
- * cluster from restarting. A sole member is not, because it is about to lead.
+ * After a restore or a recovery, an old member without a leader is tolerated, because that member could
+ * otherwise keep a working cluster from restarting. The sole member of another cluster is never tolerated,
+ * because it is about to lead.
  * @throws JoinError if a peer belongs to another cluster
  */
 export async function assertNoOtherCluster(
