@@ -10,7 +10,10 @@ import type { Lifecycle } from './lifecycle.ts'
 
 type Options = Config<'clock' | 'tickMs'>
 
-/** How often the timer fires. It is off before the first pass, and while a shut-out node has no deadlines. */
+/**
+ * How often the timer fires. The timer is off before the first pass, and while a shut-out node has
+ * no deadlines.
+ */
 type TimerRate = 'off' | 'every-heartbeat' | 'every-tick'
 
 export class Loop {
@@ -45,6 +48,7 @@ export class Loop {
     return this.#budgetMs > 0
   }
 
+  /** Deducts time that commands or queries have used from the budget of this turn. */
   spend(ms: number): void {
     this.#budgetMs -= ms
   }
@@ -55,13 +59,14 @@ export class Loop {
     this.#onTimer = onTimer
   }
 
+  /** Replaces the timer's callback, and leaves the rate unchanged. */
   replaceTimer(onTimer: () => void): void {
     this.#onTimer = onTimer
   }
 
   /**
-   * Schedules a pass after the other input of this turn of the event loop, so that it is all handled
-   * together.
+   * Schedules a pass after the other input of this turn of the event loop, so that one pass handles all of
+   * that input.
    */
   wake(): void {
     if (this.#isPassScheduled || !this.#lifecycle.handlesInput) return
@@ -78,7 +83,7 @@ export class Loop {
     })
   }
 
-  /** Starts the timer at the lowest rate, unless it is running. */
+  /** Starts the timer at the lowest rate, unless the timer is already running. */
   startTimer(): void {
     if (this.#rate === 'off') this.setRate('every-heartbeat')
   }
@@ -111,7 +116,7 @@ export class Loop {
     if (isHeartbeat || this.#rate === 'every-tick') detached(this.#onTimer)
   }
 
-  /** Sets the timer for the current rate, unless it is due earlier. */
+  /** Sets the timer for the current rate, unless the existing timer would fire no later. */
   #setTimer(): void {
     const { clock, tickMs } = this.#options
     const now = clock.now()

@@ -9,8 +9,8 @@
  *    cluster. That record and the log bind each member's id to the random id of one storage
  *    (docs/internals/adr/0016-cluster-identity.md).
  * 2. A node never takes part under an id that is bound to another storage. Until rule 1 is met, nothing
- *    depends on its id, so a named node then draws a new one. A node with a numeric id stops with a
- *    `LogLostError` instead.
+ *    depends on the node's id, so a named node that finds such a conflict draws a new id. A node with a
+ *    numeric id stops with a `LogLostError` instead.
  *
  * ```text
  *           ┌───── the storage has a cluster ──────┐
@@ -22,35 +22,35 @@
  * ```
  *
  * `opening`: The node chooses its id (`operations/join.ts`) and opens its identity. A named node keeps the id
- * in its storage. If it is new, it takes its position in `members`, unless a running cluster does not expect
- * it there, and otherwise a random id. If the log is corrupt, `server/repair.ts` starts the node on an empty
- * one, with a random id.
+ * in its storage. A new named node uses its position in `members` as its id. If the node is not listed, or a
+ * running cluster does not expect it at that position, the node draws a random id. If the log is corrupt,
+ * `server/repair.ts` starts the node on an empty log, with a random id.
  *
  * `bootstrapping`: An initial member exchanges hellos with the others (`formation/formation.ts`), until all
- * agree on the initial members and state, or it finds a cluster that the others have created with it
- * (`formation/handshake.ts`). It takes a new id if a peer knows its id with another storage, a cluster is
- * running without it, or a recovered node invites it.
+ * agree on the initial members and state, or until the member finds that the others have already created a
+ * cluster that includes it (`formation/handshake.ts`). The member takes a new id if a peer knows the current
+ * id with another storage, a cluster is running without the member, or a recovered node sends an invitation.
  *
- * `joining`: The leader adds the node as a learner. A named node asks for that (`operations/join.ts`), and
- * replaces a silent member of its name. The leader then learns the storage id from a hello and commits it,
- * and a hello that confirms it admits the node. A stored random id means that a cluster exists, so the node
- * does not bootstrap beside that one even after a restart.
+ * `joining`: The leader adds the node as a learner. A named node asks to be added (`operations/join.ts`), and
+ * replaces a silent member of its name. The leader then learns the storage id from a hello and commits that
+ * id. A hello that confirms the storage id admits the node. A stored random id means that a cluster exists,
+ * so the node does not bootstrap a second cluster, even after a restart.
  *
  * `loading`: The node records the cluster, writes the initial snapshot if it is an initial member, and
  * restores its state. After a crash, the next start finds the cluster in the storage and does the remaining
  * steps.
  *
- * `catching-up`: The node has a core and takes part in Raft. It waits until it has applied what was committed
- * before it started, and records its address (`operations/catch-up.ts`).
+ * `catching-up`: The node has a core and takes part in Raft. The node waits until it has applied the entries
+ * that were committed before its start, and records its address (`operations/catch-up.ts`).
  *
- * `awaiting-vote`: A learner that may vote waits until the leader has promoted it or has no vote for it. A
- * rolling update would otherwise stop the next member while this one is still a learner.
+ * `awaiting-vote`: A learner that may vote waits until the leader has promoted it or has no vote to give to
+ * it. A rolling update would otherwise stop the next member while this node is still a learner.
  *
- * `started`: The node may report that it is ready. It returns to `awaiting-vote` if a vote that is due to it
- * has moved.
+ * `started`: The node may report that it is ready. The node returns to `awaiting-vote` if it has become a
+ * learner and the leader has a vote to give to it.
  *
  * `RaftNode.start` (`operations/start.ts`) waits for the admission of a named node that begins in `joining`.
- * It waits for no quorum otherwise, because the peers may start much later.
+ * In all other cases, `start` does not wait for a quorum, because the peers may start much later.
  *
  * A node can be stopped, removed or shut out in the middle of its start, and a removed node keeps its core.
  * These events are therefore not states of the start. `Lifecycle` records them separately.
@@ -71,8 +71,8 @@ export type StartState =
 export type Transitions<State extends string> = Readonly<Record<State, readonly State[]>>
 
 /**
- * Each transition to `joining`, except the first, changes the node's id. None is possible from `loading` on
- * (rule 2).
+ * Each transition to `joining`, except the first, changes the node's id. No such transition is possible from
+ * `loading` on (rule 2).
  */
 export const startTransitions: Transitions<StartState> = {
   opening: ['bootstrapping', 'joining', 'loading'],

@@ -35,7 +35,10 @@ export class Tasks {
   #longSleepCount = 0
   #polledSteps: (() => boolean)[] = []
   readonly #spawned = new Set<Promise<unknown>>()
-  /** Whether more requests timed out than one turn of the event loop may reject, so the next continues. */
+  /**
+   * Whether more requests timed out than one turn of the event loop may reject, so that the next
+   * turn continues.
+   */
   #isExpiring = false
 
   constructor(options: Options, lifecycle: Lifecycle, loop: Loop) {

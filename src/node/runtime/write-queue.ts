@@ -63,22 +63,22 @@ export class WriteQueue {
     return this.#snapshots
   }
 
-  /** The entries that were written after those snapshots, and cannot be applied yet. */
+  /** The entries that were written after {@link WriteQueue.snapshots}, and cannot be applied yet. */
   get backlog(): { readonly entries: number; readonly bytes: number } {
     return this.#backlog
   }
 
   /**
    * The durable snapshot that blocks all further acknowledgments until {@link WriteQueue.restored} is called.
-   * Once the core learns that the snapshot is stored, it hands out the entries that follow it, which would be
-   * applied to the old state.
+   * Once the core learns that the snapshot is stored, the core hands out the entries that follow the
+   * snapshot, which would be applied to the old state.
    */
   get snapshotToRestore(): Snapshot | null {
     return this.#durable[0]?.snapshot ?? null
   }
 
   /**
-   * Writes to the storage. Resolves with the votes and acknowledgments that may be sent now that it is
+   * Writes to the storage. Resolves with the votes and acknowledgments that may be sent now that the write is
    * durable (figure 2).
    */
   async write(write: MsgStorageAppend): Promise<readonly PeerMessage[]> {
@@ -121,7 +121,8 @@ export class WriteQueue {
   }
 
   /**
-   * Returns the responses of the next durable write, or `null` if there is none or it waits for a restore.
+   * Returns the responses of the next durable write, or `null` if there is none or that write waits for
+   * a restore.
    */
   takeResponses(): readonly Message[] | null {
     return this.snapshotToRestore === null ? (this.#durable.shift()?.responses ?? null) : null
