@@ -43,8 +43,8 @@ export interface MemTransportOptions {
  */
 export class MemNetwork {
   /**
-   * The running transports of each node. The last one receives, unless the sender knows the address of
-   * another.
+   * The running transports of each node. The transport that started last receives the node's messages, unless
+   * the sender knows the address of an earlier transport.
    */
   readonly #running = new Map<NodeId, readonly MemTransport[]>()
   readonly #addresses = new Map<string, MemTransport>()
@@ -136,7 +136,7 @@ export class MemNetwork {
     if (address !== null && this.#addresses.get(address) === transport) this.#addresses.delete(address)
   }
 
-  /** Returns the id and the address of a node, or only the given one if the node is not running. */
+  /** Returns the id and the address of a node, or only the argument if the node is not running. */
   #aliases(node: NodeId | string): (NodeId | string)[] {
     const transport = this.find(node)
     for (const [id, running] of this.#running) {
@@ -185,10 +185,10 @@ export class MemTransport implements Transport, ClusterTransport {
   }
 
   /**
-   * Joins the network. Until it stops, it takes the place of any earlier transport of node `self`, except for
-   * the peers that know that one under another address.
+   * Joins the network. Until this transport stops, it takes the place of any earlier transport of node
+   * `self`, except for the peers that know the earlier transport under another address.
    * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `self` is not a node id or the transport is already
-   * running with it
+   * running with that id
    */
   start(self: NodeId, handler: TransportHandler | ClusterTransportHandler): Promise<void> {
     const reject = (problem: string, fix: string): Promise<void> =>
@@ -214,8 +214,8 @@ export class MemTransport implements Transport, ClusterTransport {
 
   /**
    * Sends a request. Rejects if the peer is not running, stops before it responds, or its handler fails. If a
-   * cut link drops the request or its response, it stays pending until `signal` aborts or the transport
-   * stops.
+   * cut link drops the request or its response, the request stays pending until `signal` aborts or the
+   * transport stops.
    */
   request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
     if (this.#handler === null) return Promise.reject(requestError('The transport is not running', false))
@@ -238,7 +238,9 @@ export class MemTransport implements Transport, ClusterTransport {
     })
   }
 
-  /** Asks the node at `address` to describe its cluster. Rejects if it is not running or a link is cut. */
+  /**
+   * Asks the node at `address` to describe its cluster. Rejects if that node is not running or a link is cut.
+   */
   async discover(address: string, signal?: AbortSignal, isInvitation = false): Promise<Uint8Array> {
     const network = this.#network
     await new Promise<void>((resolve) => network.schedule(resolve))
@@ -263,7 +265,8 @@ export class MemTransport implements Transport, ClusterTransport {
   }
 
   /**
-   * Sets the address of node `id`. The network uses it only if several transports are running with that id.
+   * Sets the address of node `id`. The network uses the address only if several transports are running with
+   * that id.
    */
   setPeer(id: NodeId, address: string): void {
     this.#peers.set(id, address)

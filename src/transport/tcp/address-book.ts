@@ -10,8 +10,9 @@ import {
 import { isUsable, needsSource, type Source } from './sources.ts'
 
 /**
- * Chooses a peer's address from these, in order: the cluster's membership (`setPeer`), its source addresses,
- * the `peers` option, and the peer's own handshake. It also holds the names that `setPeer` has bound to ids.
+ * Chooses a peer's address from the following, in order: the cluster's membership (`setPeer`), the peer's
+ * source addresses, the `peers` option, and the peer's own handshake. The address book also holds the names
+ * that `setPeer` has bound to ids.
  */
 export class AddressBook {
   /** Called when a new source has become the address to dial next. */
@@ -23,8 +24,8 @@ export class AddressBook {
   /** The source of each peer's latest connection to this node. */
   readonly #observed = new Map<NodeId, Source>()
   /**
-   * The sources that other members have observed. They are never passed on, or an outdated one could
-   * circulate forever.
+   * The sources that other members have observed. This node never passes them on, because an outdated source
+   * could then circulate forever.
    */
   readonly #reported = new Map<NodeId, Source>()
   readonly #names = new Map<NodeId, string>()
@@ -58,9 +59,10 @@ export class AddressBook {
   }
 
   /**
-   * Failed dials rotate through these, because the membership comes from the local log. If the leader moved
-   * while this node was down, the log has its old address. This node could not respond to the leader, and so
-   * would never receive the entry with the new address.
+   * Returns the addresses through which failed dials rotate. Fallbacks are needed because the membership
+   * comes from the local log. If the leader moved while this node was down, the log has the leader's old
+   * address. This node could not respond to the leader, and so would never receive the entry with the
+   * new address.
    */
   #candidates(id: NodeId): readonly PeerAddress[] {
     const recorded = this.#fromMembership.get(id)

@@ -3,7 +3,7 @@
 /** One request of an operator. */
 export interface AdminCall {
   readonly request: Uint8Array
-  /** Names the caller in the log: the names in its certificate, if it has one, and its address. */
+  /** Names the caller in the log: the names in the caller's certificate, if any, and the caller's address. */
   readonly caller: string
   /** The names in the caller's certificate. Empty unless certificates are in use. */
   readonly names: readonly string[]
@@ -13,5 +13,5 @@ export interface AdminCall {
   readonly send: (data: Uint8Array) => Promise<void>
 }
 
-/** Returns the response to a request. It must not reject. */
+/** Returns the response to a request. The handler must not reject. */
 export type AdminHandler = (call: AdminCall) => Promise<Uint8Array>

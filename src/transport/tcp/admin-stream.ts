@@ -16,7 +16,7 @@ import { dial, type DialResult } from './dial.ts'
 import { connectionError, TransportError } from './errors.ts'
 import { encodeHeader, FrameReader, FrameType } from './framing.ts'
 
-/** Each connection may hold a staged backup. */
+/** The limit is low because each connection may hold a staged backup. */
 export const maxAdminConnections = 16
 
 const maxRequestBytes = 4096
@@ -30,7 +30,8 @@ const readTimeoutMs = 60_000
 
 /**
  * Serves an accepted connection.
- * @param names - The names in the dialer's certificate. The connection is closed if one of them is revoked.
+ * @param names - The names in the dialer's certificate. The connection is closed if any of these names
+ * is revoked.
  */
 export function serveAdminStream(
   context: TransportContext,
@@ -70,7 +71,7 @@ export function serveAdminStream(
 
   let hasRequest = false
   const reader = new FrameReader({ [FrameType.request]: maxRequestBytes }, (_, request) => {
-    // A connection carries one request. Any further one is dropped.
+    // A connection carries one request. Further requests are dropped.
     if (hasRequest) return
     hasRequest = true
     void respond(request)

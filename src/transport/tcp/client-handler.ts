@@ -23,5 +23,5 @@ export interface Listener {
  */
 export type Serve = (channel: Channel, caller: string, names: readonly string[]) => Listener
 
-/** Called for each connection. It returns a string if the member cannot serve clients, now or ever. */
+/** Called for each connection. Returns a string if the member cannot serve clients, now or ever. */
 export type ClientHandler = () => Serve | 'starting' | 'unsupported'

@@ -18,16 +18,17 @@ export const maxClientConnections = 1024
 
 /** The limit for the incomplete request and the socket's queue of one client. */
 const maxClientBytes = 64 * 2 ** 20
-/** The limit for those of all clients, together with their held results and their watchers. */
+/** The limit for the incomplete requests, socket queues, held results and watchers of all clients. */
 const maxTotalBytes = 256 * 2 ** 20
 /**
- * If held results could reach the limit, the next message would close a connection, and lose all of its
- * results.
+ * No more results are held above this total. If held results could reach `maxTotalBytes`, the next message
+ * would close a connection, and all results held for that connection would be lost.
  */
 const maxTotalBytesToHold = 192 * 2 ** 20
 
 /**
- * A client notices a silent member after two seconds, which leaves it time to renew its leases on another.
+ * A client notices a silent member after two seconds, which leaves it time to renew its leases on
+ * another member.
  */
 const pingIntervalMs = 500
 
@@ -58,8 +59,73 @@ export class ClientConnections {
     return this.#usage.size
   }
 
+  /** The bytes by which the held results of all clients may still grow. */
+  get roomForResults(): number {
+    return maxTotalBytesToHold - this.#totalBytes
+  }
+
   add(socket: Socket, head: Buffer, caller: string, names: readonly string[], serve: Serve): void {
-    const context = this.#context
+    const channel = new ClientChannel(this.#context, this, { socket, head, caller, names }, serve)
+    this.#usage.set(channel.connection, { bytes: 0, measure: () => channel.usedBytes })
+  }
+
+  delete(connection: Connection): void {
+    this.#totalBytes -= this.#usage.get(connection)?.bytes ?? 0
+    this.#usage.delete(connection)
+  }
+
+  /**
+   * Measures a connection again, and enforces the memory limits. Above the total limit, the connections that
+   * hold the most bytes are closed, so that the clients that keep up are still served.
+   */
+  enforceLimits(changed: Connection): void {
+    const close = (connection: Connection): void =>
+      connection.abort(
+        connectionError(
+          `it has ${this.#usage.get(connection)?.bytes} bytes of buffered messages and watchers`,
+          '',
+        ),
+      )
+    this.#remeasure(changed)
+    if (changed.queuedBytes + changed.partialBytes > maxClientBytes) close(changed)
+    if (this.#totalBytes <= maxTotalBytes) return
+    const sizes = Array.from(this.#usage.keys(), (connection) => ({
+      connection,
+      bytes: this.#remeasure(connection),
+    }))
+    for (const { connection } of sizes.sort((a, b) => b.bytes - a.bytes))
+      if (this.#totalBytes > maxTotalBytes) close(connection)
+  }
+
+  #remeasure(connection: Connection): number {
+    const usage = this.#usage.get(connection)
+    if (usage === undefined) return 0
+    const bytes = usage.measure()
+    this.#totalBytes += bytes - usage.bytes
+    usage.bytes = bytes
+    return bytes
+  }
+}
+
+interface AcceptedClient extends Pick<DialResult, 'socket' | 'head'> {
+  readonly caller: string
+  readonly names: readonly string[]
+}
+
+/** The member's end of one client's connection. */
+class ClientChannel implements Channel {
+  readonly connection: Connection
+  readonly #clients: ClientConnections
+  readonly #held: HeldResults
+  readonly #listener: Listener
+  #bytesSincePause = 0
+
+  constructor(
+    context: TransportContext,
+    clients: ClientConnections,
+    { socket, head, caller, names }: AcceptedClient,
+    serve: Serve,
+  ) {
     const { frameTimeoutMs } = context.options
     const limits = {
       [FrameType.data]: maxClientBytes,
@@ -68,103 +134,79 @@ export class ClientConnections {
       [FrameType.receipt]: 4,
     }
 
-    const forget = (): void => {
-      this.#totalBytes -= this.#usage.get(connection)?.bytes ?? 0
-      this.#usage.delete(connection)
-    }
-
-    const connection: Connection = new Connection(
+    this.#clients = clients
+    this.connection = new Connection(
       socket,
       // The member sends its status instead of keepalives.
       { limits, keepalive: null, pingIntervalMs, frameTimeoutMs },
       {
-        onFrame(type, payload) {
-          if (type === FrameType.data) return listener.onMessage(payload.toString())
-          held.acknowledge(payload)
-          flush()
-        },
-        onDrain: () => flush(),
+        onFrame: (type, payload) => this.#onFrame(type, payload),
+        onDrain: () => this.#flush(),
         onProtocolError: ({ problem }) =>
           context.report(
             connectionError(`Closed the connection of the client ${caller}: ${problem}`, ''),
             null,
           ),
-        onClose(error) {
-          forget()
-          listener.onClose(error)
-        },
+        onClose: (error) => this.#onClose(error),
       },
       undefined,
       head,
     )
+    this.#held = new HeldResults(this.connection)
+    socket.on('data', ({ length }: Buffer) => this.#onData(socket, length))
 
-    const held = new HeldResults(connection)
-    const flush = (): void => {
-      held.flush()
-      this.#limit(connection)
-    }
-
-    let bytesSincePause = 0
-    socket.on('data', ({ length }: Buffer) => {
-      this.#limit(connection)
-      bytesSincePause += length
-      if (bytesSincePause < maxBytesPerTurn) return
-      bytesSincePause = 0
-      socket.pause()
-      setImmediate(() => socket.resume())
-    })
-
-    const channel: Channel = {
-      get queuedBytes() {
-        return connection.queuedBytes + held.bytes
-      },
-      send: (message) => {
-        connection.send(FrameType.data, [Buffer.from(message)])
-        flush()
-      },
-      offer: (message) => {
-        const isAccepted = held.add(Buffer.from(message), maxTotalBytesToHold - this.#totalBytes)
-        flush()
-        return isAccepted
-      },
-      close() {
-        forget()
-        connection.close()
-      },
-    }
-
-    const listener = serve(channel, caller, names)
-    const measure = (): number => channel.queuedBytes + connection.partialBytes + (listener.watcherBytes ?? 0)
-    this.#usage.set(connection, { bytes: 0, measure })
+    // This comes last, because `serve` may use the channel at once.
+    this.#listener = serve(this, caller, names)
   }
 
-  /** Closes the connections that hold the most, so that the clients that keep up are still served. */
-  #limit(changed: Connection): void {
-    const close = (connection: Connection): void =>
-      connection.abort(
-        connectionError(
-          `it has ${this.#usage.get(connection)?.bytes} bytes of buffered messages and watchers`,
-          '',
-        ),
-      )
-    this.#count(changed)
-    if (changed.queuedBytes + changed.partialBytes > maxClientBytes) close(changed)
-    if (this.#totalBytes <= maxTotalBytes) return
-    const sizes = Array.from(this.#usage.keys(), (connection) => ({
-      connection,
-      bytes: this.#count(connection),
-    }))
-    for (const { connection } of sizes.sort((a, b) => b.bytes - a.bytes))
-      if (this.#totalBytes > maxTotalBytes) close(connection)
+  get queuedBytes(): number {
+    return this.connection.queuedBytes + this.#held.bytes
   }
 
-  #count(connection: Connection): number {
-    const usage = this.#usage.get(connection)
-    if (usage === undefined) return 0
-    const bytes = usage.measure()
-    this.#totalBytes += bytes - usage.bytes
-    usage.bytes = bytes
-    return bytes
+  /** The memory that counts toward `maxTotalBytes`. */
+  get usedBytes(): number {
+    return this.queuedBytes + this.connection.partialBytes + (this.#listener.watcherBytes ?? 0)
+  }
+
+  send(message: string): void {
+    this.connection.send(FrameType.data, [Buffer.from(message)])
+    this.#flush()
+  }
+
+  offer(message: string): boolean {
+    const isAccepted = this.#held.add(Buffer.from(message), this.#clients.roomForResults)
+    this.#flush()
+    return isAccepted
+  }
+
+  close(): void {
+    this.#clients.delete(this.connection)
+    this.connection.close()
+  }
+
+  #onData(socket: Socket, bytes: number): void {
+    this.#clients.enforceLimits(this.connection)
+    this.#bytesSincePause += bytes
+    if (this.#bytesSincePause < maxBytesPerTurn) return
+    this.#bytesSincePause = 0
+    socket.pause()
+    setImmediate(() => socket.resume())
+  }
+
+  #onFrame(type: number, payload: Buffer): void {
+    if (type === FrameType.data) return this.#listener.onMessage(payload.toString())
+    this.#held.acknowledge(payload)
+    this.#flush()
+  }
+
+  #onClose(error: TransportError): void {
+    this.#clients.delete(this.connection)
+    this.#listener.onClose(error)
+  }
+
+  #flush(): void {
+    this.#held.flush()
+    this.#clients.enforceLimits(this.connection)
   }
 }
 

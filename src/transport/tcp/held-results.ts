@@ -1,7 +1,7 @@
 /**
- * The results that wait for a slow client. In the socket's queue, they would delay the renewals of its
- * leases. If those of commands were discarded, the cluster might no longer have them when the client asks
- * again.
+ * The results that wait for a slow client. In the socket's queue, results would delay the responses to the
+ * client's lease renewals. Command results are held for as long as there is room instead of being discarded,
+ * because the session may have evicted them before the client retries.
  */
 
 import type { Connection } from './connection.ts'
@@ -9,13 +9,13 @@ import { FrameType } from './framing.ts'
 
 const maxHeldBytes = 64 * 2 ** 20
 /**
- * Results wait while the socket's queue has this size. It exceeds the window of events, so that those cannot
- * starve them.
+ * Results wait while the socket's queue has this size. The size exceeds the window of events, so that events
+ * cannot starve results.
  */
 const maxQueuedBytes = 2 ** 19
 /**
- * The buffers of operating systems and proxies can take 10 MB. On a slow link, a renewal would wait behind
- * that for seconds.
+ * Limits the results that have been sent but not acknowledged. The buffers of operating systems and proxies
+ * can take 10 MB. On a slow link, the response to a renewal would wait behind that much data for seconds.
  */
 const maxBytesInFlight = 2 ** 20
 const bytesPerReceipt = 2 ** 18
@@ -46,7 +46,8 @@ export class HeldResults {
   }
 
   /**
-   * Records a receipt that the client has echoed. A false one cannot lift the limit of the socket's queue.
+   * Records a receipt that the client has echoed. A forged receipt cannot lift the limit of the
+   * socket's queue.
    */
   acknowledge(receipt: Buffer): void {
     if (receipt.length === 4) this.#bytesInFlight -= receipt.readUInt32LE()

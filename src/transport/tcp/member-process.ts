@@ -1,6 +1,8 @@
 import type { NodeId } from '../../core/types.ts'
 
-/** A process of a member. The dialer of a source names the one that it expects. */
+/**
+ * A process of a member. A dialer that connects to a source address names the process that it expects there.
+ */
 export interface MemberProcess {
   readonly id: NodeId
   /** The random number that identifies the process's transport. */

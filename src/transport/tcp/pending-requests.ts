@@ -29,7 +29,7 @@ export class PendingRequests {
    * Sends a request and resolves with the response.
    * @param signal - Cancels the request, and replaces the default timeout.
    * @param lastPing - The sequence number of the last ping before the request.
-   * @param send - Queues the frame payload; returns `false` if it was dropped.
+   * @param send - Queues the frame payload; returns `false` if the frame was dropped.
    */
   request(
     request: Payload,

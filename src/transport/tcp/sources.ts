@@ -1,10 +1,10 @@
 /**
  * The rule for source addresses, for members and clients (docs/reference/transport.md#source-addresses).
  *
- * After a member has moved, a DNS cache may return its former IP address for a while. The source of its
- * connections is then the only way to find it. It is just a guess, because it may belong to a proxy, or by
- * now to another process. If that process were believed, a member would warn about correct addresses, or take
- * another cluster with the same credentials for its own.
+ * After a member has moved, a DNS cache may return its former IP address for a while. The source address of
+ * the member's connections is then the only way to find the member. A source is just a guess, because the
+ * address may belong to a proxy, or by now to another process. If that process were believed, a member would
+ * warn about correct addresses, or take another cluster with the same credentials for its own.
  */
 
 import { isIP } from 'node:net'
@@ -17,13 +17,13 @@ import type { MemberProcess } from './member-process.ts'
 /** The IP address from which a process of a member has connected, with the port on which it listens. */
 export interface Source extends PeerAddress {
   readonly id: NodeId
-  /** The `instanceId` of its transport, under the name that it has in JSON on the wire. */
+  /** The `instanceId` of the process's transport. The name of this field is also a JSON key on the wire. */
   readonly instanceId: number
 }
 
 export const isSource = (address: PeerAddress): address is Source => 'instanceId' in address
 
-/** That many fit into a frame. */
+/** This many sources fit into one frame. */
 const maxReportedSources = 256
 
 /**
@@ -42,8 +42,8 @@ export function isUsable(source: Source): boolean {
 }
 
 /**
- * The id of the cluster also identifies a member that has restarted. Without it, only the process that was
- * observed will do.
+ * Returns whether `actual` is the expected member. The node id and the cluster id identify a member even
+ * after a restart. If either cluster id is unknown, only the very process that was observed is accepted.
  */
 export function isExpected(expected: MemberProcess, actual: MemberProcess): boolean {
   if (expected.id !== actual.id) return false
@@ -53,8 +53,8 @@ export function isExpected(expected: MemberProcess, actual: MemberProcess): bool
 }
 
 /**
- * Turns a failure at a source into a routine one. A revocation is kept, because only the expected member
- * reports one.
+ * Turns a failure at a source into a routine connection error. A revocation is kept, because only the
+ * expected member reports a revocation.
  */
 export function asUnreachable(label: string, error: TransportError): TransportError {
   if (!error.isPermanent || error.isRevocation === true) return error
