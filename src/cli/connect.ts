@@ -3,7 +3,7 @@
 import type { MemberStatus } from '../node/operations/cluster-status.ts'
 import { Client, type Reached, type Survey } from './client.ts'
 import type { Invocation } from './command.ts'
-import { otherClusters } from './diagnosis.ts'
+import { diagnoseMixedClusters } from './diagnosis.ts'
 import { CommandError, exitCodes } from './errors.ts'
 
 type Views = Survey['views']
@@ -16,7 +16,7 @@ export async function connect({ values, terminal }: Invocation): Promise<{ clien
   // A member's recorded address may now belong to another cluster. Only the given endpoints decide which one
   // is meant.
   const [given = views[0], ...others] = views.filter(isGiven)
-  const [conflict] = otherClusters([given, ...others])
+  const [conflict] = diagnoseMixedClusters([given, ...others])
   if (conflict !== undefined)
     throw new CommandError(
       'ERR_INVALID_ARGUMENT',
