@@ -1,7 +1,7 @@
 /**
  * Finds a member that can serve a client. As in RFC 8305, the attempts start one after the other and run in
- * parallel, and the first that succeeds ends the rest. Each address is then retried by itself, so one that
- * drops packets delays no other.
+ * parallel, and the first attempt that succeeds ends the rest. Each address is then retried independently, so
+ * an address that drops packets delays no other address.
  */
 
 import { type Deferred, deferred, settlesWithin } from '../common/async.ts'
@@ -39,7 +39,7 @@ export class MemberSearch {
   readonly #previous: MemberConnection | null
   readonly #findings = new Map<string, Finding>()
   readonly #attempts = new Set<MemberConnection>()
-  /** Each ends one wait early, so that no timer keeps the process running after the search. */
+  /** Each function ends one wait early, so that no timer keeps the process running after the search. */
   readonly #waits = new Set<() => void>()
   #isOver = false
 
@@ -69,7 +69,7 @@ export class MemberSearch {
     }
   }
 
-  /** Closes all connections except one that was found. */
+  /** Closes all connections except the connection that `found` has resolved with, if any. */
   end(error: Error): void {
     this.#isOver = true
     this.found.reject(error)
@@ -86,7 +86,10 @@ export class MemberSearch {
     return [...this.endpoints, ...(this.#previous?.status?.addresses ?? [])]
   }
 
-  /** A member does not know its own source, so the one at which the client has found it is added. */
+  /**
+   * A member does not know its own source, so the source at which the client found the previous member is
+   * added here.
+   */
   get #sources(): MemberSource[] {
     const sources = [this.#previous?.status?.sources ?? [], this.#previous?.source ?? []].flat()
     return sources.filter(({ address }) => !this.#knownAddresses.includes(address))
@@ -122,6 +125,7 @@ export class MemberSearch {
   async #dialRepeatedly(address: string, onFailure: () => void): Promise<void> {
     const { transport, clock, random } = this.#options
     const jittered = (ms: number): number => ms * (0.5 + random() / 2)
+    // The open connections to members that are not ready, by name. Behind a balancer there may be several.
     const waiting = new Map<string, MemberConnection>()
 
     this.#findings.set(address, 'pending')
@@ -133,7 +137,7 @@ export class MemberSearch {
         const { name } = attempt.status as MemberStatus
         if (waiting.get(name) !== attempt) waiting.get(name)?.end(problem)
         waiting.set(name, attempt)
-        this.#record(address, this.#isOwn(attempt) ? 'own-cluster' : 'unreachable', problem)
+        this.#record(address, this.#isOwnCluster(attempt) ? 'own-cluster' : 'unreachable', problem)
         responded.resolve()
       }
       const ended = this.#complete(attempt).then(onFailure)
@@ -156,33 +160,34 @@ export class MemberSearch {
   }
 
   /**
-   * Returns the time after which a balancer gets to choose again. The member that has just failed needs none
-   * for an election.
+   * Returns the time after which a balancer gets to choose again. Another member gets time for an election,
+   * but the member that has just failed does not.
    */
   #redialMs(address: string, { name }: MemberStatus, count: number): number {
     const isUrgent = name === this.#previous?.status?.name && this.#isPreferred(address)
     return Math.min((isUrgent ? 3 * minBackoffMs : 3 * electionGraceMs) * 2 ** count, maxRedialMs)
   }
 
-  /** Only one address is dialed again soon, or else slow handshakes would cause ever more of them. */
+  /** Only one address is dialed again soon, or else slow handshakes would cause ever more handshakes. */
   #isPreferred(address: string): boolean {
     return this.endpoints.length === 1 || address === this.#previous?.address
   }
 
-  #isOwn({ status }: MemberConnection): boolean {
+  #isOwnCluster({ status }: MemberConnection): boolean {
     return status !== null && status.clusterId === (this.#previous?.status ?? status).clusterId
   }
 
+  /** Waits until the attempt has opened or failed, and then ends the search or records the finding. */
   async #complete(attempt: MemberConnection): Promise<void> {
     this.#attempts.add(attempt)
     await attempt.opened.promise.catch(() => {})
     this.#attempts.delete(attempt)
     // The callback refers to this search, and so to the previous connection. Each connection would keep all
-    // earlier ones in memory.
+    // earlier connections in memory.
     attempt.onWaiting = null
     if (this.#isOver) return
     const { address, error, status } = attempt
-    const isOwn = this.#isOwn(attempt)
+    const isOwn = this.#isOwnCluster(attempt)
     if (error?.isRevocation === true && this.#previous !== null)
       return this.end(
         new RefusedError('revoked', "The client's certificate has been revoked", { cause: error }),
@@ -193,7 +198,8 @@ export class MemberSearch {
       this.found.resolve(attempt)
       return this.end(new RefusedError('aborted', 'Another member serves the client'))
     }
-    // The locks and the data of another cluster are unrelated to those that this client has seen.
+    // The locks and the data of another cluster are unrelated to the locks and the data that this client
+    // has seen.
     const { name, clusterId: other } = status as MemberStatus
     const problem = `${name} belongs to the cluster ${other}, but this client has used ${this.#previous?.status?.clusterId}`
     const refusal = new RefusedError('cluster-replaced', problem)
@@ -208,8 +214,8 @@ export class MemberSearch {
       findings.has(one),
     )
     if (finding === (mostInformative ?? finding)) this.problem = error
-    // Another cluster may have taken over just one address. It has replaced this one only if no member of
-    // this one responds.
+    // Another cluster may have taken over just one address. The client's cluster counts as replaced only if
+    // none of its members responds.
     const isReplaced =
       findings.has('other-cluster') && !findings.has('own-cluster') && !findings.has('pending')
     const isRejected = this.#previous === null && findings.size === 1 && findings.has('rejection')
