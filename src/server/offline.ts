@@ -20,7 +20,7 @@ import { recordFile, writeRecord } from './member-record.ts'
 
 /** Takes the place of {@link DirectoryOptions} for a member that is started with `RaftNode.start`. */
 export interface StorageOptions {
-  /** The storage of the stopped member. It is left open. */
+  /** The storage of the stopped member. The storage is left open. */
   readonly storage: AsyncStorage | Storage
 }
 
@@ -38,7 +38,7 @@ export interface StorageOptions {
  * await restoreBackup({ name: 'app-0', directory: './data', backup: createReadStream('app.backup') })
  * ```
  *
- * @throws BackupError if the backup is truncated or corrupt; the call may be repeated with another one
+ * @throws BackupError if the backup is truncated or corrupt; the call may be repeated with another backup
  * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if this version of quorate cannot read the backup
  * @throws UsageError (`ERR_INVALID_ARGUMENT`) if the directory or storage already has a log
  * @throws WalError if the directory is in use, or belongs to another member or cluster
@@ -60,10 +60,10 @@ export async function restoreBackup(
 }
 
 /**
- * Makes a stopped member the only voter of a new cluster that continues its log. Use it only if a quorum
- * cannot be restored, and only on the member with the most up-to-date log (see {@link inspectLog}). Then
- * start this member, and let the others `join` it with empty directories. Entries that are stored only on the
- * other members are lost. Indexes and terms skip ahead, as in {@link restoreBackup}. If the call is
+ * Makes a stopped member the only voter of a new cluster that continues its log. Use this function only if a
+ * quorum cannot be restored, and only on the member with the most up-to-date log (see {@link inspectLog}).
+ * Then start this member, and let the others `join` it with empty directories. Entries that are stored only
+ * on the other members are lost. Indexes and terms skip ahead, as in {@link restoreBackup}. If the call is
  * interrupted, repeat it.
  *
  * @example

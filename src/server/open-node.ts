@@ -6,7 +6,10 @@ import type { DirectoryOptions } from './directory.ts'
 import type { NetworkOptions } from './network.ts'
 import { type MemberOptions, openMember } from './open-member.ts'
 
-/** Options of {@link openNode}. Besides the directory and the network, they are those of `RaftNode.start`. */
+/**
+ * Options of {@link openNode}. Apart from the directory and network options, `RaftNode.start` takes the
+ * same options.
+ */
 export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = never>
   extends
     DirectoryOptions,
@@ -20,10 +23,10 @@ export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = ne
  * Starts a cluster member that stores its log in `directory` and connects to its peers over TCP, or over the
  * given `transport`. `node.stop()` closes everything, as does a failure of the node.
  *
- * With an empty directory, the node bootstraps a cluster with `members`, joins one through `join`, or without
- * either becomes a single-node cluster that others can join. Later starts resume from the directory, so the
- * same options work every time. An initial member resolves without waiting for the others, and a joining node
- * resolves once it is admitted.
+ * With an empty directory, the node bootstraps a cluster with `members`, joins a cluster through `join`, or
+ * without either option becomes a single-node cluster that others can join. Later starts resume from the
+ * directory, so the same options work every time. An initial member resolves without waiting for the others,
+ * and a joining node resolves once it is admitted.
  *
  * If the log or the snapshot is corrupt, the node rejoins its cluster under a new id, and renames the old
  * data once the other members have removed the old id.
