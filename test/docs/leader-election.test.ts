@@ -1,6 +1,7 @@
 /** Runs the code of the recipe for leader election, on a virtual clock and as real processes. */
 
 import * as events from 'node:events'
+import { getEventListeners } from 'node:events'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { compileFunction } from 'node:vm'
@@ -136,7 +137,7 @@ describe.each(roles)('in a %s, on a virtual clock', (role) => {
     expect(first.tokens.length).toBeGreaterThan(15)
     expect(first.tokens.length).toBeLessThanOrEqual(21)
     expect(errors).toHaveLength(first.tokens.length)
-    expect(events.getEventListeners(first.stop.signal, 'abort').length).toBeLessThanOrEqual(2)
+    expect(getEventListeners(first.stop.signal, 'abort').length).toBeLessThanOrEqual(2)
 
     const second = await start()
     expect([first.isLeader(), second.isLeader()]).toEqual([false, true])
@@ -192,7 +193,7 @@ describe.each(roles)('in a %s, on a virtual clock', (role) => {
       await cluster.advance(cause === 'the signal' ? 200 : 1500)
       expect([instance.outcome, instance.isLeader()]).toEqual(['resolved', false])
       expect([instance.tokens.length, errors]).toEqual([calls, []])
-      expect(events.getEventListeners(instance.stop.signal, 'abort')).toEqual([])
+      expect(getEventListeners(instance.stop.signal, 'abort')).toEqual([])
       const { held, pending } = await cluster.nodes.at(-1)!.machines.locks.query()
       expect([held.length, pending.length]).toEqual([state === 'waiting for the lock' ? 1 : 0, 0])
     })
