@@ -10,7 +10,7 @@
  * import { map } from 'quorate-raft/machines'
  * import { startTestCluster } from 'quorate-raft/testing'
  *
- * const cluster = await startTestCluster({ size: 5, machines: { flags: map<boolean>() } })
+ * const cluster = await startTestCluster({ seed: 1, size: 5, machines: { flags: map<boolean>() } })
  * await cluster.restartNode((await cluster.leader()).name)
  * await cluster.stop()
  * ```

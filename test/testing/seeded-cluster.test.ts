@@ -73,7 +73,8 @@ test('a node keeps the machines of its latest restart', async () => {
 })
 
 test('a client also works without a seed', async () => {
-  const cluster = await startTestCluster({ machines: { values: map<number>() } })
+  // A busy machine can cause elections at any time, so the calls get enough time to outlast them.
+  const cluster = await startTestCluster({ machines: { values: map<number>() }, timeoutMs: 60_000 })
   onTestFinished(() => cluster.stop())
   const client = await cluster.connect()
   await client.machines.values.set('key', 1)

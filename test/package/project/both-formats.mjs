@@ -49,6 +49,7 @@ for (const path of Object.keys(exports).filter((key) => key !== './package.json'
 const { cjs } = await load('./cluster')
 const { esm: testing } = await load('./testing')
 const cluster = await testing.startTestCluster({
+  seed: 1,
   stateMachine: () => ({
     apply(amount) {
       if (amount < 0) throw new cjs.CommandRejectedError('negative')

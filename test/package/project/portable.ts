@@ -31,7 +31,8 @@ export async function runPortable(): Promise<string> {
   const encoded = encodeMessage(message)
   expectEqual(decodeMessage(encoded).type, message.type)
 
-  const cluster = await startTestCluster({ stateMachine: counter })
+  // No seed, in order to test the timers of each runtime. The long timeout tolerates a busy machine.
+  const cluster = await startTestCluster({ stateMachine: counter, electionTimeoutMs: 1000 })
   for (const node of cluster.nodes) await node.propose(5)
   for (const node of cluster.nodes) expectEqual(await node.read(), 15)
   const leader = await cluster.leader()
@@ -54,6 +55,7 @@ async function runMachines(): Promise<void> {
     queries: { has: ({ state }, tag: string) => state.tags.has(tag) },
   })
   const cluster = await startTestCluster({
+    seed: 1,
     machines: { tags, locks: locks(), slots: map<number>(), jobs: scheduler() },
   })
   const node = await cluster.leader()

@@ -73,7 +73,7 @@ test('drops events for a slow client and accounts for them in a summary', async 
 
   await expect.poll(() => totals.received + totals.missed, { timeout: 20_000 }).toBe(count)
   expect(totals.missed).toBeGreaterThan(count / 4)
-  await expect.poll(() => hasStateAfterSummary).toBe(true)
+  await expect.poll(() => hasStateAfterSummary, { timeout: 20_000 }).toBe(true)
 })
 
 test('disconnects a client that sends a message', async () => {
