@@ -5,7 +5,7 @@
 
 import type { Entry, NodeId } from 'quorate-raft'
 import type { NodeEvent, NodeStatus } from 'quorate-raft/cluster'
-import { feedVersion, toJson } from './format.ts'
+import { feedVersion, isPublished, toJson } from './format.ts'
 
 /** The part of `RaftNode` that the feed uses. */
 interface FeedSource {
@@ -28,7 +28,7 @@ interface FeedSink {
 
 /** Options of {@link EventFeed.open}. */
 export interface FeedRequest {
-  /** The event types to send; by default all. Unknown types are ignored. */
+  /** The event types to send; by default all that the feed publishes. Unknown types are ignored. */
   readonly types?: readonly string[] | undefined
   /**
    * Resumes after the last `sequence` received in an `incarnation`. By default the reader receives only new
@@ -194,7 +194,8 @@ export class EventFeed {
         this.#send(reader, this.#line('summary', { from: next, to: latest - 1 }))
       } else {
         reader.next = next + 1
-        if (types?.includes(event.type) ?? true) this.#send(reader, event.text)
+        const isRequested = types?.includes(event.type) ?? true
+        if (isRequested && isPublished(event.type)) this.#send(reader, event.text)
       }
     }
   }

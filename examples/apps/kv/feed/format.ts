@@ -6,6 +6,39 @@ import type { NodeEvent, NodeStatus } from 'quorate-raft/cluster'
 /** The format version. It increases when a field is removed or changes meaning, but not for additions. */
 export const feedVersion = 1
 
+/**
+ * The events that the feed publishes. The list is fixed, because a minor release of the library may add event
+ * types, and an upgrade must not change what the readers receive.
+ */
+const eventTypes = [
+  'termChanged',
+  'roleChanged',
+  'electionStarted',
+  'voteGranted',
+  'leaderElected',
+  'messageSent',
+  'messageReceived',
+  'logAppended',
+  'logCommitted',
+  'applied',
+  'snapshotTaken',
+  'snapshotInstalled',
+  'membershipChanged',
+  'healthChanged',
+  'removed',
+  'clusterMismatch',
+  'stateMismatch',
+  'clockChanged',
+  'fatal',
+] as const satisfies readonly NodeEvent['type'][]
+
+type PublishedEvent = Extract<NodeEvent, { readonly type: (typeof eventTypes)[number] }>
+
+/** Returns whether the feed publishes the node's events of this type. */
+export function isPublished(type: string): boolean {
+  return eventTypes.some((published) => published === type)
+}
+
 /** A byte array: its full length, and its first `maxBytes` bytes in base64. */
 interface BytesJson {
   readonly length: number
@@ -43,7 +76,7 @@ interface FeedHeader {
 /**
  * One event of a node: {@link NodeEvent} in JSON, with the node's id in place of its name, as in messages.
  */
-type FeedEvent<Event = NodeEvent> = Event extends NodeEvent
+type FeedEvent<Event = PublishedEvent> = Event extends NodeEvent
   ? FeedHeader & FeedJson<Omit<Event, 'node'>>
   : never
 
@@ -138,30 +171,7 @@ export type ParsedFeedLine =
   | { readonly kind: 'invalid'; readonly reason: string }
 
 /** The line types of the current version. */
-export const feedTypes: Readonly<Record<FeedLine['type'], true>> = {
-  hello: true,
-  state: true,
-  summary: true,
-  termChanged: true,
-  roleChanged: true,
-  electionStarted: true,
-  voteGranted: true,
-  leaderElected: true,
-  messageSent: true,
-  messageReceived: true,
-  logAppended: true,
-  logCommitted: true,
-  applied: true,
-  snapshotTaken: true,
-  snapshotInstalled: true,
-  membershipChanged: true,
-  healthChanged: true,
-  removed: true,
-  clusterMismatch: true,
-  stateMismatch: true,
-  clockChanged: true,
-  fatal: true,
-}
+export const feedTypes: ReadonlySet<string> = new Set(['hello', 'state', 'summary', ...eventTypes])
 
 /** Parses and classifies a line of the feed. Never throws. */
 export function parseFeedLine(text: string): ParsedFeedLine {
@@ -177,7 +187,7 @@ export function parseFeedLine(text: string): ParsedFeedLine {
     return { kind: 'invalid', reason: '`v` is not a positive integer' }
   if (v > feedVersion) return { kind: 'newer', version: v, raw }
   if (typeof type !== 'string') return { kind: 'invalid', reason: '`type` is not a string' }
-  if (!Object.hasOwn(feedTypes, type)) return { kind: 'unknown', type, raw }
+  if (!feedTypes.has(type)) return { kind: 'unknown', type, raw }
   if (!Number.isSafeInteger(node)) return { kind: 'invalid', reason: '`node` is not an integer' }
   return { kind: 'line', line: raw as unknown as FeedLine }
 }

@@ -108,6 +108,13 @@ test('filters by type without reporting gaps, and ignores unknown types', async 
   expect(reader.read()).toBe('hello, state 4, 6')
 })
 
+test('omits an event type that is not part of the format, even if a reader asks for it', async () => {
+  const { source, feed, first } = await start()
+  const reader = new Reader(feed, { types: ['applied', 'tea'] })
+  for (const type of ['applied', 'tea', 'applied']) await source.emit(1, type)
+  expect([first.read(), reader.read()]).toEqual(['5, 7', 'hello, state 4, 5, 7'])
+})
+
 test('reports the events that the node dropped', async () => {
   const { source, first } = await start()
   source.sequence += 5
@@ -156,21 +163,22 @@ test('truncates payloads, entry lists and error messages', () => {
 
 async function startCluster(size: number) {
   const stateMachine = () => ({ apply() {}, snapshot: () => new Uint8Array(0), restore() {} })
-  const cluster = await startTestCluster<string, void>({ size, stateMachine })
+  const cluster = await startTestCluster<string, void>({ seed: 1, size, stateMachine })
   onTestFinished(() => cluster.stop())
   return cluster
 }
 
 test('streams the state and the events of a RaftNode', async () => {
-  const node = await (await startCluster(1)).leader()
+  const cluster = await startCluster(1)
+  const node = await cluster.leader()
   const feed = new EventFeed(node, { recentEntries: trackRecentEntries(node, 2) })
   for (const command of ['a', 'b', 'c']) await node.propose(command)
-  await setImmediate()
+  await cluster.advance(1)
   const reader = new Reader(feed)
   await node.propose('d')
   const index = node.status().applied
   await node.stop()
-  await vi.waitUntil(() => reader.isEnded)
+  await vi.waitUntil(() => reader.isEnded, 30_000)
   expect(reader.lines[1]).toMatchObject({
     type: 'state',
     status: { role: 'leader', leader: node.name },

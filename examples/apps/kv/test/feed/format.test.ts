@@ -23,5 +23,5 @@ test('the documentation has a valid example of every line type', () => {
   const lines = [...text.matchAll(/^\{"v".*$/gm)].map(([line]) => parseFeedLine(line))
   expect(lines.filter(({ kind }) => kind !== 'line')).toEqual([])
   const shown = new Set(lines.map((read) => (read.kind === 'line' ? read.line.type : null)))
-  for (const type of Object.keys(feedTypes)) expect(shown).toContain(type)
+  for (const type of feedTypes) expect(shown).toContain(type)
 })
