@@ -17,7 +17,7 @@ export class Database {
   /** Whether {@link Database.load} has found records of this node. */
   isInitialized = false
 
-  /** @param stateId - the random id that the log's metadata holds for this purpose */
+  /** @param stateId - the random id in the log's metadata, which binds the database to that log */
   constructor(machine: AnyDurableStateMachine, stateId: number, options: Config<'clock' | 'limits'>) {
     this.#machine = machine
     this.#owner = String(stateId)
@@ -25,9 +25,9 @@ export class Database {
   }
 
   /**
-   * Returns the stored state if the log continues it, or `null` if the database is new or behind the start of
-   * the log.
-   * @throws DatabaseMismatchError if the database belongs to another log or is ahead of this one
+   * Returns the stored state if the log continues from that state, or `null` if the database is new or behind
+   * the start of the log.
+   * @throws DatabaseMismatchError if the database belongs to another log or is ahead of `log`
    */
   async load(log: LogReader): Promise<SystemState | null> {
     const records = await this.#records()
@@ -56,7 +56,7 @@ export class Database {
     return this.#transaction(steps, state, () => state.takeChanges())
   }
 
-  /** Durably replaces all records, including those that a snapshot has brought from another node. */
+  /** Durably replaces all records, including the records that a snapshot has brought from another node. */
   async replaceRecords(state: SystemState): Promise<void> {
     const changes: RecordChanges = new Map((await this.#records()).map(([key]) => [key, null]))
     for (const [key, value] of state.records()) changes.set(key, value)
@@ -78,7 +78,8 @@ export class Database {
     yield* call('begin', () => machine.begin())
     try {
       const result = yield* steps
-      // The node goes on using the values, which include cached results.
+      // The state machine gets copies, because the node goes on using the values, which include
+      // cached results.
       const records = new Map(Array.from(changes(), ([key, value]) => [key, value && new Uint8Array(value)]))
       yield* call('commit', () => machine.commit(records, state.index))
       return result

@@ -11,8 +11,8 @@ import type { Term } from '../../core/types.ts'
 import type { MachineMetrics } from '../api/metrics.ts'
 
 /**
- * A state machine of this library that has effects. The prefix keeps the name apart from those of the
- * application.
+ * A state machine of this library that has effects. The prefix keeps the property name from colliding with
+ * the application's property names.
  */
 export interface HasEffects {
   readonly 'quorate:effects': Effects
@@ -20,20 +20,21 @@ export interface HasEffects {
 
 /**
  * The result of a command, or the reason, message and details of its rejection, as text of the default codec.
- * Only the proposer decodes it, so a value that cannot be decoded fails one call instead of stopping every
- * replica.
+ * Only the proposer decodes the text, so a value that cannot be decoded fails one call instead of stopping
+ * every replica.
  */
 export type ResultText = string | readonly [rejection: string]
 
 export interface EffectResult {
   readonly text: ResultText
-  /** The version of the data on which the command has succeeded, and otherwise 1. */
+  /** The version of the data on which the command has succeeded, or 1 if the command has not succeeded. */
   readonly version: number
 }
 
 export interface Effects {
   /**
-   * Returns a copy of the applied state. It is used only while every effect that is applied has come from it.
+   * Returns a draft, which starts as a copy of the applied state. The draft is used only as long as every
+   * effect that is applied has come from that draft.
    */
   draft(limits: EvaluationLimits): Draft
   /**
@@ -53,30 +54,34 @@ export interface Effects {
 }
 
 /**
- * With effects, migrations run after the activation of their version, which can be rolled back until one has
- * completed.
+ * With effects, migrations run after their version has been activated. The activation can be rolled back
+ * until a migration has completed.
  */
 export interface Upgrade {
   /**
-   * The earliest release that may start: the first version of the cluster, or that of the latest completed
-   * migration.
+   * The earliest release that may start: the first version of the cluster, or the version of the latest
+   * completed migration.
    */
   readonly requiredVersion: number
   /** Raises `requiredVersion`, unless it is higher already. */
   require(version: number): void
   /**
-   * Returns the version in effect, or the one before a pending migration that the members have not confirmed
-   * in `term`.
+   * Returns the version in effect. If a migration is pending and the members have not confirmed its version
+   * in `term`, returns the version before that migration.
    */
   confirmedVersion(term: Term): number
   /**
-   * Reports the required version of the cluster in which the member is starting.
-   * @throws VersionError if the release lacks a version between that one and its own
+   * Records the required version of the cluster in which the member is starting.
+   * @throws VersionError if the release lacks a migration for a version between `clusterVersion` and the
+   * version of the release
    */
   start(clusterVersion: number): void
 }
 
-/** The leader's applied state, together with the effects that it has yet to apply. Queries never see it. */
+/**
+ * The leader's applied state, together with the effects that the leader has yet to apply. Queries never see
+ * the draft.
+ */
 export interface Draft {
   /**
    * Runs a command, applies its effect to the draft, and returns the effect. After an exception, the draft is
@@ -107,7 +112,7 @@ export const noEffect: EffectId = [0, 0]
 export interface Evaluation {
   /** The id of the effect is the term of the context and this counter. */
   readonly counter: number
-  /** The effect that preceded it in the draft. */
+  /** The id of the previous effect in the draft. */
   readonly base: EffectId
   readonly context: ApplyContext
   /**
@@ -121,12 +126,12 @@ export function effectsOf(machine: object): Effects | undefined {
 }
 
 /**
- * Returns whether an effect was computed for its place in the log. If it follows the last applied effect,
- * then by induction its command has seen the applied state. Otherwise it is stale.
+ * Returns whether an effect was computed for its place in the log. If the effect follows the last applied
+ * effect, then by induction its command has seen the applied state. Otherwise the effect is stale.
  *
- * A correct leader can append a stale effect. Suppose that it evaluates a deposit in a client session, and
- * then a withdrawal that spends the deposit. An entry in flight evicts the session, so every replica skips
- * the deposit. Without this check, they would still apply the withdrawal.
+ * A correct leader can append a stale effect. Suppose that the leader evaluates a deposit in a client
+ * session, and then a withdrawal that spends the deposit. An entry in flight evicts the session, so every
+ * replica skips the deposit. Without this check, the replicas would still apply the withdrawal.
  */
 export function isCurrent({ base, context }: Evaluation, head: EffectId, actual: ApplyContext): boolean {
   const followsHead = base[0] === head[0] && base[1] === head[1]

@@ -4,9 +4,9 @@
  * Keys are appended to blocks in their stored form, and each block is one record. A snapshot therefore
  * encodes nothing, and handles about a thousand records instead of 100,000.
  *
- * The oldest block may begin with keys that have been evicted, and a node that loads it gets them back. That
- * does not change any outcome. The keys in force are always the newest ones that fit the limits, so the next
- * lookup evicts them again.
+ * The oldest block may begin with keys that have been evicted, and a node that loads the block gets those
+ * keys back. No outcome changes as a result: the keys in force are always the newest keys that fit the
+ * limits, so the next lookup evicts the older keys again.
  */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
@@ -16,11 +16,11 @@ import { defaultLimits, type Limits } from '../api/internals.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
 
 interface Block {
-  /** The key of its record. */
+  /** The key of the block's record. */
   readonly name: string
   /**
-   * For each key: the elapsed time, the key, the checksum of the command, and the result. It is only appended
-   * to.
+   * For each key: the elapsed time, the key, the checksum of the command, and the result. Bytes that have
+   * been written never change.
    */
   readonly data: ByteWriter
   readonly keys: string[]
@@ -31,7 +31,7 @@ interface Block {
 }
 
 export class IdempotencyKeys {
-  /** Oldest first. Each has a key that is not evicted. */
+  /** Oldest first. Each block has at least one key that is not evicted. */
   readonly #blocks: Block[] = []
   readonly #blockOfKey = new Map<string, Block>()
   readonly #changes: RecordChanges | null
@@ -55,8 +55,8 @@ export class IdempotencyKeys {
       for (const reader = new ByteReader(data, RangeError); !reader.isAtEnd;) {
         const { key, elapsed } = readKey(reader)
         // The key may have been evicted and used again. Evicting the earlier use once more would forget the
-        // later one on this node alone, which would then apply a retry that the others skip. The empty string
-        // is not a valid key.
+        // later use on this node alone, and this node would then apply a retry that the other nodes skip. The
+        // earlier use is therefore renamed to the empty string, which is not a valid key.
         const earlier = this.#blockOfKey.get(key)
         if (earlier !== undefined) earlier.keys[earlier.keys.indexOf(key)] = ''
         this.#addKey(block, key, elapsed, reader.offset)
@@ -69,30 +69,30 @@ export class IdempotencyKeys {
     for (const { name, data } of this.#blocks) yield [name, data.view()]
   }
 
-  /** The number of keys that a lookup would find. The simulator compares it between replicas. */
+  /** The number of keys that a lookup would find. The simulator compares this number between replicas. */
   get size(): number {
     return this.#blockOfKey.size
   }
 
   /**
-   * Returns the stored size of each key that is not evicted, oldest first. The simulator compares them with
-   * its model.
+   * Returns the stored size of each key that is not evicted, oldest first. The simulator compares the sizes
+   * with its model.
    */
   sizes(): number[] {
     return this.#blocks.flatMap((block) => block.keys.map((_, i) => sizeOf(block, i))).slice(this.#evicted)
   }
 
   /**
-   * Returns whether the key is stored. Unlike a lookup, it evicts nothing, so one replica may call it by
-   * itself.
+   * Returns whether the key is stored. Unlike a lookup, this method evicts nothing, so a call on only one
+   * replica does not make the replicas diverge.
    */
   has(key: string): boolean {
     return this.#blockOfKey.has(key)
   }
 
   /**
-   * Returns the cached result, `'new'` if the command must be executed, or `'key-reused'` if the key had
-   * another command.
+   * Returns the cached result, `'new'` if the command must be executed, or `'key-reused'` if the key was used
+   * with another command.
    * @param command - the CRC-32 of the command
    */
   lookUp(key: string, command: number, elapsed: number): Uint8Array | 'new' | 'key-reused' {
@@ -149,7 +149,7 @@ export class IdempotencyKeys {
   }
 }
 
-/** Room for the key that fills a block, so that its buffer rarely grows. */
+/** Room for the key that fills a block, so that the block's buffer rarely grows. */
 const blockSlack = 256
 
 function sizeOf({ offsets }: Block, i: number): number {

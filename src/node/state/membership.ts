@@ -3,7 +3,7 @@
 import { decodeText, encodeText } from '../../codec/bytes.ts'
 import { RefusedError } from '../../common/errors.ts'
 import { emptyConfState, isMember, memberIds } from '../../core/conf-state.ts'
-import { changeConfig, changesOf as stepsOf } from '../../core/confchange/changer.ts'
+import { changeConfig, changesOf } from '../../core/confchange/changer.ts'
 import type {
   ConfChangeEntry,
   ConfChangeSingle,
@@ -41,8 +41,8 @@ export type MembershipChange<Reference = NodeId | string> =
    */
   | { readonly promote: Reference }
   /**
-   * Sets the number of voters that the autopilot keeps. It then promotes or demotes members in the
-   * background.
+   * Sets the number of voters that the autopilot keeps. The autopilot then promotes or demotes members in
+   * the background.
    */
   | { readonly voterCount: number }
   /** Changes the address of a member, and nothing else. */
@@ -66,10 +66,10 @@ export type ResolvedChange =
   | RequestedChange
   /** Makes these members the voters, and all others learners. */
   | { readonly reassign: readonly NodeId[] }
-  /** Takes learners out of the configuration. The ids of those that have names are not barred. */
+  /** Takes learners out of the configuration. An evicted learner that has a name may rejoin under its id. */
   | { readonly evict: readonly NodeId[] }
   | (Addition & { readonly name: string })
-  /** Removes a member to make room for a new one with the same name. */
+  /** Removes a member to make room for a new member with the same name. */
   | { readonly remove: NodeId; readonly isReplaced: true }
 
 type Addition = Extract<MembershipChange, { add: NodeId }>
@@ -79,7 +79,7 @@ interface ChangeContext {
   readonly addresses?: Addresses
   readonly names?: Addresses
   readonly evicted?: readonly NodeId[]
-  /** The member that the change removes to make room for a new one with the same name. */
+  /** The member that the change removes to make room for a new member with the same name. */
   readonly replaced?: NodeId
   readonly voterCount?: number
   readonly revoked?: readonly string[]
@@ -97,25 +97,25 @@ export interface Membership {
   readonly confIndex: LogIndex
   /** The declared number of voters. */
   readonly voterCount: number
-  /** The most voters of any earlier configuration. */
+  /** The highest number of voters in any earlier configuration. */
   readonly mostVoters?: number
   /** The names of the voters that have lost their storage, until a member with that name votes again. */
   readonly vacancies: ReadonlySet<string>
   /** The old ids and the names of the voters and learners whose new id has yet to be added, oldest first. */
   readonly rejoining: ReadonlyMap<NodeId, string>
-  /** The addresses of the members, including evicted ones. */
+  /** The addresses of the members, including evicted members. */
   readonly addresses: ReadonlyMap<NodeId, string>
   readonly names: ReadonlyMap<NodeId, string>
   /**
-   * The storage ids of the members, including evicted ones, that were admitted after the cluster was
-   * bootstrapped. They are in order of admission.
+   * The storage ids of the members that were admitted after the cluster was bootstrapped, in order of
+   * admission. Evicted members are included.
    */
   readonly storageIds: ReadonlyMap<NodeId, number>
   /** The names of the former members that may rejoin under their id, oldest first. */
   readonly evicted: ReadonlyMap<NodeId, string>
   /**
-   * All other former members. Absence from `confState` is not enough, since a node may have been added after
-   * this index.
+   * The former members that are not in `evicted`. Absence from `confState` does not show that a node was
+   * removed, since the node may have been added after this index.
    */
   readonly removed: ReadonlySet<NodeId>
   /** The names that may never connect or be added again. */
@@ -197,7 +197,8 @@ export function applyConfChange(before: Membership, { index, change }: ConfChang
   const ofMember = ([id]: readonly [NodeId, unknown]): boolean => isMember(confState, id)
   const context = decodeContext(change?.context ?? null)
   const { addresses = {}, names = {}, revoked = [], voterCount = before.voterCount } = context
-  const evicted = evictedAfter(before, stepsOf(change), context)
+  const changes = changesOf(change)
+  const evicted = evictedAfter(before, changes, context)
   const isKept = (id: NodeId): boolean => isMember(confState, id) || evicted.has(id)
   const former = [...before.removed, ...before.evicted.keys(), ...memberIds(before.confState)]
   return {
@@ -205,8 +206,8 @@ export function applyConfChange(before: Membership, { index, change }: ConfChang
     confIndex: change === null ? before.confIndex : index,
     voterCount,
     mostVoters: Math.max(before.mostVoters ?? 0, before.confState.voters.length),
-    vacancies: vacanciesAfter(before, stepsOf(change), context),
-    rejoining: rejoiningAfter(before, stepsOf(change), context),
+    vacancies: vacanciesAfter(before, changes, context),
+    rejoining: rejoiningAfter(before, changes, context),
     addresses: new Map([...before.addresses, ...addressEntries(addresses)].filter(([id]) => isKept(id))),
     names: new Map([...before.names, ...addressEntries(names)].filter(ofMember)),
     storageIds: new Map([...before.storageIds].filter(([id]) => isKept(id))),
@@ -281,7 +282,10 @@ export function applyAdmission(before: Membership, node: NodeId, storageId: numb
   return { ...before, storageIds: new Map(before.storageIds).set(node, storageId) }
 }
 
-/** A change that was proposed through a RawNode may use the context for something else. */
+/**
+ * Returns an empty context for bytes that are not a valid {@link ChangeContext}, because a change that was
+ * proposed through a RawNode may use the context for something else.
+ */
 function decodeContext(context: Uint8Array | null): ChangeContext {
   if (context === null) return {}
   try {
@@ -344,7 +348,10 @@ export function isRequestedChange(value: unknown): boolean {
   return validateChange(value) === null && !hasName(value as MembershipChange)
 }
 
-/** Returns the id of a member that is given by name or id. Throws RefusedError if no member has the name. */
+/**
+ * Returns the id of a member that is given by name or id.
+ * @throws RefusedError if no member has the name
+ */
 export function resolveMember(
   membership: Membership,
   reference: NodeId | string,
@@ -368,7 +375,8 @@ export function resolveChange(change: MembershipChange, membership: Membership):
   if ('promote' in change) return { promote: resolve(change.promote) }
   if ('update' in change) return { ...change, update: resolve(change.update) }
   if (!('remove' in change)) return change
-  // Removing an evicted member keeps it from rejoining. Removing a rejoining one ends the wait for it.
+  // Removing an evicted member keeps that member from rejoining. Removing a rejoining member ends the wait
+  // for its new id.
   const former = [...membership.evicted, ...membership.rejoining].find(([, name]) => name === change.remove)
   return { remove: former?.[0] ?? resolve(change.remove) }
 }
@@ -385,17 +393,17 @@ function addressEntries(addresses: Addresses): readonly (readonly [NodeId, strin
 }
 
 /** One configuration change of a plan. */
-export interface Step {
+export interface PlanStep {
   readonly change: ConfChangeV2
-  /** The learners that it promotes, which must catch up first. */
+  /** The learners that this step promotes. They must catch up before the step is proposed. */
   readonly promoted: readonly NodeId[]
 }
 
 /**
- * Returns the steps that carry out a change, or none if it is already in effect.
+ * Returns the steps that carry out a change, or no steps if the change is already in effect.
  * @throws RefusedError if the change is not valid for the membership
  */
-export function planChange(change: ResolvedChange, membership: Membership): readonly Step[] {
+export function planChange(change: ResolvedChange, membership: Membership): readonly PlanStep[] {
   const steps = stepsFor(change, membership)
   const name = 'name' in change ? change.name : null
   for (const { type, nodeId } of steps.flatMap((planned) => planned.change.changes)) {
@@ -411,17 +419,23 @@ export function planChange(change: ResolvedChange, membership: Membership): read
 }
 
 /** Adds the promotion of a learner that has already caught up to the steps of a removal or a revocation. */
-export function withPromotion(removal: ResolvedChange, steps: readonly Step[], id: NodeId): readonly Step[] {
-  const added = changesOf('AddNode', [id])
-  // A revoked voter is disconnected at once, but a joint configuration may need its vote to end.
+export function withPromotion(
+  removal: ResolvedChange,
+  steps: readonly PlanStep[],
+  id: NodeId,
+): readonly PlanStep[] {
+  const added = singleChanges('AddNode', [id])
+  // A revocation gets the promotion as a separate step. A single entry with both changes would enter a joint
+  // configuration, and leaving that configuration may need the vote of the revoked voter, which is
+  // disconnected at once.
   if ('revoke' in removal) return [step(added), ...steps]
-  return steps.map((one) => ({
-    ...one,
-    change: { ...one.change, changes: [...added, ...one.change.changes] },
+  return steps.map((planned) => ({
+    ...planned,
+    change: { ...planned.change, changes: [...added, ...planned.change.changes] },
   }))
 }
 
-function stepsFor(change: ResolvedChange, membership: Membership): readonly Step[] {
+function stepsFor(change: ResolvedChange, membership: Membership): readonly PlanStep[] {
   const { confState } = membership
   if ('add' in change) return stepsToAdd(change, membership)
   if ('promote' in change) return confState.voters.includes(change.promote) ? [] : [promotion(change.promote)]
@@ -436,17 +450,20 @@ function stepsFor(change: ResolvedChange, membership: Membership): readonly Step
   }
   if ('evict' in change) {
     const evicted = change.evict.filter((id) => confState.learners.includes(id))
-    return evicted.length === 0 ? [] : [step(changesOf('RemoveNode', evicted), { evicted })]
+    return evicted.length === 0 ? [] : [step(singleChanges('RemoveNode', evicted), { evicted })]
   }
   const isKnown = isMember(confState, change.remove) || membership.evicted.has(change.remove)
-  // A repeated request to join must not end the rejoin that the first one began.
+  // A repeated request to join must not end the rejoin that the first request began.
   const endsRejoin = membership.rejoining.has(change.remove) && !('isReplaced' in change)
   if (!isKnown && !endsRejoin) return []
-  const removal = changesOf('RemoveNode', [change.remove])
+  const removal = singleChanges('RemoveNode', [change.remove])
   return ['isReplaced' in change ? step(removal, { replaced: change.remove }) : step(removal)]
 }
 
-function stepsToAdd(change: Addition & { readonly name?: string }, membership: Membership): readonly Step[] {
+function stepsToAdd(
+  change: Addition & { readonly name?: string },
+  membership: Membership,
+): readonly PlanStep[] {
   const { add: id, as = 'voter', address, name } = change
   const { confState } = membership
   const refusal = (problem: string): RefusedError => new RefusedError('invalid-conf-change', problem)
@@ -459,7 +476,7 @@ function stepsToAdd(change: Addition & { readonly name?: string }, membership: M
       ...(address !== undefined && { addresses: { [id]: address } }),
       ...(name !== undefined && { names: { [id]: name } }),
     }
-    return [step(changesOf('AddLearnerNode', [id]), context), ...(as === 'voter' ? [promotion(id)] : [])]
+    return [step(singleChanges('AddLearnerNode', [id]), context), ...(as === 'voter' ? [promotion(id)] : [])]
   }
 
   if (name !== undefined && namesake === undefined) throw refusal(`Another member has the id ${id}`)
@@ -477,60 +494,68 @@ function stepsToAdd(change: Addition & { readonly name?: string }, membership: M
   return []
 }
 
-function stepsToUpdate(id: NodeId, address: string, { confState, addresses }: Membership): readonly Step[] {
+function stepsToUpdate(
+  id: NodeId,
+  address: string,
+  { confState, addresses }: Membership,
+): readonly PlanStep[] {
   if (!isMember(confState, id)) throw new RefusedError('invalid-conf-change', `Node ${id} is not a member`)
   return addresses.get(id) === address
     ? []
-    : [step(changesOf('UpdateNode', [id]), { addresses: { [id]: address } })]
+    : [step(singleChanges('UpdateNode', [id]), { addresses: { [id]: address } })]
 }
 
 /** One entry both removes and revokes, so the node cannot rejoin in between. */
-function stepsToRevoke(name: string, membership: Membership): readonly Step[] {
+function stepsToRevoke(name: string, membership: Membership): readonly PlanStep[] {
   if (membership.revoked.has(name)) return []
   const member = findMember(membership, name)
-  const changes = member === undefined ? noChange(membership) : changesOf('RemoveNode', [member.id])
+  const changes = member === undefined ? noChange(membership) : singleChanges('RemoveNode', [member.id])
   return [step(changes, { revoked: [name] })]
 }
 
 function stepsToReplace(
   { replace: { voters, learners = [] }, addresses = {} }: Extract<MembershipChange, { replace: object }>,
   { confState, addresses: known }: Membership,
-): readonly Step[] {
+): readonly PlanStep[] {
   const members = memberIds(confState)
   const joining = without(voters, members)
   const promoted = without(voters, confState.voters)
   const leaving = without(members, [...voters, ...learners])
   const moved = without(members, leaving).filter((id) => (addresses[id] ?? known.get(id)) !== known.get(id))
   const changes = [
-    ...changesOf('AddNode', promoted),
-    ...changesOf('AddLearnerNode', without(learners, confState.learners)),
-    ...changesOf('RemoveNode', leaving),
-    ...changesOf('UpdateNode', moved),
+    ...singleChanges('AddNode', promoted),
+    ...singleChanges('AddLearnerNode', without(learners, confState.learners)),
+    ...singleChanges('RemoveNode', leaving),
+    ...singleChanges('UpdateNode', moved),
   ]
   const context = Object.keys(addresses).length === 0 ? {} : { addresses }
-  const steps = joining.length === 0 ? [] : [step(changesOf('AddLearnerNode', joining), context)]
+  const steps = joining.length === 0 ? [] : [step(singleChanges('AddLearnerNode', joining), context)]
   return changes.length === 0 ? steps : [...steps, step(changes, context, promoted)]
 }
 
-/** An entry without changes would mean leaving a joint configuration. Updating a voter has no effect. */
+/**
+ * Returns a change that has no effect, for an entry that only carries a context. The change updates a voter,
+ * because an entry without changes would mean leaving a joint configuration.
+ */
 function noChange({ confState }: Membership): readonly ConfChangeSingle[] {
-  return changesOf('UpdateNode', confState.voters.slice(0, 1))
+  return singleChanges('UpdateNode', confState.voters.slice(0, 1))
 }
 
-function promotion(id: NodeId): Step {
-  return step(changesOf('AddNode', [id]), {}, [id])
+function promotion(id: NodeId): PlanStep {
+  return step(singleChanges('AddNode', [id]), {}, [id])
 }
 
 function step(
   changes: readonly ConfChangeSingle[],
   fields: ChangeContext = {},
   promoted: readonly NodeId[] = [],
-): Step {
+): PlanStep {
   const context = Object.keys(fields).length === 0 ? null : encodeText(JSON.stringify(fields))
   return { change: { version: 2, transition: 'auto', changes, context }, promoted }
 }
 
-function changesOf(type: ConfChangeSingle['type'], ids: readonly NodeId[]): readonly ConfChangeSingle[] {
+/** Returns one change of the given type for each id. */
+function singleChanges(type: ConfChangeSingle['type'], ids: readonly NodeId[]): readonly ConfChangeSingle[] {
   return ids.map((nodeId) => ({ type, nodeId }))
 }
 

@@ -1,6 +1,6 @@
 /**
- * The encoding of command results. Every result passes through it, so a first attempt and a retry that is
- * answered from the cache are indistinguishable.
+ * The encoding of command results. Every result is encoded and decoded, so a first attempt and a retry that
+ * is answered from the cache are indistinguishable.
  */
 
 import { ByteReader, decodeText, encodeText, putVarint } from '../../codec/bytes.ts'
@@ -22,8 +22,8 @@ export interface EncodedResult {
 
 const kinds = ['value', 'codecFailure', 'rejection'] as const
 /**
- * A cached result starts with a varint, which has the kind in these low bits, and the version minus 1 in the
- * others.
+ * A cached result starts with a varint. This many low bits hold the kind, and the remaining bits hold the
+ * version minus 1.
  */
 const kindBits = 2
 const rejectionCodec =
@@ -85,9 +85,9 @@ export function decodeResult(
 }
 
 /**
- * Returns a copy of a result in the form in which it is cached. It includes the revision of the command. A
- * retry that reported its own revision could give its caller a higher fencing token than that of a later
- * holder.
+ * Returns a copy of a result in the form in which results are cached. The copy includes the revision of the
+ * command. If a retry reported its own revision, the caller could get a higher fencing token than a later
+ * holder of the lock has.
  */
 export function packResult({ kind, bytes, version = 1 }: EncodedResult, revision: Revision): Uint8Array {
   const tag = ((version - 1) << kindBits) | kinds.indexOf(kind)

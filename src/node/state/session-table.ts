@@ -8,16 +8,16 @@ import type { RequestId, SessionId } from './envelope.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
 
 /**
- * Spreads the ids of consecutive revisions evenly over their range. It is odd, so no two revisions give the
- * same id.
+ * Spreads the session ids of consecutive revisions evenly over the range of ids. The stride is odd, so no two
+ * revisions give the same id.
  */
 const idStride = 0x9_e377_9b97_f4a7n
 
 interface SessionState {
   readonly id: SessionId
   /**
-   * No two sessions have the same value, so a node that loads the records evicts in the same order as the
-   * others.
+   * The revision at which the session was last used. No two sessions have the same value, so a node that
+   * loads the records evicts sessions in the same order as the other nodes.
    */
   lastUsed: Revision
   acknowledged: number
@@ -28,9 +28,9 @@ interface SessionState {
 }
 
 interface CachedResult {
-  /** The key of its record. */
+  /** The key of the result's record. */
   readonly key: string
-  /** Empty once it has been discarded. The record remains, or else a retry would be applied again. */
+  /** Empty once the result has been discarded. The record remains, or else a retry would be applied again. */
   bytes: Uint8Array
 }
 
@@ -76,13 +76,15 @@ export class SessionTable {
   }
 
   /**
-   * Opens a session at `revision`, and evicts the least recently used one if there are too many.
+   * Opens a session at `revision`, and evicts the least recently used session if there are too many.
    *
    * The revision alone would not do as an id. A cluster that is created again, or restored under a wrong
-   * clock, repeats its revisions. A client of the old cluster would then share a session with a new one, and
-   * get that client's cached results for commands that were never applied. A random number alone would not do
-   * either, because a second copy of the entry could reopen a session that has been closed.
-   * @param nonce - is drawn for each session, so that a client cannot derive another's id from its own
+   * clock, repeats its revisions. A client of the old cluster would then share a session with a client of
+   * the new cluster, and get that client's cached results for commands that were never applied. A random
+   * number alone would not do either, because a second copy of the entry could reopen a session that has
+   * been closed.
+   * @param nonce - a random number for each session, so that a client cannot derive the id of another session
+   * from its own session id
    */
   open(revision: Revision, nonce: number, elapsed: number): SessionId {
     let id = 1 + Number((BigInt(nonce) + BigInt(revision) * idStride) % BigInt(idRange))
@@ -116,7 +118,8 @@ export class SessionTable {
   }
 
   /**
-   * Returns whether a lookup would return `'new'`. It changes nothing, so one replica may call it by itself.
+   * Returns whether a lookup would return `'new'`. This method changes nothing, so a call on only one replica
+   * does not make the replicas diverge.
    */
   isNew({ session: id, sequence, acknowledged }: RequestId): boolean {
     const session = this.#sessions.get(id)
@@ -159,8 +162,9 @@ export class SessionTable {
   }
 
   /**
-   * @param ids - the session, the sequence number, and the revision, by which all nodes discard in the same
-   * order
+   * Adds a result to its session.
+   * @param ids - the session id, the sequence number and the revision. All nodes discard results in the order
+   * of their revisions
    */
   #addResult(ids: readonly number[], bytes: Uint8Array): CachedResult {
     const [id = 0, sequence = 0] = ids

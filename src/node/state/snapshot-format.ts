@@ -12,7 +12,7 @@ import { defaultLimits, type Limits } from '../api/internals.ts'
 import type { StateRecord } from './records.ts'
 import { SystemState } from './system-state.ts'
 
-/** The letters `qs`, which the format version follows. */
+/** The letters `qs`. The next byte is the format version. */
 const magic = [0x71, 0x73]
 const formatVersion = 4
 /**
@@ -21,12 +21,15 @@ const formatVersion = 4
  */
 const frameBytes = 64 * 1024
 
-/** Returns the chunks of a header, which has the state at the time of the call. */
+/**
+ * Returns the chunks of a header. The header holds the state as of this call, even if the chunks are
+ * read later.
+ */
 export function encodeHeader(state: SystemState): Iterable<Uint8Array> {
   return encodeFrames([...state.records()])
 }
 
-/** Each frame starts with its length as a big-endian uint32, and the last one is empty. */
+/** Each frame starts with its length as a big-endian uint32. The last frame is empty. */
 function* encodeFrames(records: readonly StateRecord[]): Generator<Uint8Array> {
   const writer = new ByteWriter().raw(Uint8Array.of(...magic, formatVersion))
   let start = writer.reserve(4)
@@ -45,7 +48,7 @@ function* encodeFrames(records: readonly StateRecord[]): Generator<Uint8Array> {
  * Reads the header, and leaves `data` at the state machine's bytes.
  * @param tracksChanges - see {@link SystemState.load}
  * @throws StorageError if the header is malformed
- * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if it has another format version or an unknown record
+ * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if the header has another format version or an unknown record
  */
 export async function readHeader(
   { index, term, confState }: Omit<Snapshot, 'data'>,
@@ -86,7 +89,8 @@ export async function readHeader(
 
   // Other implementations write an empty header.
   if (frames.length === 0) state.membership = { ...state.membership, confState, confIndex: index }
-  // A restore or a recovery stores the state under a later index than the one at which it was captured.
+  // A restore or a recovery stores the state under a later index than the index at which the state
+  // was captured.
   if (index !== state.index) state.skipTo(index)
   state.term = term
   return state
