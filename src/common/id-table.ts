@@ -1,9 +1,9 @@
 /**
- * Looks up short-lived items by an id that the table has chosen. linked-list.ts explains why it is not a
- * `Map`.
+ * Looks up short-lived items by an id that the table has chosen. linked-list.ts explains why a `Map` is
+ * unsuitable for such items.
  */
 export class IdTable<Item extends { readonly id: number }> {
-  /** Each item is at its id modulo the length. */
+  /** An item is in the slot `id % #slots.length`. `nextId` skips the ids whose slot is taken. */
   #slots: (Item | undefined)[] = emptySlots(minSlots)
   #size = 0
   #lastId = 0
@@ -13,8 +13,8 @@ export class IdTable<Item extends { readonly id: number }> {
   }
 
   /**
-   * Returns an id that is higher than all earlier ones. It is valid for {@link IdTable.add} until the next
-   * call.
+   * Returns an id that is higher than all earlier ids. The id is valid for {@link IdTable.add} until the next
+   * call of this method.
    */
   nextId(): number {
     const { length } = this.#slots
@@ -46,7 +46,7 @@ export class IdTable<Item extends { readonly id: number }> {
     return this.#slots.filter((item) => item !== undefined).sort((a, b) => a.id - b.id)
   }
 
-  /** Ids that differ modulo a length also differ modulo its double, so growing causes no collision. */
+  /** Ids that differ modulo a length also differ modulo twice that length, so growing causes no collision. */
   #resize(length: number): void {
     const previous = this.#slots
     this.#slots = emptySlots(length)

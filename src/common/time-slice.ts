@@ -10,7 +10,10 @@ export class TimeSlice {
   clock: Clock | null = null
   #current: { readonly endsAt: number; readonly ended: Promise<void> } | null = null
 
-  /** Returns whether the caller must wait for {@link TimeSlice.next}, and then ask again. */
+  /**
+   * Returns whether the time slice of this turn is used up. If so, the caller must wait for {@link
+   * TimeSlice.next}, and then ask again. The first call in a turn starts the slice.
+   */
   isOver(): boolean {
     const { clock } = this
     if (clock === null) return false

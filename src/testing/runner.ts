@@ -18,8 +18,8 @@ export interface TestCase<Fixture> {
 }
 
 /**
- * Skips the running test. Tests are registered before an implementation exists, so its optional parts are not
- * known earlier.
+ * Thrown to skip the running test when the implementation lacks an optional part. The test cannot be skipped
+ * at registration, because no instance of the implementation exists yet.
  */
 export class AbsentPartError extends Error {}
 

@@ -21,7 +21,7 @@ export function changeConfig(config: ConfState, change: ConfChange | null): Conf
   return changes.length === 0 ? leaveJoint(config) : simple(config, changes)
 }
 
-/** Returns the steps of a V1 or V2 change. A change that leaves a joint configuration has none. */
+/** Returns the single changes in a V1 or V2 change. A change that leaves a joint configuration has none. */
 export function changesOf(change: ConfChange | null): readonly ConfChangeSingle[] {
   if (change === null) return []
   return change.version === 1 ? [{ type: change.type, nodeId: change.nodeId }] : change.changes
