@@ -1,14 +1,15 @@
 /**
- * Finds the async functions of a schema without running it, because its result does not always reveal them.
- * ArkType and Valibot take the promise of a predicate for `true`, and Zod discards that of a second
- * refinement. An invalid value would pass, or an unhandled rejection would end the leader's process.
+ * Finds the async functions of a schema without running the schema, because the result of a validation does
+ * not always reveal such functions. ArkType and Valibot take the promise of a predicate for `true`, and Zod
+ * discards the promise of a second refinement. An invalid value would pass, or an unhandled rejection would
+ * end the leader's process.
  */
 
 interface SchemaPart {
   readonly [Symbol.toStringTag]?: string
   readonly '~standard'?: { readonly vendor?: string }
   readonly _zod?: { readonly def: { readonly shape?: object } }
-  /** All nodes of a schema of ArkType. Its other properties also lead to unrelated schemas. */
+  /** All nodes of a schema of ArkType. The schema's other properties also lead to unrelated schemas. */
   readonly references?: readonly { readonly predicate?: unknown }[]
 }
 
@@ -35,6 +36,6 @@ function search(schema: SchemaPart): boolean {
 function childrenOf(part: SchemaPart): unknown[] {
   if (part['_zod'] !== undefined) return [part['_zod'].def, part['_zod'].def.shape]
   if (typeof part === 'function') return (part as SchemaPart).references?.map((node) => node.predicate) ?? []
-  // A getter may run the application's code, as that of a default value does.
+  // A getter may run the application's code, as the getter of a default value does.
   return Object.values(Object.getOwnPropertyDescriptors(part)).map(({ value }): unknown => value)
 }

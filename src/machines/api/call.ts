@@ -16,7 +16,15 @@ export type MachineCall =
 /** The command that fires the due timers of all machines. */
 export const fireTimers: MachineCall = []
 
-/** A command from another member may be any value. */
+/**
+ * Returns the command that stores the initial values that a machine lacks, or else runs the next step of the
+ * machine's migration.
+ */
+export function upgradeStep(machine: string): MachineCall {
+  return [machine]
+}
+
+/** Checks the shape of a command, because another member may send any value. */
 export function isCall(value: unknown): value is MachineCall {
   if (!Array.isArray(value)) return false
   return (

@@ -26,8 +26,8 @@ export type DeepReadonly<T> = T extends Leaf
             : T
 
 /**
- * The result of a query as its caller receives it. It is a copy, so it may be changed although the state is
- * read-only.
+ * The result of a query as its caller receives it. The result is a copy, so the caller may change it although
+ * the state is read-only.
  * @experimental
  */
 export type DeepWritable<T> = T extends Leaf
@@ -45,8 +45,8 @@ export type DeepWritable<T> = T extends Leaf
           : T
 
 /**
- * Requires each list of schemas to belong to a handler. The compiler also checks them before it has inferred
- * the handlers.
+ * Requires each list of schemas to belong to a handler. The compiler also checks the schemas before it has
+ * inferred the handlers.
  */
 export type SchemasFor<Schemas, Commands, Queries> = {
   readonly [Name in keyof Schemas]: Name extends (
@@ -61,8 +61,8 @@ type OutputsOf<List> = {
 }
 
 /**
- * Requires an argument to accept the output of its schema, and gives it that type unless it has an
- * annotation.
+ * Requires an argument to accept the output of its schema, and gives the argument that type unless the
+ * argument has an annotation.
  */
 export type HandlersFor<Schemas, Context> = {
   readonly [Name in keyof Schemas]?: (
@@ -85,7 +85,7 @@ type WithOptionalEnd<Args> = Args extends [...infer First, infer Last]
   : Args
 
 /**
- * The handlers as their callers see them: an argument with a schema has its input type.
+ * The handlers as their callers see them: an argument with a schema has the input type of that schema.
  * @experimental
  */
 export type CallerSignatures<Commands, Queries, Schemas> = {

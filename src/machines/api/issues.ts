@@ -1,6 +1,6 @@
 /**
- * Reduces the issues of a schema to what is safe to send and to log. The originals refer to the input, and
- * may quote it.
+ * Reduces the issues of a schema to what is safe to send and to log. The original issues refer to the input,
+ * and may quote the input.
  */
 
 import type { UsageError } from '../../core/errors.ts'
@@ -12,7 +12,7 @@ interface LibraryIssue {
   readonly path?: readonly (PropertyKey | { readonly key: unknown })[] | undefined
   /** The text with which Valibot quotes the value, which an earlier step may have transformed. */
   readonly received?: unknown
-  /** The same for ArkType. */
+  /** The text with which ArkType quotes the value. */
   readonly actual?: unknown
 }
 

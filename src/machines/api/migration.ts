@@ -19,8 +19,8 @@ type RowOf<State, Name> = State extends unknown
   : never
 
 /**
- * Converts the data of a machine to the next version. If it throws, the data stays as it was. Like a command,
- * it is synchronous, has no side effects, and may run more than once.
+ * Converts the data of a machine to the next version. If the migration throws, the data stays as it was. Like
+ * a command, a migration is synchronous, has no side effects, and may run more than once.
  *
  * The `name` must not be empty, and is stored with the data. A member whose code has another migration for
  * the same version refuses to start.
@@ -28,9 +28,9 @@ type RowOf<State, Name> = State extends unknown
  */
 export type Migration<State> =
   /**
-   * Converts tables of any size. Each function returns the row, even if it has changed it in place or not at
-   * all. A result that is probably a mistake, such as `undefined`, `null`, a part of the row, or a number for
-   * an object, fails the migration.
+   * Converts tables of any size. Each function returns the row, even if the function has changed the row in
+   * place or has left it unchanged. A result that is probably a mistake, such as `undefined`, `null`, a part
+   * of the row, or a number for an object, fails the migration.
    */
   | {
       readonly name: string
@@ -40,8 +40,8 @@ export type Migration<State> =
       }
     }
   /**
-   * Converts the state in place, and may assign and delete fields. It returns nothing when it is done. To
-   * convert a large state in parts, it returns the cursor for the next call.
+   * Converts the state in place, and may assign and delete fields. `step` returns nothing when the conversion
+   * is complete. To convert a large state in parts, `step` returns the cursor for its next call.
    */
   | {
       readonly name: string
@@ -50,8 +50,8 @@ export type Migration<State> =
         context: {
           readonly state: State
           /**
-           * Like that of a command, but it needs no `onTimer`. The timer is set only if the migration
-           * completes.
+           * Like the `setTimer` of a command, but the machine needs no `onTimer`. The timer is set only if
+           * the migration completes.
            */
           readonly setTimer: (key: string, when: TimerOptions) => void
           /** Cancels a timer if the migration completes. */
@@ -75,7 +75,8 @@ export type AnyMigration =
     }
 
 /**
- * Returns the functions of a migration. @throws OptionsError if it has no name, or neither of the two forms
+ * Returns the functions of a migration.
+ * @throws OptionsError if the migration has no name, or has neither of the two forms
  */
 export function functionsOf(option: string, migration: unknown): unknown[] {
   const { name, rows, step, ...rest } = isObject(migration) ? (migration as Record<string, unknown>) : {}

@@ -21,8 +21,8 @@ export function assertSynchronous(option: string, value: unknown): void {
  */
 export function refusePromise<T>(result: T, subject = 'it'): T {
   if (!isThenable(result)) return result
-  // An unhandled rejection would end the process. Other thenables are not called, because that starts the
-  // work of a lazy one.
+  // An unhandled rejection would end the process. Other thenables are not called, because calling `then`
+  // starts the work of a lazy thenable.
   if (Object.prototype.toString.call(result) === '[object Promise]') result.then(undefined, () => {})
   throw new TypeError(`${subject} returned a promise. ${advice}`)
 }

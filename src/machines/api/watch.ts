@@ -17,8 +17,8 @@ export interface WatchOptions {
   readonly signal?: AbortSignal | undefined
   /**
    * Makes the stream throw a `RefusedError` with the reason `stale` instead of waiting, while the member is
-   * cut off from the quorum, is stalled or is lagging. The member notices that after five election timeouts,
-   * so an election is no error.
+   * cut off from the quorum, is stalled or is lagging. The member notices such a condition after five
+   * election timeouts, so an election causes no error.
    * @defaultValue false
    */
   readonly failIfStale?: boolean | undefined
@@ -34,9 +34,9 @@ export interface Watched<Event> {
   /** An opaque string. Pass it as `after` to resume with the next event. */
   readonly position: string
   /**
-   * The version that the machine's data had when the event was emitted: that of its latest completed
-   * migration, or 1. No migration converts events, so the event of another version may not have the declared
-   * type.
+   * The version that the machine's data had when the event was emitted: the version of the latest completed
+   * migration, or 1. No migration converts events, so the event of another version may not have the
+   * declared type.
    */
   readonly version: number
 }
@@ -46,16 +46,17 @@ export interface Watched<Event> {
  */
 export interface HistoryOptions {
   /**
-   * The approximate maximum memory of the events: 200 bytes for each, and one byte per character of the event
-   * and of its key, or two if that text has a character outside Latin-1.
+   * The approximate maximum memory of the events: 200 bytes for each event, and one byte per character of the
+   * event and of its key, or two if that text has a character outside Latin-1.
    * @defaultValue 16 MiB
    */
   readonly maxBytes?: number | undefined
 }
 
 /**
- * An option of `watch` for keys that no earlier event can have. The watcher starts from the applied state of
- * the member, so a client's next command need not wait for it. With `after`, this process must have read that
- * position itself.
+ * A hidden option of `watch`, with which the built-in machines skip the barrier at the start of a watcher.
+ * Without `after`, the watcher starts from the applied state of the member, so a client's next command need
+ * not wait for the watcher. That is correct only for keys that no earlier event can have. With `after`, this
+ * process must have read that position itself.
  */
 export const withoutBarrier: unique symbol = /* @__PURE__ */ Symbol.for('quorate:withoutBarrier')

@@ -14,7 +14,7 @@ export interface JobInfo extends Omit<JobMetrics, 'machine'> {
   readonly nextSlot: number | null
   /**
    * The slot that is running or waits for another attempt, with the attempts so far and the error of the last
-   * one that ended.
+   * attempt that ended.
    */
   readonly current: {
     readonly slot: number
@@ -23,7 +23,7 @@ export interface JobInfo extends Omit<JobMetrics, 'machine'> {
     readonly member: string | null
     readonly error: string | null
   } | null
-  /** The latest 20 records, oldest first. Consecutive slots that have completed share one. */
+  /** The latest 20 records, oldest first. Consecutive slots that have completed share a record. */
   readonly history: readonly SlotRecord[]
 }
 

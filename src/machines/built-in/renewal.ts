@@ -1,4 +1,4 @@
-/** Renews the lease of a lock or of a job's run, and notices when it may have ended. */
+/** Renews the lease of a lock or of a job's run, and notices when the lease may have ended. */
 
 import type { ClientContext } from '../api/client.ts'
 import { LockLostError } from '../api/errors.ts'
@@ -20,8 +20,8 @@ type Renew = (signal: AbortSignal) => Promise<boolean>
 
 export class Renewal {
   /**
-   * Aborted with a `LockLostError` before the lease can pass on, and by `end`. A graceful stop does not abort
-   * it while it waits.
+   * Aborted with a `LockLostError` before the lease can pass to another holder. `end` also aborts the signal.
+   * While a graceful stop waits for the holder, the signal is not aborted and the renewals continue.
    */
   readonly signal: AbortSignal
   readonly #context: ClientContext
@@ -55,9 +55,9 @@ export class Renewal {
   }
 
   /**
-   * The lease is counted from before the command was sent. The cluster counts it from the time at which the
-   * leader appended the command, which is later. If it were counted from the response, a slow response would
-   * let the holder outlast its lease.
+   * Renews the lease until the signal is aborted. The holder counts the lease from before it sent the
+   * command. The cluster counts the lease from the time at which the leader appended the command, which is
+   * later. If the holder counted from the response, a slow response would let the holder outlast its lease.
    */
   async #run(renew: Renew): Promise<void> {
     const context = this.#context
@@ -69,12 +69,14 @@ export class Renewal {
       sentAt = clock.now()
       return renew(signal)
     }
+
     let isHeld = true
     while (isHeld) {
       if (signal.aborted) return
       this.#expiresAt = sentAt + trustedShare * ttlMs
       this.#cancelTimer()
       this.#cancelTimer = clock.setTimer(this.#expiresAt - clock.now(), () => this.#expire())
+
       await sleep(context, sentAt + ttlMs / renewalsPerLease - clock.now(), signal)
       isHeld = await retry(context, `the renewal of ${name}`, signal, send)
     }

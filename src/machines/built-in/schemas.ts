@@ -50,7 +50,7 @@ export const abortSignal: Rule = {
   accepts: (value) => typeof (value as AbortSignal | null)?.throwIfAborted === 'function',
 }
 
-/** Returns a schema for an optional object of options. It throws like {@link checkOptions}. */
+/** Returns a schema for an optional object of options. The schema throws like {@link checkOptions}. */
 export function optionsSchema<T>(rules: Rules): StandardSchema<T> {
   return schema('options', (options) => {
     if (options !== undefined) checkOptions(options, rules)

@@ -1,5 +1,6 @@
 /**
- * Reads the stored rows of machines for the `quorate-raft` command. It needs none of the application's code.
+ * Reads the stored rows of machines for the `quorate-raft` command. Reading the rows needs none of the
+ * application's code.
  */
 
 import { argumentError, OptionsError } from '../../core/errors.ts'
@@ -37,7 +38,7 @@ export function listTables(store: Store): TableInfo[] {
   return tableNames(store).map((name) => ({ name, rows: store.rows(name).size }))
 }
 
-/** A store omits empty tables, but its fields still declare them. */
+/** A store omits empty tables, but the table `fields` still declares them. */
 function tableNames(store: Store): string[] {
   const fields = Array.from(store.rows('fields').entries(), ([field]) => field)
   const declared = fields.filter((field) => isTable(store, field)).map((field) => `state.${field}`)

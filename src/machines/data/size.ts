@@ -18,7 +18,7 @@ export function rowBytes(key: string, text: string | null): number {
 }
 
 /**
- * Returns an equal string that keeps no other one in memory. A result of `slice` or `match` refers to its
+ * Returns an equal string that keeps no other string in memory. A result of `slice` or `match` refers to its
  * whole source.
  */
 export function copyText(text: string): string {

@@ -1,6 +1,6 @@
 /**
- * Runs a command or a timer handler as a transaction. It changes no store, so an exception leaves nothing to
- * undo.
+ * Runs a command or a timer handler as a transaction. The transaction changes no store, so an exception
+ * leaves nothing to undo.
  */
 
 import type { ApplyContext } from '../../common/state-machine.ts'
@@ -19,7 +19,10 @@ export interface HandlerOutput {
   readonly events: readonly EncodedEvent[]
 }
 
-/** @throws whatever the handler throws, or a UsageError if a value that it has changed cannot be stored */
+/**
+ * @throws whatever the handler throws, or a UsageError if a value that the handler has changed cannot
+ * be stored
+ */
 export function runHandler(
   { name, machine }: { readonly name: string; readonly machine: ResolvedMachine },
   transaction: Transaction,

@@ -1,16 +1,16 @@
 /**
- * Makes queries wait until the leader has stored the initial values of a machine. If each member used its
- * own, a random value such as a signing key would differ between linearizable reads.
+ * Makes queries wait until the leader has stored the initial values of a machine. If each member used its own
+ * initial values, a random value such as a signing key would differ between linearizable reads.
  *
  * During a rollout, the leader's release may lack a field, and the wait would not end. A member therefore
- * asks the leader to store its values. What is still missing afterwards, that leader lacks, and the member
- * uses its own value for that term.
+ * asks the leader to store the leader's initial values. If a field is still missing afterwards, the leader's
+ * release lacks that field, and the member uses its own initial value for that term.
  */
 
 import { RefusedError } from '../../common/errors.ts'
 import type { Term } from '../../core/types.ts'
 import type { NodeEnvironment } from '../../node/raft-node.ts'
-import type { MachineHandle } from '../api/call.ts'
+import { type MachineHandle, upgradeStep } from '../api/call.ts'
 
 export class InitialValues {
   readonly #node: MachineHandle
@@ -25,7 +25,7 @@ export class InitialValues {
   }
 
   /**
-   * Call it before a query of a machine whose store lacks initial values.
+   * Call this method before a query of a machine whose store lacks initial values.
    * @throws RefusedError (`migrating`) if the query must wait
    */
   assertLeaderLacks(name: string): void {
@@ -41,7 +41,7 @@ export class InitialValues {
     // The node is in the middle of a pass.
     await new Promise<void>((resolve) => config.clock.defer(resolve))
     try {
-      await this.#node.propose([name], { priority: 'high' })
+      await this.#node.propose(upgradeStep(name), { priority: 'high' })
       this.#terms.set(name, term)
     } catch (error) {
       if (error instanceof RefusedError && error.reason === 'unknown-command') this.#terms.set(name, term)

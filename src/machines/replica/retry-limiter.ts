@@ -21,8 +21,8 @@ export class RetryLimiter {
   }
 
   /**
-   * Starts a pause after a batch of timers in which one has failed. A pause is never extended, so retries
-   * cannot starve.
+   * Starts a pause after a batch of timers in which a handler has failed. A pause is never extended, so
+   * retries cannot starve.
    */
   pause(now: number, batchMs: number): void {
     if (now >= this.#resumesAt) this.#resumesAt = now + Math.max(minPauseMs, pauseFactor * batchMs)

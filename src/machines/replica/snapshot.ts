@@ -19,7 +19,7 @@ export interface StoredMachine extends MachineRows {
 
 export interface StoredMachines {
   readonly machines: ReadonlyMap<string, StoredMachine>
-  /** `null` if it is the version in effect. */
+  /** `null` if the required version is the version in effect. */
   readonly requiredVersion: number | null
 }
 
@@ -33,6 +33,7 @@ type SnapshotRecord =
 
 /** The approximate size of a record, which takes about a millisecond to write. */
 const recordBytes = 64 * 1024
+/** The assumed size of a row or an event without its text. */
 const itemBytes = 32
 
 export async function* writeSnapshot(stored: StoredMachines, slice: TimeSlice): AsyncGenerator<Uint8Array> {
@@ -81,6 +82,7 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<St
   const reader = new ChunkReader(chunks)
   const machines = new Map<string, StoredMachine>()
   let requiredVersion: number | null = null
+  // The machine of the latest `machine` record, to which the following rows and events belong.
   let machine: StoredMachine | undefined
 
   for (let isFirst = true; ; isFirst = false) {
@@ -92,6 +94,7 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<St
     if (isFirst && record[0] !== 'format') throw new RangeError('the snapshot was not written by `machines`')
     if (record[0] === 'format') assertFormat('snapshot', record[1])
     if (record[0] === 'end') return { machines, requiredVersion }
+
     if (record[0] === 'required') requiredVersion = record[1]
     else if (record[0] === 'machine') {
       const [, name, lastEvent] = record

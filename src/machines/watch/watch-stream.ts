@@ -2,8 +2,8 @@ import { type Deferred, deferred } from '../../common/async.ts'
 import { errorOfCall } from '../api/errors.ts'
 
 /**
- * How the watchers of members and of clients wait and end. It is not a generator, which would start only at
- * the first `next`, and whose `return` would not interrupt a pending one.
+ * How the watchers of members and of clients wait and end. The stream is not a generator, because a generator
+ * would start only at the first `next`, and its `return` would not interrupt a pending `next`.
  */
 export abstract class WatchStream<Item> implements AsyncIterableIterator<Item> {
   readonly #machine: string
