@@ -29,10 +29,11 @@ for (const name of process.argv.slice(2)) {
     shell: true,
     stdio: ['ignore', 'ignore', 'inherit'],
   })
-  if (install.status !== 0)
+  if (install.status !== 0) {
     fail(
       `Cannot install examples/${name}. Without a prebuilt binary, it needs Python, make and a C++ compiler.`,
     )
+  }
   const { status, stderr } = load()
   if (status !== 0) fail(`${stderr}\nInstalled examples/${name}, but its native module does not load`)
 }

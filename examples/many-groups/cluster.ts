@@ -26,8 +26,8 @@ export class Cluster {
 
   /** In a real service, a timer calls `tick` on each server, and each batch is one write to a socket. */
   run(ticks: number): void {
-    for (let tick = 0; tick < ticks; tick++)
-      for (const sender of this.running)
+    for (let tick = 0; tick < ticks; tick++) {
+      for (const sender of this.running) {
         for (const [to, batch] of sender.tick()) {
           const receiver = this.running.find(({ id }) => id === to)
           receiver?.receive(batch)
@@ -35,5 +35,7 @@ export class Cluster {
           this.sent.batches++
           this.sent.messages += batch.length
         }
+      }
+    }
   }
 }

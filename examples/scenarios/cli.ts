@@ -82,10 +82,11 @@ async function run(
   const scenario = scenarios.find(({ name }) => name === program.args[0]) ?? scenarios[0]
   const { default: defaultNodes, allowed, reason } = scenario.nodes
   const { nodes = defaultNodes, seed, verbose, json, realTime, data, list } = program.opts<Options>()
-  if (!allowed.includes(nodes))
+  if (!allowed.includes(nodes)) {
     program.error(
       `error: --nodes of ${scenario.name} must be one of ${allowed.join(', ')} (${reason}), got ${nodes}`,
     )
+  }
   if (list) out(formatScenarios(scenarios))
   else if (realTime || data !== undefined) {
     const script =

@@ -26,15 +26,17 @@ const node = await openNode({
 })
 
 type Params = Record<string, unknown>
-for (const name of Object.keys(bank.commands))
+for (const name of Object.keys(bank.commands)) {
   app.post<{ Body: Params; Headers: { 'idempotency-key'?: string } }>(`/commands/${name}`, (request) => {
     const idempotencyKey = request.headers['idempotency-key']
     return node.propose({ name, params: request.body }, { idempotencyKey }).then(({ result }) => result)
   })
-for (const name of Object.keys(bank.queries))
+}
+for (const name of Object.keys(bank.queries)) {
   app.get<{ Querystring: Params }>(`/queries/${name}`, ({ query }) =>
     node.read({ name, params: { ...query } }),
   )
+}
 app.get('/health/ready', (_, reply) =>
   reply.code(node.health() === 'ready' ? 200 : 503).send({ health: node.health() }),
 )

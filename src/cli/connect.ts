@@ -17,12 +17,13 @@ export async function connect({ values, terminal }: Invocation): Promise<{ clien
   // is meant.
   const [given = views[0], ...others] = views.filter(isGiven)
   const [conflict] = diagnoseMixedClusters([given, ...others])
-  if (conflict !== undefined)
+  if (conflict !== undefined) {
     throw new CommandError(
       'ERR_INVALID_ARGUMENT',
       `${conflict.problem} Check --endpoints`,
       exitCodes.cannotRun,
     )
+  }
   // A copy lists the addresses of the originals. A command that was meant for a restore drill must not change
   // those.
   const isCopy = given.health === 'shut-out'

@@ -115,10 +115,11 @@ function describeTolerance(
   ]
   if (toleratesZoneLoss !== null)
     sentences.push(`It ${toleratesZoneLoss ? 'tolerates' : 'does not tolerate'} the loss of a zone.`)
-  if (voterCount !== null && voters.length < voterCount)
+  if (voterCount !== null && voters.length < voterCount) {
     sentences.push(
       `It has ${voters.length} of ${plural(voterCount, 'voter')} until more members are promoted.`,
     )
+  }
   if (voters.length === 1) sentences.push(`${voters[0]?.name} alone holds the latest writes.`)
   return sentences.join(' ')
 }

@@ -188,10 +188,11 @@ export class MemberSearch {
     if (this.#isOver) return
     const { address, error, status } = attempt
     const isOwn = this.#isOwnCluster(attempt)
-    if (error?.isRevocation === true && this.#previous !== null)
+    if (error?.isRevocation === true && this.#previous !== null) {
       return this.end(
         new RefusedError('revoked', "The client's certificate has been revoked", { cause: error }),
       )
+    }
     if (error?.isPermanent === true) return this.#record(address, 'rejection', error)
     if (error !== null) return this.#record(address, isOwn ? 'own-cluster' : 'unreachable', error)
     if (isOwn) {

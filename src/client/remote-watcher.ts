@@ -67,15 +67,19 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
       signal?.removeEventListener('abort', abort)
     })
 
-    if (signal?.aborted === true) abort()
-    else if (withoutBarrier in options) subscription.add(this.#subscriber, after)
+    if (signal?.aborted === true) {
+      abort()
+    } else if (withoutBarrier in options) {
+      subscription.add(this.#subscriber, after)
+    }
     // The barrier of this request is also needed for `after`, which may come from a member that is ahead of
     // the client's.
-    else
+    else {
       calls
         .call({ type: 'position', ...versions }, [machine], { signal: this.ended, timeoutMs: Infinity })
         .then((present) => this.#subscribe(after === undefined ? (present as string) : after))
         .catch((error: unknown) => this.end(error))
+    }
   }
 
   async next(): Promise<IteratorResult<Watched<unknown>>> {

@@ -53,11 +53,12 @@ export function runSteps<T>(steps: Steps<T>): T | Promise<T> {
   if (first.done === true) return first.value
   const finish = async (): Promise<T> => {
     let step: IteratorResult<PromiseLike<unknown>, T> = first
-    while (step.done !== true)
+    while (step.done !== true) {
       step = await Promise.resolve(step.value).then(
         () => steps.next(),
         (error: unknown) => steps.throw(error),
       )
+    }
     return step.value
   }
   return finish()

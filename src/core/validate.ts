@@ -293,12 +293,13 @@ export function checkBoolean(name: string, value: unknown): void {
 /** Throws unless the argument is a usable Uint8Array. */
 export function checkBytes(name: string, value: unknown): asserts value is Uint8Array {
   if (isBytes(value)) return
-  if (isUint8Array(value))
+  if (isUint8Array(value)) {
     throw argumentError(
       `Expected \`${name}\` to be a Uint8Array, got one with a detached buffer`,
       'Copy the bytes before transferring them',
       value,
     )
+  }
   throw unexpectedArgumentError(
     name,
     'a Uint8Array',
@@ -334,12 +335,13 @@ function withConfChangeDefaults(proposal: object): object {
   const resolved =
     version === 1 ? { version, type, nodeId, context } : { version, transition, changes, context }
   const unknownField = Object.keys(proposal).find((name) => !Object.hasOwn(resolved, name))
-  if (unknownField !== undefined && (version === 1 || version === 2))
+  if (unknownField !== undefined && (version === 1 || version === 2)) {
     throw argumentError(
       `Unknown field \`${unknownField}\` in a version ${version} configuration change`,
       `The valid fields are ${Object.keys(resolved).join(', ')}`,
       proposal,
     )
+  }
   return resolved
 }
 

@@ -51,10 +51,11 @@ export class EventPublisher {
   add(id: number, feed: Feed, options: WatchOptions): void {
     checkWatchOptions(options)
     this.delete(id)
-    if (this.#bytes >= maxWatcherBytes)
+    if (this.#bytes >= maxWatcherBytes) {
       throw overloadedError(
         `Cannot watch ${feed.name}, because the client has ${this.#cursors.size} watchers`,
       )
+    }
     const cursor = new Cursor(feed, options, () => {
       this.#behind.add(id)
       if (!this.#isPublishing) void this.#publish()

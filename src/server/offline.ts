@@ -137,13 +137,14 @@ async function withStorage<Value>(
   action: (storage: WalStorage) => Value | Promise<Value>,
 ): Promise<Value> {
   const walOptions = toWalOptions(options)
-  if (mode === 'existing' && !existsSync(walOptions.directory))
+  if (mode === 'existing' && !existsSync(walOptions.directory)) {
     throw new OptionsError(
       'directory',
       "a member's data directory",
       options.directory,
       `${walOptions.directory} does not exist`,
     )
+  }
   assertKeepsOwner(walOptions.directory)
   const storage = await openStorage(walOptions)
   try {

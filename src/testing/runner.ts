@@ -83,22 +83,24 @@ export function parseSkips<Fixture>(
 
   for (const { name, isProvided, coveredBy } of hooks) {
     const reason = reasons.get(name)
-    if (isProvided && reason !== undefined)
+    if (isProvided && reason !== undefined) {
       throw new OptionsError(
         'skip',
         `an object without \`${name}\`, because that hook is provided`,
         skip,
         'Remove the hook or the skip',
       )
+    }
     if (isProvided) continue
     const effectiveReason = reason ?? missing.get(coveredBy ?? '')
-    if (effectiveReason === undefined)
+    if (effectiveReason === undefined) {
       throw new OptionsError(
         name,
         'a function',
         undefined,
         `Pass \`${name}\`, or give a reason to skip its tests: \`skip: { ${name}: 'reason' }\``,
       )
+    }
     missing.set(name, effectiveReason)
   }
 

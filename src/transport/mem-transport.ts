@@ -193,11 +193,12 @@ export class MemTransport implements Transport, ClusterTransport {
   start(self: NodeId, handler: TransportHandler | ClusterTransportHandler): Promise<void> {
     const reject = (problem: string, fix: string): Promise<void> =>
       Promise.reject(new UsageError('ERR_INVALID_ARGUMENT', problem, fix, self))
-    if (!isNodeId(self))
+    if (!isNodeId(self)) {
       return reject(
         `Expected \`self\` to be a node id, got ${describeValue(self)}`,
         'Pass a safe integer >= 1',
       )
+    }
     if (this.#handler !== null && self === this.#self)
       return reject(`The transport of node ${this.#self} is already running`, 'Create one for each node')
     this.#network.unregister(this.#self, this)

@@ -30,10 +30,11 @@ export class Session {
     this.cluster = new Cluster({ ids, seed })
     this.#lastId = nodes
     this.#print = print
-    for (const type of printableTypes)
+    for (const type of printableTypes) {
       this.cluster.events.on(type, (event) => {
         this.#printEvent(event)
       })
+    }
   }
 
   /** The IDs of running and crashed nodes, sorted. */

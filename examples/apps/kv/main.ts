@@ -21,7 +21,7 @@ addStatusCommand(program)
 addWatchCommand(program)
 
 // These are separate programs in the repository. A bundled build does not include them.
-if (process.argv[1]?.endsWith('.ts'))
+if (process.argv[1]?.endsWith('.ts')) {
   program
     .command('soak', 'run a service on the packed tarball through deployments and faults', {
       executableFile: '../../../tools/chaos/soak/main.ts',
@@ -29,5 +29,6 @@ if (process.argv[1]?.endsWith('.ts'))
     .command('chaos', 'inject faults under load and check linearizability', {
       executableFile: '../../../tools/chaos/main.ts',
     })
+}
 
 void runProgram(program)

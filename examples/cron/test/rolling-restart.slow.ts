@@ -20,7 +20,7 @@ test('ten rolling restarts under a job of three seconds repeat no run and miss n
     members.flatMap(({ lines }) => slotsIn(lines, word)).sort((a, b) => a - b)
 
   let stopsDuringRuns = 0
-  for (let round = 0; round < 10; round++)
+  for (let round = 0; round < 10; round++) {
     for (const member of members) {
       const count = (word: string): number => slotsIn(member.lines, word).length
       await expect.poll(() => count('joined'), pollOptions).toBe(round + 1)
@@ -30,6 +30,7 @@ test('ten rolling restarts under a job of three seconds repeat no run and miss n
       await member.start()
       await expect.poll(() => count('joined'), pollOptions).toBe(round + 2)
     }
+  }
   const last = slots('began').at(-1) as number
   await expect.poll(() => slots('ended'), pollOptions).toContain(last)
   const began = slots('began').filter((slot) => slot <= last)

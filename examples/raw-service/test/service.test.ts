@@ -44,10 +44,11 @@ test('the history is linearizable through kills, snapshots and the replacement o
   }
 
   async function readEverywhere(keys = [currentKey()]): Promise<void> {
-    for (const id of running())
+    for (const id of running()) {
       await Promise.all(
         keys.map((key) => expect.poll(() => operate(id, 'read', key), pollOptions).toBe(true)),
       )
+    }
   }
 
   const change = async (method: string, path: string, body?: string) =>

@@ -135,12 +135,13 @@ test('reports a failed check in real time and exits with 1', async () => {
 test('--json prints exactly the documented event types', async () => {
   const lines = await runJson('drop-leader')
   expect(new Set(lines.map(({ type }) => type))).toEqual(new Set(eventTypes))
-  for (const event of lines)
+  for (const event of lines) {
     expect([event['tick'], event['node'], event['term']].map((field) => typeof field)).toEqual([
       'number',
       'number',
       'number',
     ])
+  }
 })
 
 test('--json matches each received message to one sent message and omits lost messages', async () => {

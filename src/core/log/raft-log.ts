@@ -114,12 +114,13 @@ export class RaftLog {
     // The term at firstIndex - 1 is retained for the AppendEntries consistency check.
     if (index + 1 < this.#cachedFirstIndex()) return 'compacted'
     const term = this.stored.term(index)
-    if (term === 'unavailable' || (term !== 'compacted' && term > unstable.maxStableTerm))
+    if (term === 'unavailable' || (term !== 'compacted' && term > unstable.maxStableTerm)) {
       throw invalidStorageResult(
         `term(${index})`,
         `a term of at most ${unstable.maxStableTerm} was written`,
         term,
       )
+    }
     return term
   }
 
@@ -160,12 +161,13 @@ export class RaftLog {
     if (snapshot === 'temporarily-unavailable') return snapshot
     const { index, term } = snapshot
     const knownTerm = this.term(index)
-    if (index === 0 || index > this.#committed || (typeof knownTerm === 'number' && knownTerm !== term))
+    if (index === 0 || index > this.#committed || (typeof knownTerm === 'number' && knownTerm !== term)) {
       throw invalidStorageResult(
         'snapshot()',
         `its index ${index} and term ${term} match no committed entry (commit index ${this.#committed}, term in log ${knownTerm})`,
         snapshot,
       )
+    }
     return snapshot
   }
 
@@ -178,12 +180,13 @@ export class RaftLog {
   storedFirstIndex(): LogIndex {
     const index = this.stored.firstIndex()
     // Compaction of unapplied entries is detected later, by nextCommitted.
-    if (index < this.#storedFirst || index > this.next)
+    if (index < this.#storedFirst || index > this.next) {
       throw invalidStorageResult(
         'firstIndex()',
         `its log spanned ${this.#storedFirst} to ${this.next - 1}`,
         index,
       )
+    }
     this.#storedFirst = index
     return index
   }

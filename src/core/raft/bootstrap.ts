@@ -19,13 +19,14 @@ export interface BootstrapPeer {
  * must receive the same peers in the same order, or their logs diverge.
  */
 export function bootstrap(raft: Raft, peers: readonly BootstrapPeer[]): void {
-  if (raft.log.lastIndex > 0 || raft.term > 0)
+  if (raft.log.lastIndex > 0 || raft.term > 0) {
     throw new UsageError(
       'ERR_ALREADY_BOOTSTRAPPED',
       `Cannot bootstrap: storage is not empty (term ${raft.term}, last index ${raft.log.lastIndex})`,
       'Call bootstrap() only on the first start',
       peers,
     )
+  }
   becomeFollower(raft, 1, null)
   const entries = peers.map(({ id, context }, i): ConfChangeEntry => ({
     type: 'EntryConfChange',

@@ -15,19 +15,21 @@ export function maybeSendSnapshot(raft: Raft, progress: Progress): boolean {
   if (snapshot === 'temporarily-unavailable') return false
 
   // With a gap between the snapshot and the log, the follower could never catch up.
-  if (snapshot.index + 1 < raft.log.firstIndex)
+  if (snapshot.index + 1 < raft.log.firstIndex) {
     throw invalidStorageResult(
       'snapshot()',
       `the snapshot ends at index ${snapshot.index} and the log starts at ${raft.log.firstIndex}`,
       snapshot,
     )
+  }
   // The receiver would apply the next configuration change to an empty configuration and could elect itself.
-  if (snapshot.index > 0 && snapshot.confState.voters.length === 0)
+  if (snapshot.index > 0 && snapshot.confState.voters.length === 0) {
     throw invalidStorageResult(
       'snapshot()',
       `the snapshot at index ${snapshot.index} has no voters`,
       snapshot,
     )
+  }
 
   const { id: to, session } = progress
   // A peer that does not echo its session runs etcd/raft or raft-rs. Those reject a snapshot that does not

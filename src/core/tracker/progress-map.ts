@@ -43,11 +43,12 @@ export class ProgressMap {
     const members = memberIds(config)
     for (const id of this.#byId.keys()) if (!members.includes(id)) this.#byId.delete(id)
     for (const id of members) {
-      if (fresh.has(id) || !this.#byId.has(id))
+      if (fresh.has(id) || !this.#byId.has(id)) {
         this.#byId.set(
           id,
           new Progress(id, next, this.#withSessions ? ++this.#lastSession : null, recentActive, this.#limits),
         )
+      }
     }
     this.#all = this.#list(members)
     this.#voters = { incoming: this.#list(config.voters), outgoing: this.#list(config.votersOutgoing) }

@@ -95,8 +95,9 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<St
     if (record[0] === 'format') assertFormat('snapshot', record[1])
     if (record[0] === 'end') return { machines, requiredVersion }
 
-    if (record[0] === 'required') requiredVersion = record[1]
-    else if (record[0] === 'machine') {
+    if (record[0] === 'required') {
+      requiredVersion = record[1]
+    } else if (record[0] === 'machine') {
       const [, name, lastEvent] = record
       machine = { store: new Store(), staged: null, events: [], lastEvent }
       machines.set(name, machine)
@@ -104,11 +105,13 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<St
       const [type, table, rows] = record
       const store = type === 'rows' ? machine.store : (machine.staged ??= new Store())
       store.apply(rows.map(([key, text]) => [table, key, text]))
-    } else if (machine !== undefined && record[0] === 'events') machine.events.push(...record[1])
-    else if (!isFirst)
+    } else if (machine !== undefined && record[0] === 'events') {
+      machine.events.push(...record[1])
+    } else if (!isFirst) {
       throw unsupportedFormatError(
         `Cannot restore the machines: their snapshot has the unknown record ${describeValue(record[0])}`,
       )
+    }
 
     while (slice.isOver()) await slice.next()
   }

@@ -92,10 +92,11 @@ export function describeUpgrade(next: ClusterVersion, current: ClusterVersion): 
 
 /** @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if this release does not read the level */
 export function assertFormatLevel(subject: string, formatLevel: number): void {
-  if (formatLevel > supportedFormatLevel)
+  if (formatLevel > supportedFormatLevel) {
     throw unsupportedFormatError(
       `${subject} has format level ${formatLevel}, but this version of quorate supports only level ${supportedFormatLevel}`,
     )
+  }
 }
 
 /**
@@ -109,10 +110,11 @@ export function assertSupported(
   supportedVersion: number,
 ): void {
   assertFormatLevel('The cluster', formatLevel)
-  if (version > supportedVersion)
+  if (version > supportedVersion) {
     throw new VersionError(
       version,
       `The cluster has activated version ${version} of the application, but this member runs version ${supportedVersion}`,
       `Run version ${version} or later. With \`machines\`, the version is the highest number in \`migrations\`, so a release must keep that migration`,
     )
+  }
 }

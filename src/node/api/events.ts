@@ -163,13 +163,14 @@ export class EventQueue {
     type: Type,
     listener: (event: Extract<NodeEvent, { readonly type: Type }>) => void,
   ): void {
-    if (!Object.hasOwn(eventTypes, type))
+    if (!Object.hasOwn(eventTypes, type)) {
       throw unexpectedArgumentError(
         'type',
         `one of ${Object.keys(eventTypes).join(', ')}`,
         'Check the spelling',
         type,
       )
+    }
     if (typeof listener !== 'function')
       throw unexpectedArgumentError('listener', 'a function', 'Pass a function', listener)
     this.#emitter[method](type, this.#guard(listener as AnyListener))

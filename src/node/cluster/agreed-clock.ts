@@ -210,19 +210,21 @@ export class AgreedClock {
     const { log } = this.#options
     const offsetMs = this.#offsetMs
     const fields = { clockOffsetMs: offsetMs }
-    if (condition === 'right') log('info', 'the clock of this machine agrees with the voters again', fields)
-    else if (offsetMs === null)
+    if (condition === 'right') {
+      log('info', 'the clock of this machine agrees with the voters again', fields)
+    } else if (offsetMs === null) {
       log(
         'warn',
         `no majority of the voters' clocks agrees within ${maxClockErrorMs} ms; timestamps advance by monotonic time`,
         fields,
       )
-    else
+    } else {
       log(
         'warn',
         `the clock of this machine is ${Math.abs(offsetMs)} ms ${offsetMs > 0 ? 'ahead of' : 'behind'} a majority of the voters, and is ignored`,
         fields,
       )
+    }
     this.#parts.events.enqueue('clockChanged', { agrees: condition === 'right', offsetMs })
   }
 }

@@ -199,10 +199,11 @@ export async function discover(
 
 function isDescription(value: unknown): boolean {
   const { id, leader, cluster, members, advertised, initialMembers, inviter } = (value ?? {}) as Fields
-  if (advertised !== undefined)
+  if (advertised !== undefined) {
     return (
       (initialMembers === null || isInitialMembers(initialMembers)) &&
       (inviter === null || typeof inviter === 'string')
     )
+  }
   return isNodeId(id) && (leader === null || isNodeId(leader)) && isCluster(cluster) && isMemberList(members)
 }

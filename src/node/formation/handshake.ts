@@ -97,12 +97,13 @@ export class Handshake {
       if (membership.removed.has(peer)) return compatible
       const known = this.#storageIdOf(peer, membership)
       if (known === hello.storageId) return compatible
-      if (known !== null)
+      if (known !== null) {
         return mismatch(
           membership.names.has(peer)
             ? `node ${membership.names.get(peer)} has lost its storage; it will rejoin under a new id`
             : `node ${peer} has lost its storage; remove it and add it under a new id`,
         )
+      }
       if (hello.bootstrap !== null)
         return compareOrigins(peer, cluster, { ...hello, initialMembers: hello.bootstrap })
       return isMember(membership.confState, peer) ? { type: 'peer-needs-admission' } : compatible
@@ -253,13 +254,14 @@ type Origin = Pick<Cluster, 'initialState'> & { readonly initialMembers: readonl
  */
 function compareOrigins(peer: NodeId, ours: Origin, theirs: Origin): Verdict {
   const name = [...ours.initialMembers, ...theirs.initialMembers].find(({ id }) => id === peer)?.name
-  if (!haveSameMembers(ours.initialMembers, theirs.initialMembers))
+  if (!haveSameMembers(ours.initialMembers, theirs.initialMembers)) {
     return mismatch(
       `node ${name ?? peer} has the initial members ${formatInitialMembers(theirs.initialMembers)}, but this node has ${formatInitialMembers(ours.initialMembers)}; ` +
         (ours.initialMembers[0]?.name === undefined
           ? '`bootstrap` must be the same on all initial members, and omitted on nodes that are added later'
           : '`members` must be the same on all initial members'),
     )
+  }
   if (ours.initialState === theirs.initialState) return compatible
   return mismatch(
     `the initial state of node ${name ?? peer} (checksum ${theirs.initialState}) differs from that of this node (${ours.initialState}); ` +

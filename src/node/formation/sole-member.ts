@@ -39,11 +39,12 @@ export async function assertNoOtherCluster(
   const discovery = await discover(options, options.seeds).catch(() => null)
   const others = discovery?.responses.filter((response) => !isSameCluster(cluster, response.cluster))
   const other = others?.find(({ leader, members }) => !isRenewed || leader !== null || members.length === 1)
-  if (other !== undefined)
+  if (other !== undefined) {
     throw new JoinError(
       'other-cluster',
       `this node is the only member of cluster ${formatClusterId(cluster)}, but ${other.address} belongs to cluster ${formatClusterId(other.cluster)}`,
     )
+  }
 }
 
 /**

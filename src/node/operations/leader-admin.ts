@@ -86,18 +86,20 @@ export class LeaderAdmin {
       (cancellation) => refusalError('No voter has confirmed that it can take over', cancellation),
     )
     this.#assertLeader()
-    if (transferee === null)
+    if (transferee === null) {
       throw this.#refusal(
         'transferee-not-ready',
         `${typeof target === 'number' ? `Node ${this.#nameOf(target)}` : 'Every other voter'} is unreachable, stopping or behind`,
       )
+    }
 
     const { refused } = core.request((raw) => raw.transferLeadership(transferee))
-    if (refused !== undefined && refused !== 'in-progress')
+    if (refused !== undefined && refused !== 'in-progress') {
       throw this.#refusal(
         refused === 'not-a-voter' ? refused : 'transferee-not-ready',
         `Node ${this.#nameOf(transferee)} cannot become leader: ${refused}`,
       )
+    }
 
     // The core abandons the transfer after an election timeout, but a delayed MsgTimeoutNow can still
     // complete the transfer.
@@ -242,11 +244,12 @@ export class LeaderAdmin {
     // The requester's removal may be among the changes that were applied just now.
     this.#assertNotRemoved(requester)
     // The requester would be disconnected before it learned the outcome.
-    if ('revoke' in change && findMember(applier.membership, change.revoke)?.id === requester)
+    if ('revoke' in change && findMember(applier.membership, change.revoke)?.id === requester) {
       throw this.#refusal(
         'invalid-conf-change',
         `Node ${change.revoke} cannot revoke itself; call \`revoke\` on another member`,
       )
+    }
     this.#assertConfIndex(expectedConfIndex ?? applier.membership.confIndex)
 
     const steps = planChange(change, applier.membership)
@@ -258,19 +261,21 @@ export class LeaderAdmin {
   #assertVoterCount(change: ResolvedChange, steps: readonly PlanStep[]): void {
     const { confState, voterCount } = this.#parts.applier.membership
     if (this.#options.autopilot === null) {
-      if ('voterCount' in change)
+      if ('voterCount' in change) {
         throw this.#refusal(
           'invalid-conf-change',
           '`voterCount` needs the autopilot. Without it, promote or remove members',
         )
+      }
       return
     }
     const { size } = votersAfter(confState, steps)
-    if (!('reassign' in change) && size > Math.max(voterCount, confState.voters.length))
+    if (!('reassign' in change) && size > Math.max(voterCount, confState.voters.length)) {
       throw this.#refusal(
         'too-many-voters',
         `The change would give the cluster ${size} voters, but its \`voterCount\` is ${voterCount}`,
       )
+    }
   }
 
   /**
@@ -323,11 +328,12 @@ export class LeaderAdmin {
     this.#assertConfIndex(confIndex)
 
     const { index, term, refused } = core.request((raw) => raw.proposeConfChange(step.change))
-    if (refused !== undefined)
+    if (refused !== undefined) {
       throw this.#refusal(
         refused === 'conf-change-in-progress' ? refused : 'invalid-conf-change',
         `The change was refused: ${refused}`,
       )
+    }
     if (index === undefined) throw this.#refusal('transferring', 'The leader is giving up leadership')
     this.#lastAppended = { term, index }
 
@@ -508,11 +514,12 @@ export class LeaderAdmin {
 
   #assertConfIndex(expected: LogIndex): void {
     const { confIndex } = this.#parts.applier.membership
-    if (confIndex !== expected)
+    if (confIndex !== expected) {
       throw this.#refusal(
         'membership-changed',
         `Expected configuration index ${expected}, but it is ${confIndex}`,
       )
+    }
   }
 
   /** Waits before anything has been submitted, so that a cancellation is a refusal. */

@@ -83,32 +83,35 @@ export async function recoverCluster(
     random: systemRandom,
     clock: systemClock,
   }))
-  if (!acceptDataLoss)
+  if (!acceptDataLoss) {
     throw new OptionsError(
       'acceptDataLoss',
       'true',
       options.acceptDataLoss,
       'Recovery may lose acknowledged writes; use it only if the quorum is permanently lost',
     )
+  }
   if (options.id !== undefined) assertNodeId(options.id)
 
   const metadata = readMetadata(storage, { id: options.id })
   const id = options.id ?? metadata?.node
-  if (id === undefined)
+  if (id === undefined) {
     throw argumentError(
       'Cannot recover: the storage was not written by a RaftNode',
       'Check that it is the right storage; for a RawNode, pass `id`',
       undefined,
     )
+  }
 
   const before = finalConfState(storage)
   // An outgoing voter would be recorded as removed when the joint configuration ends.
-  if (!isMember({ ...before, votersOutgoing: before.learnersNext }, id))
+  if (!isMember({ ...before, votersOutgoing: before.learnersNext }, id)) {
     throw argumentError(
       `Cannot recover from node ${metadata?.name ?? id}: it is not a member of the last configuration in its log`,
       'Use inspectLog to choose another node',
       before,
     )
+  }
 
   const lastIndex = storage.lastIndex()
   const lastTerm = Math.max(storage.hardState()?.term ?? 0, lastTermOf(storage))

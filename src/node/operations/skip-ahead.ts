@@ -29,12 +29,13 @@ const pauseMs = 20
 /** @throws UsageError if the clock is too far in the future */
 export async function skipAhead(from: EntryId, clock: Clock): Promise<EntryId> {
   const now = Math.floor(clock.wallTime())
-  if (now > maxWallTime)
+  if (now > maxWallTime) {
     throw argumentError(
       `Cannot derive the next index from the clock, which shows the year ${new Date(now).getUTCFullYear()}`,
       'Correct the clock of this machine',
       now,
     )
+  }
   // The new cluster starts only once its position is in the past, even if another restore follows at once.
   await new Promise<void>((resolve) => clock.setTimer(pauseMs, resolve))
   const skip = (value: number, perMs: number): number =>

@@ -93,10 +93,11 @@ export class Appender {
     // the last command.
     const isEstablished = role === 'leader' && currentTerm === term && applier.term >= term
     if (isEstablished) timekeeper.prepare(term)
-    if (!isEstablished || !timekeeper.isReady)
+    if (!isEstablished || !timekeeper.isReady) {
       throw new RefusedError(
         'not-leader',
         `Node ${peers.nameOf(id)} is not the established leader of term ${term}`,
       )
+    }
   }
 }

@@ -97,12 +97,13 @@ export class Intake {
     const isHighPriority = priority === 'high'
     if (!envelopes.some(({ operation }) => isInternal(operation))) {
       backlog.assertCanAppend(envelopes.length, isHighPriority)
-      if (evaluator !== null)
+      if (evaluator !== null) {
         return new Promise((resolve, reject) => {
           const respond = (response: ProposeResponse | RefusedError): void =>
             response instanceof RefusedError ? reject(response) : resolve(response)
           evaluator.add({ envelopes, term, isHighPriority, respond })
         })
+      }
     }
     const refusals = this.#findUndecodable(envelopes)
     if (refusals.length > 0) return { index: 0, entrySizes: [], refusals, evaluationMs: 0 }
@@ -130,7 +131,7 @@ export class Intake {
   #findUndecodable(envelopes: readonly Envelope[]): CommandRefusal[] {
     const { applier } = this.#parts
     const refusals: CommandRefusal[] = []
-    for (const [position, { operation }] of envelopes.entries())
+    for (const [position, { operation }] of envelopes.entries()) {
       try {
         if (operation.type === 'command' && (operation.version ?? 1) <= applier.version)
           this.#options.codecs.command.decode(operation.command)
@@ -140,6 +141,7 @@ export class Intake {
         const problem = `The leader cannot decode the command: ${describeCause(error)}`
         addRefusal(refusals, position, new RefusedError('undecodable-command', problem))
       }
+    }
     return refusals
   }
 

@@ -33,11 +33,12 @@ export class Database {
     const records = await this.#records()
     if (records.length === 0) return null
     const owner = records.find(([key]) => key === ownerKey)?.[1]
-    if (owner === undefined || decodeText(owner) !== this.#owner)
+    if (owner === undefined || decodeText(owner) !== this.#owner) {
       throw new DatabaseMismatchError(
         'The database was written together with another Raft log',
         'Start the node with the log that belongs to it. To rejoin a cluster or to restore a backup, delete the database. To create a new cluster from its data, start with an empty log and delete only the records that `load` returns',
       )
+    }
     this.isInitialized = true
     const { clock, limits } = this.#options
     const state = await SystemState.load(records, true, limits, timeSlices(clock))

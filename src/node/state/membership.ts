@@ -326,10 +326,11 @@ export function validateChange(value: unknown): string | null {
   if (typeof address !== 'string') return '`address` is not a string'
   if (!isAddresses(addresses)) return '`addresses` does not map node ids to strings'
 
-  if (kind === 'add')
+  if (kind === 'add') {
     return isNodeId(target)
       ? null
       : '`add` is not a node id (a named node adds itself when it starts with `join`)'
+  }
   if (kind === 'voterCount') return isVoterCount(target) ? null : '`voterCount` is not a positive integer'
   if (kind !== 'replace')
     return isNodeId(target) || isMemberName(target) ? null : `\`${kind}\` is neither a name nor a node id`
@@ -480,17 +481,19 @@ function stepsToAdd(
   }
 
   if (name !== undefined && namesake === undefined) throw refusal(`Another member has the id ${id}`)
-  if (address !== undefined && address !== membership.addresses.get(id))
+  if (address !== undefined && address !== membership.addresses.get(id)) {
     throw refusal(
       `Node ${membership.names.get(id) ?? id} is already a member with another address; use { update, address } to change it`,
     )
+  }
 
   if (!confState.voters.includes(id)) return as === 'voter' ? [promotion(id)] : []
   // A late retry of the request that added this node must not demote it.
-  if (as === 'learner')
+  if (as === 'learner') {
     throw refusal(
       `Node ${membership.names.get(id) ?? id} is already a voter and cannot be added as a learner`,
     )
+  }
   return []
 }
 

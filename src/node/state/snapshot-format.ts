@@ -61,11 +61,12 @@ export async function readHeader(
   const prefix = await data.read(magic.length + 1)
   if (!magic.every((byte, i) => prefix?.[i] === byte)) throw new StorageError(problem, index)
   const version = prefix?.at(-1) as number
-  if (version !== formatVersion)
+  if (version !== formatVersion) {
     throw unsupportedFormatError(
       `Cannot read the snapshot at index ${index}: it has format version ${version}, and this release reads version ${formatVersion}`,
       version > formatVersion ? 'later' : 'earlier',
     )
+  }
 
   const frames: Uint8Array[] = []
   for (;;) {

@@ -259,10 +259,11 @@ export function checksumSeed(header: Uint8Array): number {
 
 /** @throws WalError if the header is damaged or its version is unsupported */
 export function decodeSegmentHeader(bytes: Uint8Array, file: string): SegmentHeader {
-  if (bytes.length < segmentHeaderSize)
+  if (bytes.length < segmentHeaderSize) {
     throw new WalError('ERR_WAL_CORRUPT', `The segment header is truncated to ${bytes.length} bytes`, {
       file,
     })
+  }
   return readHeader(bytes.subarray(0, segmentHeaderSize), segmentMagic, file, (reader) => ({
     identity: readIdentity(reader),
     sequence: reader.uvarint(),
@@ -303,13 +304,14 @@ function readHeader<Content>(
   file: string,
   read: (reader: ByteReader) => Content,
 ): Content {
-  if (!isIntact(bytes, magic))
+  if (!isIntact(bytes, magic)) {
     throw new WalError('ERR_WAL_CORRUPT', `The ${magic} file header is damaged`, {
       file,
       offset: 0,
     })
+  }
   const version = new DataView(bytes.buffer, bytes.byteOffset).getUint32(8, true)
-  if (version !== formatVersion)
+  if (version !== formatVersion) {
     throw new WalError(
       'ERR_UNSUPPORTED_FORMAT',
       `Expected format version ${formatVersion}, got ${version}`,
@@ -317,6 +319,7 @@ function readHeader<Content>(
       undefined,
       unsupportedFormatFixes[version > formatVersion ? 'later' : 'earlier'],
     )
+  }
   return read(new ByteReader(bytes.subarray(12)))
 }
 

@@ -150,10 +150,11 @@ class Cluster {
     const { from, to } = message
     const target = this.members[to - 1]
     const isLost = target === undefined || this.isolated.has(from) || this.isolated.has(to)
-    if (!isLost)
+    if (!isLost) {
       await withContext(`node ${to} handling a ${message.type} from node ${from}`, () =>
         target.raw.step(message),
       )
+    }
     if (message.type === 'MsgSnap')
       this.members[from - 1]?.raw.reportSnapshot(to, isLost ? 'failure' : 'finish')
   }
@@ -188,12 +189,13 @@ function assertConverged(cluster: Cluster): void {
     assertEqual(`lastIndex() of node ${other.id}`, other.storage.lastIndex(), first.storage.lastIndex())
     const lo = Math.max(first.storage.firstIndex(), other.storage.firstIndex())
     const hi = first.storage.lastIndex() + 1
-    if (lo < hi)
+    if (lo < hi) {
       assertEqual(
         `the log of node ${other.id}`,
         entriesIn(other.storage, lo, hi),
         entriesIn(first.storage, lo, hi),
       )
+    }
   }
 }
 

@@ -25,10 +25,11 @@ const dataCases: readonly StorageCase[] = [
   storageCase('round-trips every entry variant', async (storage) => {
     const variants = entryVariants(1, 3)
     await write(storage, { entries: variants })
-    for (const variant of variants)
+    for (const variant of variants) {
       assertEqual(`entry ${variant.index}`, storage.entries(variant.index, variant.index + 1, Infinity), [
         variant,
       ])
+    }
     assertEqual('all entries', storage.entries(1, variants.length + 1, Infinity), variants)
   }),
   storageCase('distinguishes null data from empty data', async (storage) => {

@@ -56,13 +56,15 @@ const rangeCases: readonly StorageCase[] = [
   storageCase('returns any range of entries in order', async (storage) => {
     await fill(storage)
     const written = entriesOf([1, 1, 2, 2, 4, 4], 4)
-    for (let lo = 4; lo <= 9; lo++)
-      for (let hi = lo + 1; hi <= 10; hi++)
+    for (let lo = 4; lo <= 9; lo++) {
+      for (let hi = lo + 1; hi <= 10; hi++) {
         assertEqual(
           `entries(${lo}, ${hi}, Infinity)`,
           storage.entries(lo, hi, Infinity),
           written.slice(lo - 4, hi - 4),
         )
+      }
+    }
   }),
   storageCase('reports a range that starts before the first index as compacted', async (storage) => {
     await fill(storage)

@@ -258,10 +258,11 @@ export class TransportFixture {
   }
 
   checkNotSending(description: string): void {
-    if (this.#isSending)
+    if (this.#isSending) {
       this.#violation ??= new ConformanceError(
         `Expected ${description} to be called asynchronously, got a call from within send`,
       )
+    }
   }
 
   /** Records a violation unless the message was sent to this node. Duplicates are allowed. */

@@ -44,13 +44,14 @@ export class PendingRequests {
       const prefix = Buffer.allocUnsafe(4)
       prefix.writeUInt32LE(id, 0)
       const isQueued = send([prefix, ...request])
-      if (!isQueued)
+      if (!isQueued) {
         return reject(
           requestError(
             `Cannot send a request to node ${this.#peer}: it is unreachable or its queue is full`,
             false,
           ),
         )
+      }
 
       const cleanUp = (): void => {
         this.#pending.delete(id)

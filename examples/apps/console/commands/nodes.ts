@@ -64,10 +64,11 @@ export const transfer: Command = {
     const target = runningNode(session, args[0] ?? '')
     const leader = requireLeader(session)
     const { refused } = session.cluster.act(leader, () => leader.transferLeadership(target.id))
-    if (refused !== undefined)
+    if (refused !== undefined) {
       throw new InputError(
         `node ${leader.id} cannot transfer leadership to node ${target.id}: ${transferErrors[refused]}`,
       )
+    }
     return {
       lines: [`node ${leader.id} transfers leadership to node ${target.id}`],
       pending: {
@@ -144,10 +145,11 @@ function waitForJoin(session: Session, id: NodeId, learnerOnly: boolean): Pendin
       const leader = session.cluster.leader()
       if (leader === null) return null
       const { confState, progress, lastIndex, applied } = leader.status()
-      if (confState.voters.includes(id))
+      if (confState.voters.includes(id)) {
         return [
           `node ${id} is promoted: the voters are ${confState.voters.join(', ')} (tick ${session.cluster.now})`,
         ]
+      }
       const match = progress.find((item) => item.id === id)?.match ?? 0
       if (!confState.learners.includes(id) || match < lastIndex) return null
       if (learnerOnly) return [`node ${id} has caught up as a learner (tick ${session.cluster.now})`]

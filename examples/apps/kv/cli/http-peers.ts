@@ -22,18 +22,20 @@ export function withHttpTransport(
 
   const address = advertise ?? members[name] ?? formatAddress(advertiseHttp)
   const self = parseReachable(address)
-  if (advertise === undefined && self.port !== http.port && self.port !== advertiseHttp.port)
+  if (advertise === undefined && self.port !== http.port && self.port !== advertiseHttp.port) {
     throw new Error(
       `--members lists ${address} for this node, but --http is ${formatAddress(http)}. With --transport http, --members takes HTTP addresses`,
     )
+  }
 
   const peers = [...Object.values(members), ...join].map(parseReachable)
   // With a token but no secret, the peer routes would be a way around the token.
   const needsSecret = token !== undefined || [http, self, ...peers].some(({ host }) => !isLoopback(host))
-  if (secret === undefined && needsSecret)
+  if (secret === undefined && needsSecret) {
     throw new Error(
       `--transport http needs a secret if the API has a token or an address is not a loopback address. Set ${secretVariable}, or pass --secret-file`,
     )
+  }
   if (secret !== undefined && (secret.length < 16 || secret === token))
     throw new Error('the secret must have at least 16 characters, and differ from the API token')
 
@@ -47,9 +49,10 @@ export function withHttpTransport(
 function parseReachable(text: string): Address {
   const address = parseAddress(text)
   if (address === null) throw new Error(`expected an address such as 127.0.0.1:8000, got "${text}"`)
-  if (isWildcard(address.host))
+  if (isWildcard(address.host)) {
     throw new Error(
       `peers cannot connect to ${text}; use a host name or a specific IP address in --members or --advertise`,
     )
+  }
   return address
 }

@@ -41,12 +41,13 @@ function handleSignals(): void {
   // A second signal forces an exit. One Ctrl-C can arrive twice, from the terminal and from a parent
   // process that forwards it, so immediate repeats do not count.
   let firstSignalAt: number | undefined
-  for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP'])
+  for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP']) {
     process.on(signal, () => {
       firstSignalAt ??= performance.now()
       if (performance.now() - firstSignalAt > 500) process.exit(130)
       requestShutdown()
     })
+  }
 
   // npm runs scripts in a shell that exits on SIGTERM without forwarding the signal.
   if (process.env['npm_lifecycle_event'] !== 'kv') return

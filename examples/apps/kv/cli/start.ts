@@ -130,10 +130,11 @@ async function start(options: StartOptions): Promise<void> {
   try {
     const serviceOptions = toServiceOptions(options)
     const token = readToken()
-    if (token === undefined && !isLoopback(http.host))
+    if (token === undefined && !isLoopback(http.host)) {
       throw new Error(
         `the HTTP address ${formatAddress(http)} is not a loopback address, so the API needs a token. Set ${tokenVariable}, or pass --token-file`,
       )
+    }
     if (options.faults && !isLoopback(http.host))
       throw new Error(`--faults requires a loopback HTTP address, got ${formatAddress(http)}`)
     advertiseHttp = advertisedHttpAddress(options)
@@ -183,10 +184,11 @@ function advertisedHttpAddress({
   const raft = parseAddress(advertise ?? members?.[name] ?? listen ?? '')
   const address =
     advertiseHttp ?? (raft !== null && isWildcard(http.host) ? { ...http, host: raft.host } : http)
-  if (isWildcard(address.host))
+  if (isWildcard(address.host)) {
     throw new Error(
       `clients cannot connect to ${formatAddress(address)}; pass a host name or a specific IP address in --advertise-http`,
     )
+  }
   return address
 }
 

@@ -68,10 +68,11 @@ function takeOverTerminal(): () => void {
   const { stdin, stdout } = process
   stdout.write(enterAlternateScreen)
   // In raw mode, Ctrl-C arrives as a key instead of a signal.
-  if (stdin.isTTY)
+  if (stdin.isTTY) {
     stdin.setRawMode(true).on('data', (keys) => {
       if (keys.includes('q') || keys.includes(ctrlC)) requestShutdown()
     })
+  }
   return () => {
     if (stdin.isTTY) stdin.setRawMode(false).pause()
     stdout.write(leaveAlternateScreen)

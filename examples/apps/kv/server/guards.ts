@@ -54,10 +54,11 @@ export function checkHostAndOrigin(app: FastifyInstance, allowedHosts: readonly 
   const isAllowedHost = (name: string): boolean => isIP(name) !== 0 || allowed.has(name)
 
   app.addHook('onRequest', ({ headers: { host, origin } }, _reply, done) => {
-    if (host !== undefined && !isAllowedHost(hostname(`http://${host}`)))
+    if (host !== undefined && !isAllowedHost(hostname(`http://${host}`))) {
       throw new HttpError(403, 'ERR_HOST', `Host '${host}' is not allowed`, {
         fix: 'Use an IP address, or start the node with --allow-host',
       })
+    }
     if (origin !== undefined && !isLoopback(hostname(origin)) && origin.replace(/^https?:\/\//, '') !== host)
       throw new HttpError(403, 'ERR_ORIGIN', `Origin '${origin}' is not allowed`)
     done()
@@ -96,10 +97,11 @@ export function restrictUpgrades(app: FastifyInstance, path: string): void {
   app.addHook('onRequest', (request, reply, done) => {
     if (request.ws) {
       reply.header('connection', 'close')
-      if (request.routeOptions.url !== path)
+      if (request.routeOptions.url !== path) {
         throw new HttpError(400, 'ERR_UPGRADE', `Only ${path} supports a protocol upgrade`, {
           fix: 'Use HTTP/1.1 without an Upgrade header',
         })
+      }
     }
     done()
   })

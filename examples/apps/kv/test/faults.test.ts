@@ -153,13 +153,14 @@ test('serves only local reads without a quorum', async () => {
   expect([later.status, later.headers['retry-after'], later.json['code']]).toEqual([503, '1', 'ERR_REFUSED'])
   const read = await cluster.request(1, 'GET', '/kv/a?timeout=200')
   expect([read.status, read.json['reason']]).toEqual([503, 'timeout'])
-  for (const { json } of [later, read])
+  for (const { json } of [later, read]) {
     expect(json).toMatchObject({
       error: 'Node n1 is not ready: no-quorum',
       health: 'no-quorum',
       applied: 'no',
       fix: expect.stringContaining('Restart or reconnect') as string,
     })
+  }
   expect((await cluster.request(1, 'GET', '/kv/a?consistency=local')).text).toBe('1')
 })
 

@@ -16,12 +16,13 @@ const plot = { left: 36, right: width - 12, top: 6, bottom: height - 18 }
 
 /** Returns two or three round integers that enclose `low` and `high`. */
 export function axisTicks(low: number, high: number): readonly number[] {
-  for (let magnitude = 1; ; magnitude *= 10)
+  for (let magnitude = 1; ; magnitude *= 10) {
     for (const step of [magnitude, 2 * magnitude, 5 * magnitude]) {
       const first = Math.floor(low / step) * step
       if (high <= first + step) return [first, first + step]
       if (high <= first + 2 * step) return [first, first + step, first + 2 * step]
     }
+  }
 }
 
 /** The line ends at `now`. */

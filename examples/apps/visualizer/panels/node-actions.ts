@@ -39,11 +39,12 @@ export function actionsOf(node: NodeView, { view, source }: Frame): NodeAction[]
         ],
   )
 
-  if (state === 'follower' || state === 'candidate' || state === 'pre-candidate')
+  if (state === 'follower' || state === 'candidate' || state === 'pre-candidate') {
     actions.push(
       ['Start election', 'Campaign without waiting for the timer (§5.2)', { kind: 'campaign', node: id }],
       ['Make leader', 'Transfer leadership to this node (thesis §3.10)', { kind: 'transfer', to: id }],
     )
+  }
 
   const change = (type: 'AddNode' | 'RemoveNode'): Action => ({
     kind: 'change',

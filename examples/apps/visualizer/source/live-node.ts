@@ -217,13 +217,14 @@ export class LiveNode {
     this.#sink.received(message)
     if (message.type === 'MsgHeartbeat' || message.type === 'MsgApp' || message.type === 'MsgSnap')
       return this.#updateStatus({ electionElapsed: 0 })
-    if (message.type === 'MsgVoteResp' && this.#status.role === 'candidate')
+    if (message.type === 'MsgVoteResp' && this.#status.role === 'candidate') {
       return this.#emitTrace({
         type: 'voteCounted',
         voter: message.from,
         granted: !message.reject,
         preVote: false,
       })
+    }
     if (message.type === 'MsgAppResp' && !message.reject) this.#updateMatch(message.from, message.match)
   }
 
@@ -379,11 +380,12 @@ function describeEffect(bytes: Uint8Array): { text: string; writes: Effect[] } {
     return { key, value: printableText(fromBase64(base64.length % 4 === 1 ? base64.slice(0, -1) : base64)) }
   })
   const [first] = writes
-  if (first === undefined)
+  if (first === undefined) {
     return {
       text: json.startsWith('[[') ? 'rejected' : json.includes('["addresses",') ? 'address' : 'no change',
       writes,
     }
+  }
   const text = first.value === null ? `del ${first.key}` : `${first.key}=${first.value}`
   return { text: writes.length > 1 ? `${text} …` : text, writes }
 }

@@ -75,11 +75,12 @@ function renderOutlines({ config, nodes }: ClusterView, { positions, scale }: La
       ? []
       : [s('path', { class: className, d: hull(points, scale * (radius + padding)) })]
   }
-  if (config.votersOutgoing.length > 0)
+  if (config.votersOutgoing.length > 0) {
     return [
       ...outline(config.voters, 'quorum joint incoming', 31),
       ...outline(config.votersOutgoing, 'quorum outgoing', 37),
     ]
+  }
   return config.voters.length < nodes.length ? outline(config.voters, 'quorum incoming', 32) : []
 }
 
@@ -98,12 +99,14 @@ function renderNote(
   if (majority === undefined) {
     lines.push(['warning', 'No majority'])
     if (sides.length === 1) lines.push(['', `${formatCounts(first)} available`])
-  } else if (sides.length > 1) lines.push(['new', `Majority: ${names(majority.ids)}`])
-  else if (config.votersOutgoing.length > 0)
+  } else if (sides.length > 1) {
+    lines.push(['new', `Majority: ${names(majority.ids)}`])
+  } else if (config.votersOutgoing.length > 0) {
     lines.push(
       ['old', `old voters: ${names(config.votersOutgoing)}`],
       ['new', `new voters: ${names(config.voters)}`],
     )
+  }
   const x = points.reduce((sum, point) => sum + point.x, 0) / points.length
   const y = points.reduce((sum, point) => sum + point.y, 0) / points.length
   return lines.map(([className, text], line) =>

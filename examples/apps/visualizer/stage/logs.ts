@@ -57,10 +57,11 @@ function renderRow(node: NodeView, indexes: readonly number[], isLeader: boolean
       slot === undefined ? null : renderEntry(node, slot),
     )
   })
-  if (compacted > 0)
+  if (compacted > 0) {
     cells.unshift(
       h('td', { colspan: compacted, class: log.base === commit ? 'commit' : null }, renderSnapshot(node)),
     )
+  }
   return h('tr', { class: note }, h('th', { scope: 'row' }, nodeName(id), h('small', {}, note)), ...cells)
 }
 

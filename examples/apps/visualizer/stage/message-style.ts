@@ -49,12 +49,13 @@ export function styleOf(message: Message): MessageStyle {
     }
   }
   // A heartbeat with a context confirms the leadership for a read (thesis §6.4).
-  if ((message.type === 'MsgHeartbeat' || message.type === 'MsgHeartbeatResp') && message.context !== null)
+  if ((message.type === 'MsgHeartbeat' || message.type === 'MsgHeartbeatResp') && message.context !== null) {
     return {
       ...style,
       kind: 'read',
       name: `${name} for a read`,
       label: style.isResponse ? 'yes' : 'still leader?',
     }
+  }
   return style
 }

@@ -129,7 +129,7 @@ function withNewestState(view: ClusterView, id: number): ClusterView {
 }
 
 function onTraced(view: ClusterView, { node: id, event }: RecordOf<'traced'>): ClusterView {
-  if (event.type === 'entriesAppended')
+  if (event.type === 'entriesAppended') {
     return withNode(view, id, (node) => {
       const { truncatedFrom } = event
       const slots = event.entries.map(slotOf)
@@ -141,13 +141,15 @@ function onTraced(view: ClusterView, { node: id, event }: RecordOf<'traced'>): C
         truncatedFrom,
       }
     })
+  }
 
   // A violation ends the run before the node reports its next status.
-  if (event.type === 'roleChanged')
+  if (event.type === 'roleChanged') {
     return withNode(view, id, (node) => ({
       ...node,
       status: node.status && { ...node.status, role: event.to, term: event.term },
     }))
+  }
 
   if (event.type === 'electionStarted') return withNode(view, id, (node) => ({ ...node, votes: [] }))
   if (event.type === 'voteCounted' && event.granted)

@@ -60,12 +60,14 @@ export interface TimeRange {
  * moves.
  */
 export function rangeOf(from: number, end: number): TimeRange {
-  for (let magnitude = 100_000; ; magnitude *= 10)
-    for (const step of [magnitude, 2 * magnitude, 5 * magnitude])
+  for (let magnitude = 100_000; ; magnitude *= 10) {
+    for (const step of [magnitude, 2 * magnitude, 5 * magnitude]) {
       if (from + 5 * step >= end) {
         const first = Math.ceil(from / step) * step
         return { from, to: from + 5 * step, ticks: [0, 1, 2, 3, 4].map((index) => first + index * step) }
       }
+    }
+  }
 }
 
 /** Appends `value` if it is a new maximum. */

@@ -125,11 +125,12 @@ export const keyRoutes: FastifyPluginCallback<{ node: KvNode; metrics: Metrics }
   app.delete<PrefixRoute>('/kv', { schema: deletePrefixSchema }, async ({ query, headers }) => {
     if (parseCondition(headers).type !== 'none')
       throw new HttpError(400, 'ERR_INVALID_CONDITION', 'A precondition requires a single key')
-    if (!('deletePrefix' in store))
+    if (!('deletePrefix' in store)) {
       throw new HttpError(503, 'ERR_REFUSED', 'This node runs version 1', {
         reason: 'unknown-command',
         applied: 'no',
       })
+    }
     return store.with(callOptions(query, headers)).deletePrefix(query.prefix)
   })
 
@@ -159,12 +160,13 @@ function validateKey(key: string): string {
 
 function parseCondition(headers: KeyRoute['Headers']): Condition {
   const { 'if-match': match, 'if-none-match': noneMatch, 'if-value': value } = headers
-  if ([match, noneMatch, value].filter((header) => header !== undefined).length > 1)
+  if ([match, noneMatch, value].filter((header) => header !== undefined).length > 1) {
     throw new HttpError(
       400,
       'ERR_INVALID_CONDITION',
       'If-Match, If-None-Match and If-Value are mutually exclusive',
     )
+  }
   if (match === '*') return { type: 'exists' }
   if (match !== undefined) return { type: 'version', version: Number(match.slice(1, -1)) }
   if (noneMatch !== undefined) return { type: 'absent' }

@@ -107,10 +107,11 @@ describe('up', () => {
     expect(up.output).toContain(`${pageAddress}#live=${endpoints}`)
     expect(up.output).toContain(`Pass --endpoints ${endpoints} `)
     expect(await up.kill(signal)).toBe(exitCode)
-    for (const id of [1, 2])
+    for (const id of [1, 2]) {
       await eventually(
         async () => (await fetchStatus({ host: '127.0.0.1', port: port + id - 1 }, 5000)) === null,
       )
+    }
   })
 
   test('exits with 2 if a node cannot start', async () => {

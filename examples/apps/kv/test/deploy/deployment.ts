@@ -30,10 +30,11 @@ export async function createCluster(size: number): Promise<TestCluster> {
   symlinkSync(resolve('node_modules'), join(build, 'node_modules'))
   for (const [sources] of dockerfile.matchAll(/(?<=^COPY )(?!--from).*(?= )/gm))
     for (const path of sources.split(' ')) cpSync(path, join(build, path), { recursive: true })
-  for (const [args] of dockerfile.matchAll(/(?<=^RUN npx esbuild ).*/gm))
+  for (const [args] of dockerfile.matchAll(/(?<=^RUN npx esbuild ).*/gm)) {
     execFileSync(resolve('node_modules/.bin/esbuild'), [...args.split(' '), '--log-level=error'], {
       cwd: build,
     })
+  }
   for (const [path] of dockerfile.matchAll(/(?<= \/build\/)\S+/g))
     cpSync(join(build, path), join(image, path))
   expect(dockerfile).toContain('ENTRYPOINT ["node", "kv.cjs"]')

@@ -169,11 +169,12 @@ test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes
   // A transfer must finish within one election timeout, which can fail on a loaded machine.
   await eventually(() => quorate('transfer-leader', containerName(leader)).then(() => true))
   await eventually(async () => (await status(leader))['role'] === 'leader')
-  for (const id of [leader, replicas])
+  for (const id of [leader, replicas]) {
     await restart(id, async (pod) => {
       await pod.kill()
       deleteVolume(id)
     })
+  }
 
   // Scale down. The pod cannot return with its old volume.
   await terminate(cluster.process(maxReplicas))

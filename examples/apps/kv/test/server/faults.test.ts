@@ -80,10 +80,11 @@ test.each(['tcp', 'http'] as const)('fails, delays and pauses nodes over %s', as
   for (const body of ['{', '{"faild":true}', '{"delayMs":"1"}'])
     expect((await cluster.request(1, 'PATCH', '/faults', body, headers)).status, body).toBe(400)
   const inject = async (ids: readonly number[], faults: Partial<Faults>): Promise<void> => {
-    for (const id of ids)
+    for (const id of ids) {
       expect(
         (await cluster.request(id, 'PATCH', '/faults', JSON.stringify(faults), headers)).json,
       ).toMatchObject(faults)
+    }
   }
 
   const leader = await cluster.leader(1)

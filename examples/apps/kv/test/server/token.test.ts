@@ -41,12 +41,13 @@ test.each([
     '/metrics',
     '/events',
     '/health/../status',
-  ])
+  ]) {
     expect(await get(path, authorization), path).toMatchObject({
       status: 401,
       headers: { 'www-authenticate': 'Bearer' },
       json: { code: 'ERR_TOKEN', error: `The API token is ${problem}` },
     })
+  }
   for (const path of ['/health', '/ready']) expect((await get(path, authorization)).status).toBe(200)
 })
 

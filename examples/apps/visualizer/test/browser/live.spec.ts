@@ -135,10 +135,11 @@ test('fails, delays and pauses a cluster that runs with --faults', async () => {
   await submit(page, 'x=2', 3)
 
   await page.getByLabel('Message delay').fill('200')
-  for (const id of [1, 2, 3])
+  for (const id of [1, 2, 3]) {
     await expect
       .poll(async () => (await cluster.request(id, 'GET', '/faults')).json['delayMs'], pollOptions)
       .toBe(200)
+  }
   const start = performance.now()
   await cluster.request(Number(second.slice(1)), 'PUT', '/kv/y', '1')
   // A write takes at least one delayed round trip, however busy the machine is.
