@@ -29,6 +29,6 @@ test('a client on TCP runs a job that writes to a map under a lock, and watches 
     }),
   )
 
-  const { value } = await changes.next()
-  expect(value).toMatchObject({ event: { type: 'set', key: 'token', value: tokens[0] } })
+  const first = await changes.next()
+  expect(first.value).toMatchObject({ event: { type: 'set', key: 'token', value: tokens[0] } })
 })

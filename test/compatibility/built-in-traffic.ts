@@ -66,7 +66,15 @@ export function recordTraffic(): Promise<Message[]> {
         return lastArrival - now
       }
       const random = seededRandom(++seed)
-      return startClient({ name, machines, transport: network, clock, random, log: () => true, timeoutMs: 10_000 })
+      return startClient({
+        name,
+        machines,
+        transport: network,
+        clock,
+        random,
+        log: () => true,
+        timeoutMs: 10_000,
+      })
     }
 
     await callBuiltIns(connect, cluster)

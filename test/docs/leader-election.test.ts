@@ -39,7 +39,8 @@ function loadElection(setTimeout: Sleep, error: (...args: unknown[]) => void): E
   }
   const { code } = transformSync(codeOf('election.ts'), { loader: 'ts', format: 'cjs' })
   const module = { exports: {} as { Election: ElectionClass } }
-  compileFunction(code, ['module', 'require', 'console'])(module, (name: string) => modules[name], { error })
+  const evaluate = compileFunction(code, ['module', 'require', 'console']) as (...args: unknown[]) => void
+  evaluate(module, (name: string) => modules[name], { error })
   return module.exports.Election
 }
 
@@ -54,7 +55,7 @@ describe.each(roles)('in a %s, on a virtual clock', (role) => {
         signal.addEventListener('abort', abort, { once: true })
         void cluster.advance(ms).then(() => {
           signal.removeEventListener('abort', abort)
-          resolve()
+          return resolve()
         })
       })
     const errors: string[] = []

@@ -175,7 +175,7 @@ export class NodeCluster {
   /** The limit that the transports declare. They do not enforce it. */
   maxMessageBytes: number | null = 2 ** 30
   /** The queue limit that the transports declare. They do not enforce it either. */
-  maxQueueBytes: number = Infinity
+  maxQueueBytes = Infinity
   /** The size of the largest request so far, in bytes. */
   largestRequest = 0
   /** The signals of the requests that the transports report as in transit. */
