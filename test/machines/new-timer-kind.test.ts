@@ -1,4 +1,7 @@
-/** The two ways in which docs/guide/machines.md adds a kind of timer without losing one during the rollout. */
+/**
+ * The two ways in which docs/guide/changing-machines.md adds a kind of timer without losing one during the
+ * rollout.
+ */
 
 import { defineMachine } from 'quorate-raft/machines'
 import { expect } from 'vitest'
