@@ -269,6 +269,14 @@ describe('reloading', () => {
     ],
     ['is from another CA', async () => ({ ...(await foreignCa.issue(uri)), ca: forA.ca }), untrusted],
     ['lacks its intermediate', async () => ({ ...(await fromIntermediate()), ca: forA.ca }), untrusted],
+    [
+      'has an intermediate that is not a CA',
+      async () => {
+        const tls = await (await authority.intermediate([{ name: 'basicConstraints', cA: false }])).issue(uri)
+        return { ...tls, cert: `${String(tls.cert)}\n${String(tls.ca)}`, ca: forA.ca }
+      },
+      /without the basic constraint CA:TRUE/,
+    ],
     ['leads to an intermediate in `ca`, but to no root', fromIntermediate, untrusted],
   ])('loads a certificate that %s, and logs an error', async (_, create, problem) => {
     const { a, reload } = await openReloadable()

@@ -8,6 +8,11 @@ const nameTags = { DNS: 2, URI: 6 } as const
 
 type Extensions = NonNullable<NonNullable<Parameters<typeof generate>[1]>['extensions']>
 
+const caExtensions: Extensions = [
+  { name: 'basicConstraints', cA: true, critical: true },
+  { name: 'keyUsage', keyCertSign: true, critical: true },
+]
+
 interface KeyPair {
   readonly cert: string
   readonly key: string
@@ -25,23 +30,24 @@ export class TestCa {
     this.#ca = { cert, key }
   }
 
-  static async create(name = 'quorate test', usages: Extensions = [], ca?: KeyPair): Promise<TestCa> {
+  static async create(name = 'quorate test', usages: Extensions = []): Promise<TestCa> {
     const { cert, private: key } = await generate([{ name: 'commonName', value: name }], {
       ...algorithms,
       ...validity(2),
-      ...(ca === undefined ? {} : { ca }),
-      extensions: [
-        { name: 'basicConstraints', cA: true, critical: true },
-        { name: 'keyUsage', keyCertSign: true, critical: true },
-        ...usages,
-      ],
+      extensions: [...caExtensions, ...usages],
     })
     return new TestCa(cert, key)
   }
 
   /** Returns an intermediate CA. The `ca` of the credentials that it issues is its own certificate. */
-  intermediate(): Promise<TestCa> {
-    return TestCa.create('intermediate CA', [], this.#ca)
+  async intermediate(extensions = caExtensions): Promise<TestCa> {
+    const { cert, private: key } = await generate([{ name: 'commonName', value: 'intermediate CA' }], {
+      ...algorithms,
+      ...validity(2),
+      ca: this.#ca,
+      extensions,
+    })
+    return new TestCa(cert, key)
   }
 
   /**
