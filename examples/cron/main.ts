@@ -8,6 +8,8 @@ const node = await openNode({ name, directory, members, machines, logger: consol
 const { jobs, reports } = node.machines
 
 // One member runs each slot, and every member sees the result.
-jobs.schedule('report', { everyMs: 1000 }, ({ slot }) => reports.set(`${slot}`, name, { ttlMs: 3_600_000 }))
+jobs.schedule('report', { everyMs: 1000, timeoutMs: 30_000 }, ({ slot, signal }) =>
+  reports.with({ signal }).set(`${slot}`, name, { ttlMs: 3_600_000 }),
+)
 for await (const { event } of reports.watch())
   if (event.type === 'set') console.log(`slot ${event.key} ran on ${event.value}`)

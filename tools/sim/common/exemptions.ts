@@ -28,7 +28,7 @@ export const nodeExemptions = [
   'mistake: no progress without a recovery',
   // No node has a log from which to recover, so the run ends without the checks of a healed cluster.
   'mistake: no cluster left',
-  // A recovered cluster does no work while another one has a leader (guide/operations.md#split-clusters).
+  // A recovered cluster does no work while another one has a leader (guide/backup-and-recovery.md#split-clusters).
   'mistake: split ended by the operator',
 
   // The autopilot may be off, and does not remove a voter for which it has no replacement.
@@ -57,7 +57,7 @@ export const nodeExemptions = [
   'clocks: lock or job outlasted its lease',
 
   // A job waits out a backward step of up to a minute, and continues from the present after a larger one
-  // (guide/schedules.md#wrong-clocks).
+  // (reference/machines.md#jobs-and-wrong-clocks).
   'jobs: waited out a backward step',
   'jobs: slots not checked after a large backward step',
   // Unless `missed` is `latest`, a job runs the slots that are up to a minute late.
@@ -89,7 +89,7 @@ export const nodeExemptions = [
 
 export const rawNodeExemptions = [
   // A transport must deliver a MsgProp at most once, unless the application deduplicates its commands, as the
-  // simulated one does (guide/storage-and-transport.md).
+  // simulated one does (guide/custom-transport.md).
   'proposal duplicated by the network',
   // The search has exhausted its budget for a key.
   'linearizability check inconclusive',
