@@ -16,11 +16,11 @@ const context = `
   declare const storage: import('quorate-raft').Storage
   declare const transport: import('quorate-raft').MemTransport`
 
-function runNode(args: readonly string[], cwd: string) {
+function runNode(args: readonly string[], cwd: string, timeout = 100_000) {
   const { status, stdout, stderr } = spawnSync(process.execPath, args, {
     cwd,
     encoding: 'utf8',
-    timeout: 100_000,
+    timeout,
   })
   return { status, stdout, stderr }
 }
@@ -73,13 +73,21 @@ test('tsx runs a TypeScript snippet, as the docs say', () => {
   expect(runNode(['--import', 'tsx', file], project)).toEqual({ status: 0, stdout: output, stderr: '' })
 })
 
+// The storage of the guide rewrites and syncs its whole file for each of the suite's thousands of writes.
+const suiteTimeoutMs = 600_000
+
 test.each(snippets.filter(({ file }) => file.endsWith('.test.ts')))(
   'the tests in $location pass',
   ({ file }) => {
-    const { status, stdout } = runNode(['--test-reporter=tap', runnable(project, file)], project)
+    const { status, stdout } = runNode(
+      ['--test-reporter=tap', runnable(project, file)],
+      project,
+      suiteTimeoutMs,
+    )
     expect(stdout).toMatch(/^# pass [1-9]\d*\n# fail 0$/m)
     expect(status).toBe(0)
   },
+  suiteTimeoutMs,
 )
 
 test.each(excerpts)('$location is an excerpt of $source', ({ source, code }) => {
@@ -141,6 +149,14 @@ test.each([
   expect(stdout).toContain('Counterexample')
   expect(stdout).toContain(error)
   expect(status).toBe(1)
+})
+
+test('the on-disk counter repeats commands without the option `applied`, as its guide says', () => {
+  const { code } = snippets.find(({ file }) => file === 'docs/guide/disk-restart.ts')!
+  const file = 'docs/guide/without-applied.ts'
+  writeFileSync(join(project, file), code.replace(', applied: machine.state.applied', ''))
+  const { stdout } = runNode([runnable(project, file)], project)
+  expect(stdout.match(/total: \d+/g)).toEqual(['total: 5', 'total: 15', 'total: 30'])
 })
 
 test('the restoreFrom of the state machine guide accepts chunks of every size', () => {
