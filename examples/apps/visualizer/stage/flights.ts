@@ -27,14 +27,25 @@ const maxLabeled = 14
  * nodes.
  */
 const margin = 0.12
+/** At the smallest scale of a label, this gives a target of 44 pixels, which is enough for a finger. */
+const targetRadius = 26
+
+interface Drawing {
+  readonly arrow: SVGElement
+  readonly label: SVGElement
+  /** An invisible circle around the label, which takes the taps that narrowly miss it. */
+  readonly target: SVGElement
+}
 
 export class FlightLayer {
   /** Belongs behind the nodes. */
   readonly arrows = s('g', { 'aria-hidden': 'true' })
   /** Belongs in front of the nodes. */
   readonly labels = s('g', { 'aria-hidden': 'true' })
+  /** Belongs behind the nodes and the labels, so that a target never takes a tap from something visible. */
+  readonly targets = s('g', { 'aria-hidden': 'true' })
   readonly #losses = s('g', {})
-  readonly #drawn = new Map<FlightView, { readonly arrow: SVGElement; readonly label: SVGElement }>()
+  readonly #drawn = new Map<FlightView, Drawing>()
   #layout: Layout | null = null
 
   constructor() {
@@ -45,10 +56,11 @@ export class FlightLayer {
     const isShown = ({ message }: FlightView | LossView): boolean =>
       parts.has('heartbeats') || styleOf(message).kind !== 'heartbeat'
     const flights = new Set(view.flights.filter(isShown))
-    for (const [flight, { arrow, label }] of this.#drawn) {
+    for (const [flight, { arrow, label, target }] of this.#drawn) {
       if (flights.has(flight) && layout === this.#layout) continue
       arrow.remove()
       label.remove()
+      target.remove()
       this.#drawn.delete(flight)
     }
 
@@ -59,12 +71,13 @@ export class FlightLayer {
     for (const flight of flights) {
       const curve = curveOf(flight, layout)
       if (curve === null) continue
-      const { label } = this.#drawn.get(flight) ?? this.#add(flight, curve)
+      const { label, target } = this.#drawn.get(flight) ?? this.#add(flight, curve)
       const progress = reducedMotion
         ? 0.5
         : Math.min(1, (t - flight.sentAt) / (flight.arrival - flight.sentAt || 1))
       const point = pointOn(curve, margin + (1 - 2 * margin) * progress)
-      setAttr(label, 'transform', translate(point, Math.max(0.85, layout.scale)))
+      const transform = translate(point, Math.max(0.85, layout.scale))
+      for (const element of [label, target]) setAttr(element, 'transform', transform)
     }
 
     this.#losses.replaceChildren(
@@ -72,7 +85,7 @@ export class FlightLayer {
     )
   }
 
-  #add(flight: FlightView, curve: Curve): { arrow: SVGElement; label: SVGElement } {
+  #add(flight: FlightView, curve: Curve): Drawing {
     const { from, to, message } = flight
     const { kind, name, label: text, isResponse } = styleOf(message)
     const className = `message ${kind}${isResponse ? ' response' : ''}`
@@ -87,11 +100,17 @@ export class FlightLayer {
     const pill = new Pill('', subject)
     pill.draw(text)
     const tip = `${name}, ${nodeName(from)} → ${nodeName(to)}\n${formatMessage(message)}`
-    const label = s('g', { class: className, 'data-tip': tip }, s('circle', { r: 4 }), pill.element)
+    // A phone moves a tap to the nearest element with a click listener. Without one here, that is a node.
+    const tappable = { 'data-tip': tip, onclick: () => {} }
+    const label = s('g', { class: className, ...tappable }, s('circle', { r: 4 }), pill.element)
+    const target = s('circle', { class: 'tap-target', r: targetRadius, ...tappable })
     this.arrows.append(arrow)
     this.labels.append(label)
-    this.#drawn.set(flight, { arrow, label })
-    return { arrow, label }
+    this.targets.append(target)
+
+    const drawing = { arrow, label, target }
+    this.#drawn.set(flight, drawing)
+    return drawing
   }
 }
 

@@ -41,6 +41,7 @@ export class Stage {
       this.#backdrop.element,
       client.paths,
       flights.arrows,
+      flights.targets,
       this.#nodes,
       flights.labels,
       client.labels,

@@ -100,6 +100,33 @@ test('delays and labels messages, and shows their content under the pointer', as
   expect(await page.locator('#tip').innerText()).toContain('durable up to index 3')
 })
 
+test('on a phone, a tap on or near a message shows its content and selects no node', async () => {
+  const viewport = { width: 360, height: 740 }
+  const phone = await site.open(elected, {
+    viewport,
+    hasTouch: true,
+    isMobile: true,
+    reducedMotion: 'reduce',
+  })
+  const message = phone.locator('.message[data-tip]').first()
+  while ((await message.count()) === 0) await advance(phone, 2)
+  const { x, y, width, height } = (await message.boundingBox())!
+  const tip = await message.getAttribute('data-tip')
+
+  // The label is only about 15 pixels high, so a finger often lands above or below it.
+  for (const offset of [0, -18, 18]) {
+    await phone.keyboard.press('Shift') // Hides the previous tooltip.
+    await phone.touchscreen.tap(x + width / 2, y + height / 2 + offset)
+    await advance(phone, 0)
+    expect(await phone.locator('#tip:visible').allTextContents(), `offset ${offset}`).toEqual([tip])
+    expect(await phone.locator('.node.selected').count(), `offset ${offset}`).toBe(0)
+  }
+
+  await phone.locator('.node[data-node="4"] .body').tap({ force: true })
+  await phone.locator('.node.selected[data-node="4"]').waitFor()
+  await phone.context().close()
+})
+
 test('rewinds on the timeline, shares the run, and discards the future after an action', async () => {
   await submit('x=1')
   const logs = await readLogs(page)
