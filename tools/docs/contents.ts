@@ -17,17 +17,20 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
     Introduction: ['README.md', ...under('docs/guide', 'getting-started local-development concepts')],
     'The core': under(
       'docs/guide',
-      'raw-node core-reads core-membership core-testing raft-node storage-and-transport coming-from-go',
+      'raw-node core-service core-snapshots core-on-disk-state core-reads core-membership core-testing raft-node custom-storage custom-transport coming-from-go',
     ),
     'Common jobs': under(
       'docs/guide',
-      'locks schedules map machines migrations client testing coming-from-redis-or-etcd',
+      'locks schedules map machines changing-machines migrations client testing coming-from-redis-or-etcd',
     ),
-    Operations: under('docs/guide', 'deployment operations membership troubleshooting'),
+    Operations: under(
+      'docs/guide',
+      'deployment security monitoring operations operating-jobs membership backup-and-recovery tuning troubleshooting',
+    ),
     Recipes: under('docs/recipes', 'leader-election nextjs nestjs processes'),
     'In depth': under(
       'docs/guide',
-      'guarantees retries reads machine-or-state-machine tutorial state-machine on-disk-state scaling',
+      'guarantees retries reads machine-or-state-machine tutorial state-machine leader-tasks state-machine-versions on-disk-state scaling',
     ),
   },
   Reference: {
@@ -55,8 +58,17 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
  * The sidebar of the API has the functions, the classes other than errors, and these types. A module's page
  * lists all.
  */
-export const mainTypes: readonly string[] =
-  'StateMachine DurableStateMachine Storage AsyncStorage Transport ClusterTransport Client Ready'.split(' ')
+export const mainTypes: readonly string[] = [
+  'RaftOptions',
+  'Ready',
+  'Storage',
+  'AsyncStorage',
+  'Transport',
+  'ClusterTransport',
+  'StateMachine',
+  'DurableStateMachine',
+  'Client',
+]
 
 /** The methods that come first on the page of a class. The others follow in the order of the source. */
 export const firstMethods: Readonly<Record<string, string>> = {
