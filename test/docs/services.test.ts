@@ -31,7 +31,7 @@ async function waitFor(nodes: readonly number[], path: string, body: string): Pr
 }
 
 test.each([
-  ['cron.mts', '.', /^[bc] counts \S+$/m],
+  ['cron.mts', '.', /^[bc] runs the job\. Last result: made by [abc] for \S+$/m],
   ['app.ts', 'docs/guide', /type: 'set', key: 'dark-mode'/],
 ])('%s keeps running its job after the loss of a node', async (file, folder, expected) => {
   const nodes = cluster(file, join(project, folder), ['a', 'b', 'c'])
@@ -130,6 +130,27 @@ test('the counter survives the loss of each node and of all nodes, and accepts a
   await waitFor([0, 1, 2], '/', '3')
   nodes.start(3)
   await waitFor([3], '/', '3')
+})
+
+test('the service on RawNode needs a bootstrap, and keeps its total after the loss of all nodes', async () => {
+  const cwd = join(project, 'docs/guide')
+  const ids = ['1', '2', '3']
+  const run = (file: string, id: string) => new TestProcess([runnable(cwd, file), id], { cwd }).result()
+  expect((await run('raw-server.ts', '1')).error).toContain('Node 1 has no data')
+  for (const id of ids) expect(await run('raw-init.ts', id)).toMatchObject({ code: 0 })
+
+  const nodes = cluster('raw-server.ts', cwd, ids)
+  const total = (n: number) => Number(/(\d+)\n$/.exec(nodes.get(n)!.stdout)?.[1] ?? 0)
+  nodes.start(0, 1, 2)
+  await vi.waitFor(() => expect(total(1)).toBeGreaterThan(0), 30_000)
+  await nodes.kill(0)
+  const before = total(1)
+  await vi.waitFor(() => expect(total(1)).toBeGreaterThan(before + 3), 60_000)
+
+  // Alone, the node commits nothing, so its total comes from its disk.
+  await nodes.kill(1, 2)
+  nodes.start(1)
+  await vi.waitFor(() => expect(total(1)).toBeGreaterThan(before), 30_000)
 })
 
 test('the service of the tutorial survives a lost disk, and is restored from a backup', async () => {
