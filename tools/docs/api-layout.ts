@@ -27,5 +27,17 @@ export function withMethodList(page: string): string {
     return [`| [\`${name}\`](#${slugify(name)}) | ${summary} |\n`]
   })
   if (methods.length === 0) return page
-  return page.replace(/^(?=## )/m, () => `| Method | Description |\n|---|---|\n${methods.join('')}\n`)
+  const table = `| Method | Description |\n|---|---|\n${methods.join('')}\n`
+  return withErrorsLast(page).replace(/^(?=## )/m, () => table)
+}
+
+/** Moves the paragraphs about error codes from the introduction to a section at the end. */
+function withErrorsLast(page: string): string {
+  const end = page.search(/^## /m)
+  const [title = '', purpose = '', ...paragraphs] = page.slice(0, end).split(/(?<=\n\n)/)
+  const errors = paragraphs.filter((paragraph) => paragraph.includes('`ERR_'))
+  if (errors.length === 0) return page
+
+  const others = paragraphs.filter((paragraph) => !errors.includes(paragraph))
+  return [title, purpose, ...others, page.slice(end), '\n## Errors\n\n', ...errors].join('')
 }
