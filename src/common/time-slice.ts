@@ -11,8 +11,8 @@ export class TimeSlice {
   #current: { readonly endsAt: number; readonly ended: Promise<void> } | null = null
 
   /**
-   * Returns whether the time slice of this turn is used up. If so, the caller must wait for {@link
-   * TimeSlice.next}, and then ask again. The first call in a turn starts the slice.
+   * Returns whether the time slice of this turn is used up. If so, the caller must wait for
+   * {@link TimeSlice.next}, and then ask again. The first call in a turn starts the slice.
    */
   isOver(): boolean {
     const { clock } = this

@@ -1,8 +1,8 @@
 /**
  * Finds the async functions of a schema without running the schema, because the result of a validation does
- * not always reveal such functions. ArkType and Valibot take the promise of a predicate for `true`, and Zod
- * discards the promise of a second refinement. An invalid value would pass, or an unhandled rejection would
- * end the leader's process.
+ * not always reveal such functions. ArkType and Valibot treat the promise that an async predicate returns as
+ * `true`, so an invalid value would pass. Zod discards the promise of a second refinement, so an unhandled
+ * rejection could end the leader's process.
  */
 
 interface SchemaPart {

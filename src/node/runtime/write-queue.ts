@@ -42,7 +42,10 @@ export class WriteQueue {
     return this.#startTimes.length
   }
 
-  /** Counts the writes that an earlier copy of the storage would lack. */
+  /**
+   * The number of synced writes, except the writes that only record this node's vote for itself. The count
+   * shows which of two copies of a storage has the newer data.
+   */
   get dataWrites(): number {
     return this.#dataWrites
   }
@@ -116,7 +119,7 @@ export class WriteQueue {
       else remote.push(response)
     }
     this.#durable.push({ snapshot, responses: local })
-    // Peers do not wait for a restore, or a large snapshot could block an election.
+    // The responses to peers do not wait for a restore. Otherwise a large snapshot could block an election.
     return remote
   }
 

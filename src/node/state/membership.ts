@@ -101,7 +101,10 @@ export interface Membership {
   readonly mostVoters?: number
   /** The names of the voters that have lost their storage, until a member with that name votes again. */
   readonly vacancies: ReadonlySet<string>
-  /** The old ids and the names of the voters and learners whose new id has yet to be added, oldest first. */
+  /**
+   * The members that were removed to make room for a new member with the same name, until the new member is
+   * added. Maps the old id to the name, oldest first.
+   */
   readonly rejoining: ReadonlyMap<NodeId, string>
   /** The addresses of the members, including evicted members. */
   readonly addresses: ReadonlyMap<NodeId, string>
@@ -264,7 +267,7 @@ function evictedAfter(
   return new Map([...unaffected(before.evicted, changes, context), ...evicted].slice(-maxEvicted))
 }
 
-/** Returns the former members of which a change mentions neither the id nor the name. */
+/** Returns the entries of `former`, except the members whose id or name the change mentions. */
 function unaffected(
   former: ReadonlyMap<NodeId, string>,
   changes: readonly ConfChangeSingle[],
@@ -408,6 +411,7 @@ export function planChange(change: ResolvedChange, membership: Membership): read
   const steps = stepsFor(change, membership)
   const name = 'name' in change ? change.name : null
   for (const { type, nodeId } of steps.flatMap((planned) => planned.change.changes)) {
+    // A removed id may never return. An evicted id may return only under the name that it had.
     const isBarred = membership.removed.has(nodeId) || (membership.evicted.get(nodeId) ?? name) !== name
     const added = name ?? membership.names.get(nodeId) ?? String(nodeId)
     if (membership.revoked.has(added))

@@ -1,8 +1,14 @@
-/** The terms and disk locations of a log's entries. Each write adds an extent, so they are packed. */
+/**
+ * The terms and disk locations of a log's entries. Each write adds an extent, so the extents are packed into
+ * one buffer to save memory.
+ */
 
 import type { ByteCount, LogIndex, Term } from '../../core/types.ts'
 
-/** The live entries of an encoded run. Its other entries have been compacted or replaced. */
+/**
+ * The part of a run that is still in the log. A run is a series of consecutive entries of one term that are
+ * encoded together. The run's other entries have been compacted or replaced.
+ */
 export interface Extent {
   readonly first: LogIndex
   readonly count: number
@@ -123,7 +129,10 @@ export class ExtentList {
     this.#view.setUint32(position * extentSize + field.count, count, true)
   }
 
-  /** Ends the last extent that starts before `index` at `index`, and returns the position after it. */
+  /**
+   * Finds the last extent that starts before `index`, and removes that extent's entries from `index` on.
+   * Returns the position after that extent.
+   */
   #cutAt(index: LogIndex): number {
     const position = this.find(index - 1)
     if (position >= 0 && this.#next(position) > index)

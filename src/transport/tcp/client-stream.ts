@@ -27,15 +27,16 @@ const maxTotalBytes = 256 * 2 ** 20
 const maxTotalBytesToHold = 192 * 2 ** 20
 
 /**
- * A client notices a silent member after two seconds, which leaves it time to renew its leases on
- * another member.
+ * A connection is closed after four intervals without incoming data. A client thus notices a silent member
+ * after two seconds, and still has time to renew its leases on another member.
  */
 const pingIntervalMs = 500
 
 /**
- * Node.js reads up to 2 MiB from a socket at a time, and handling that many small frames would delay the
- * heartbeats. The limit is not a number of `data` events, because under TLS each record is an event, and may
- * have a single request.
+ * After this many bytes, a client's socket is paused until the next turn of the event loop. Node.js reads up
+ * to 2 MiB from a socket at a time, and handling 2 MiB of small frames would delay the heartbeats. The limit
+ * counts bytes instead of `data` events, because under TLS each record is an event, and a record may contain
+ * only one request.
  */
 const maxBytesPerTurn = 64 * 1024
 
@@ -226,7 +227,7 @@ export function dialMember(
     const { frameTimeoutMs } = context.options
     connection = new Connection(
       result.socket,
-      // A ping would cost the member a write.
+      // The client's keepalive is a pong, because the member would have to answer a ping.
       { limits, keepalive: FrameType.pong, pingIntervalMs, frameTimeoutMs },
       {
         onFrame(type, payload) {
