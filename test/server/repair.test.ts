@@ -4,6 +4,7 @@ import { RaftNode, type RaftNodeOptions, type ClusterTransportHandler } from 'qu
 import { WalStorage } from 'quorate-raft/wal'
 import { describe, expect, test, vi } from 'vitest'
 import { concatChunks } from '../../src/common/chunks.ts'
+import { recoverCluster } from '../../src/node/operations/recover.ts'
 import { MemberDirectory } from '../../src/server/repair.ts'
 import { SimulatedFileSystem } from '../../tools/sim/common/env/file-system.ts'
 import { VirtualTime } from '../../tools/sim/common/env/virtual-clock.ts'
@@ -66,6 +67,15 @@ class Rig {
     return [...nodes]
   }
 
+  /** Kills a member, and restarts it as the only voter of a new cluster. */
+  async recover(name: string): Promise<TestNode> {
+    this.kill(name)
+    const storage = await this.#openWal(name)
+    await recoverCluster(storage, { acceptDataLoss: true, clock: this.#clock, random: this.#random })
+    await storage.close()
+    return this.node(name, {})
+  }
+
   /** Returns the transport of the latest process on a machine. */
   transport(name: string): MemTransport {
     return this.#transports.get(name)!
@@ -119,14 +129,22 @@ class Rig {
   }
 
   #directory(name: string): MemberDirectory {
-    const [path, fileSystem] = ['/data/raft', this.disk(name)]
-    const wal = { directory: path, cluster: 'test', node: memberOn(name), fileSystem, segmentSize: 65_536 }
     return new MemberDirectory({
-      path,
+      path: '/data/raft',
       name: memberOn(name),
-      fileSystem,
+      fileSystem: this.disk(name),
       log: () => true,
-      open: () => WalStorage.open(wal),
+      open: () => this.#openWal(name),
+    })
+  }
+
+  #openWal(name: string): Promise<WalStorage> {
+    return WalStorage.open({
+      directory: '/data/raft',
+      cluster: 'test',
+      node: memberOn(name),
+      fileSystem: this.disk(name),
+      segmentSize: 65_536,
     })
   }
 }
@@ -204,6 +222,27 @@ describe('a node with corrupt data', () => {
       await expect(rig.node('a', {})).rejects.toMatchObject(refusal)
       expect(files()).toEqual(before)
     })
+
+  rigTest('does not join a cluster that is recovered from its leader during the request', async (rig) => {
+    await rig.grow()
+    rig.corrupt('c', /\.wal$/)
+    const files = () => rig.files('c', /^(?!.*raft\.join$)/)
+    const before = files()
+
+    const starting = rig.node('c', {})
+    const transport = rig.transport('c')
+    const request = transport.request.bind(transport)
+    let recovery = null as Promise<TestNode> | null
+    vi.spyOn(transport, 'request').mockImplementation(async (...args) => {
+      recovery ??= rig.recover('a')
+      await recovery
+      return request(...args)
+    })
+
+    await expect(starting).rejects.toMatchObject({ code: 'ERR_WAL_CORRUPT', cause: { code: 'ERR_JOIN' } })
+    expect(files()).toEqual(before)
+    expect((await recovery)?.members().map(({ name }) => name)).toEqual(['a'])
+  })
 
   rigTest('keeps its snapshot if all other files are missing', async (rig) => {
     await rig.node('a', {})

@@ -12,7 +12,7 @@ async function refusalOfStranger(cluster: NodeCluster, request: object, name?: s
 }
 
 describe('the reason for a refusal between members', () => {
-  const join = { type: 'join', name: 'new', address: 'new', timeoutMs: 1000 }
+  const join = { type: 'join', cluster: 1, name: 'new', address: 'new', timeoutMs: 1000 }
 
   clusterTest('is join-rejected for the credentials of another member', async (cluster) => {
     await cluster.bootstrap(1)

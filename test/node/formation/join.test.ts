@@ -1,4 +1,5 @@
-import { expect } from 'vitest'
+import { once } from 'node:events'
+import { expect, vi } from 'vitest'
 import { clusterTest, ListMachine, type NodeOptions, type NodeCluster } from '../../support/node-cluster.ts'
 import { fill, outcomeOf, range, rejectionOf } from '../helpers.ts'
 
@@ -108,6 +109,26 @@ clusterTest('a wiped majority neither joins nor bootstraps another cluster', asy
   expect(await attempt()).toMatchObject([{ reason: 'timeout' }, { reason: 'timeout' }])
   cluster.crash(1)
   expect(await attempt()).toMatchObject([{ code: 'ERR_JOIN' }, { code: 'ERR_JOIN' }])
+})
+
+clusterTest('a wiped member is replaced even if discovery takes most of joinTimeoutMs', async (cluster) => {
+  const options = { members, heartbeatIntervalMs: 1000, electionTimeoutMs: 7000 }
+  for (const host of [1, 2, 3]) await start(cluster, host, options)
+  await ready(cluster)
+  const leader = await cluster.elect(1)
+  cluster.wipe(3)
+
+  // Discovery waits 21 s for a host that drops packets, and the leader then watches the old member for 14 s.
+  const starting = start(cluster, 3, { ...options, members: undefined, join: ['host-1', 'silent'] })
+  const { transport } = cluster.host(3)
+  const discover = transport.discover.bind(transport)
+  vi.spyOn(transport, 'discover').mockImplementation(async (address, signal) => {
+    if (address === 'silent') await once(signal!, 'abort')
+    return discover(address, signal)
+  })
+  const node = await starting
+
+  expect(leader.members().find(({ name }) => name === 'n3')?.id).toBe(node.id)
 })
 
 clusterTest('the name of a running member is refused', async (cluster) => {

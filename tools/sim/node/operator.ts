@@ -323,7 +323,7 @@ export class Operator {
     if (fingerprint === undefined) return
     if (revoked.length > 0 && rng.below(3) === 0) {
       const name = rng.pick(revoked)
-      const join = { type: 'join', name, address: formatAddress(0), timeoutMs } as const
+      const join = { type: 'join', cluster: fingerprint, name, address: formatAddress(0), timeoutMs } as const
       const request = rng.pick<RpcRequest>([join, { type: 'applied', index: 1 }])
       this.#world.cover('forged input from a revoked name')
       return this.#expectRefusal(target, { from: unusedId, name, fingerprint }, request, new Uint8Array())
