@@ -2,6 +2,7 @@
 
 import { createSocket } from 'node:dgram'
 import { connect } from 'node:net'
+import { isMainThread } from 'node:worker_threads'
 
 /** Reserves unused ports until this process exits. */
 export function freePorts(count: number): Promise<number[]> {
@@ -37,6 +38,10 @@ export async function guidePorts(): Promise<GuidePorts> {
 }
 
 async function reserveOffsets(offsets: readonly number[]): Promise<number> {
+  // Threads share their file descriptors. A child process that another thread forks inherits every listener
+  // and holds its port until `exec`, so a server that restarts in that interval fails with EADDRINUSE.
+  if (!isMainThread) throw new Error('Cannot reserve ports in a worker thread. Run Vitest with --pool=forks')
+
   for (let attempt = 0; attempt < 100; attempt++) {
     // Below the ephemeral range, so that an outgoing connection cannot take a node's port while it restarts.
     const base = 12_000 + Math.floor(Math.random() * 18_000)
@@ -55,10 +60,7 @@ function reserve(port: number): Promise<boolean> {
   })
 }
 
-/**
- * Probes by connecting. A child process that another thread is forking would inherit a listener, and hold the
- * port until its `exec`.
- */
+/** Returns whether no server accepts connections on the port. */
 function isFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1', () => {
