@@ -14,7 +14,10 @@ interface LinkListener {
   onFailure(error: Error): void
 }
 
-/** With the default timeouts, a member reports `no-quorum` after the same time. */
+/**
+ * How long a client can be without a member before it counts as stale. With the default election timeout, a
+ * member without a leader also waits five seconds before it reports `no-quorum`.
+ */
 const staleAfterMs = 5000
 
 export class Link {
