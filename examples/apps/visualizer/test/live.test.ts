@@ -1,10 +1,12 @@
-import type { PeerMessage } from 'quorate-raft'
+import type { ConfState, PeerMessage } from 'quorate-raft'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { FeedLine } from '../../kv/feed/format.ts'
 import { parseCommand } from '../session/command.ts'
 import { LiveApi } from '../source/live-api.ts'
 import { LiveNode } from '../source/live-node.ts'
 import { MessageTracker } from '../source/message-tracker.ts'
+import { reduce } from '../trace/reduce.ts'
+import { emptyView } from '../trace/view.ts'
 
 const heartbeat = { type: 'MsgHeartbeat', from: 1, to: 2 } as PeerMessage
 const second = 1_000_000
@@ -57,6 +59,32 @@ test('does not lower the durable index when a node responds to a deposed leader'
     node.handleLine({ type: 'messageSent', message } as FeedLine)
   }
   expect(synced).toEqual([5])
+})
+
+test('shows a node that has no feed only while it is a member', () => {
+  let view = emptyView
+  const configure = (changes: Partial<ConfState>): void => {
+    const confState = { ...emptyView.config, ...changes }
+    view = reduce(view, { type: 'configured', at: 0, node: 1, index: 1, confState })
+  }
+  const deliverHeartbeat = (): void => {
+    view = reduce(view, { type: 'received', at: 0, id: 1, node: heartbeat.to, message: heartbeat })
+  }
+  const shownIds = (): number[] => view.nodes.map(({ id }) => id)
+
+  configure({ voters: [1, 2, 3] })
+  deliverHeartbeat()
+  expect(shownIds()).toEqual([2])
+
+  // Node 2 has lost its disk, and node 77 replaces it.
+  configure({ voters: [1, 77, 3], votersOutgoing: [1, 2, 3] })
+  expect(shownIds()).toEqual([2])
+  configure({ voters: [1, 77, 3] })
+  expect(shownIds()).toEqual([])
+
+  // This heartbeat was in flight during the change.
+  deliverHeartbeat()
+  expect(shownIds()).toEqual([])
 })
 
 test.each([

@@ -12,6 +12,22 @@ export const lossDuration = 60_000
 type RecordOf<Type extends TraceRecord['type']> = Extract<TraceRecord, { type: Type }>
 
 export function reduce(view: ClusterView, record: TraceRecord): ClusterView {
+  return withoutUnknownNodes(applyRecord(view, record))
+}
+
+/**
+ * Drops the nodes that have never reported and are not members. In live mode, a message adds its receiver
+ * to the view even if the page has no feed from that node. Without this rule, the old ID of a member that
+ * has lost its disk would stay in the view after the cluster has replaced it.
+ */
+function withoutUnknownNodes(view: ClusterView): ClusterView {
+  const { voters, votersOutgoing, learners } = view.config
+  const isKnown = ({ id, isUp, status }: NodeView): boolean =>
+    isUp || status !== null || [voters, votersOutgoing, learners].some((ids) => ids.includes(id))
+  return view.nodes.every(isKnown) ? view : { ...view, nodes: view.nodes.filter(isKnown) }
+}
+
+function applyRecord(view: ClusterView, record: TraceRecord): ClusterView {
   switch (record.type) {
     case 'started':
       return withNewestState(onStarted(view, record), record.node)

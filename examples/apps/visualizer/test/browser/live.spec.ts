@@ -106,7 +106,9 @@ test('submits commands and shows member names, but offers no faults without --fa
   await submit(page, 'Greeting=Hi!', 3)
   expect((await cluster.request(2, 'GET', '/kv/Greeting')).text).toBe('Hi!')
 
-  // After losing its disk, the member has a random ID.
+  // After losing its disk, the member has a random ID. With a short backoff, the page reconnects while the
+  // leader still sends messages to the old ID.
+  await page.evaluate('{ const set = setTimeout; setTimeout = (run, ms) => set(run, Math.min(ms, 200)) }')
   await cluster.process(2).kill()
   rmSync(cluster.dataDirectory(2), { recursive: true })
   cluster.startNode(2)
