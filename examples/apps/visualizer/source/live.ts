@@ -46,6 +46,11 @@ interface Feed {
   timer: ReturnType<typeof setTimeout> | null
 }
 
+/** A node that has not yet responded to `GET /faults` counts too, or an early click would have no effect. */
+function mayAcceptFaults({ disconnectedAt, faults }: Feed): boolean {
+  return disconnectedAt === null && faults !== null
+}
+
 export class LiveSource implements Source {
   readonly kind = 'live'
   readonly isFinished = false
@@ -102,9 +107,7 @@ export class LiveSource implements Source {
 
   /** Changes the faults of every node that runs with `--faults`. */
   async injectAll(changes: Partial<Faults>): Promise<void> {
-    await Promise.all(
-      this.#feeds.filter(({ faults }) => faults).map((feed) => this.#syncFaults(feed, changes)),
-    )
+    await Promise.all(this.#feeds.filter(mayAcceptFaults).map((feed) => this.#syncFaults(feed, changes)))
   }
 
   /** Starts an action on the cluster. Returns the reason if that is impossible, or `null`. */
@@ -121,7 +124,7 @@ export class LiveSource implements Source {
     if (id === undefined || feed === undefined) return 'The cluster has no leader'
     if (feed.disconnectedAt !== null) return `${nodeName(id)} is not connected; start its process`
     if (kind === 'submit') void this.#submit(feed, id, action.key, action.value)
-    else if (feed.faults) void this.#syncFaults(feed, faultsByAction[kind])
+    else if (mayAcceptFaults(feed)) void this.#syncFaults(feed, faultsByAction[kind])
     else return faultsHint
     return null
   }
@@ -190,7 +193,7 @@ export class LiveSource implements Source {
 
   async #pollFaults(feed: Feed): Promise<void> {
     while (!this.#isClosed) {
-      if (feed.disconnectedAt === null && feed.faults !== null) await this.#syncFaults(feed)
+      if (mayAcceptFaults(feed)) await this.#syncFaults(feed)
       await new Promise((resolve) => setTimeout(resolve, faultPollMs))
     }
   }

@@ -4,6 +4,7 @@ import type { FeedLine } from '../../kv/feed/format.ts'
 import { parseCommand } from '../session/command.ts'
 import { LiveApi } from '../source/live-api.ts'
 import { LiveNode } from '../source/live-node.ts'
+import { LiveSource } from '../source/live.ts'
 import { MessageTracker } from '../source/message-tracker.ts'
 import { reduce } from '../trace/reduce.ts'
 import { emptyView } from '../trace/view.ts'
@@ -85,6 +86,26 @@ test('shows a node that has no feed only while it is a member', () => {
   // This heartbeat was in flight during the change.
   deliverHeartbeat()
   expect(shownIds()).toEqual([])
+})
+
+test('sends faults to a connected node that has not yet reported its faults', () => {
+  const socket = Object.assign(new EventTarget(), { close() {} })
+  vi.stubGlobal('WebSocket', function () {
+    return socket
+  })
+  const faults = vi.spyOn(LiveApi.prototype, 'faults').mockResolvedValue(null)
+  const source = new LiveSource(['node'], () => {})
+  onTestFinished(() => {
+    source.close()
+    faults.mockRestore()
+    vi.unstubAllGlobals()
+  })
+  const data = '{"v":1,"type":"hello","node":1,"incarnation":"a","resumed":false,"at":1,"time":1}'
+  socket.dispatchEvent(new MessageEvent('message', { data }))
+
+  expect(source.act({ kind: 'crash', node: 1 })).toBeNull()
+  expect(source.act({ kind: 'delay', delay: 5000 })).toBeNull()
+  expect(faults.mock.calls).toEqual([[{ failed: true }], [{ delayMs: 5 }]])
 })
 
 test.each([
