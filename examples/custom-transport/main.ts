@@ -1,22 +1,23 @@
 /** Replicates one write across three nodes over HTTP. */
 
-import { createServer } from 'node:net'
+import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
 import { MemStorage, type NodeId, RawNode } from 'quorate-raft'
 import { HttpTransport } from './http-transport.ts'
 
 const ids: readonly NodeId[] = [1, 2, 3]
 
-function freePort(): Promise<number> {
-  return new Promise((resolve) => {
-    const server = createServer().listen(0, '127.0.0.1', () => {
-      const address = server.address()
-      server.close(() => resolve(typeof address === 'object' ? (address?.port ?? 0) : 0))
-    })
-  })
+/** Keeps every port open until all are chosen, because the system may assign a closed port again. */
+async function freePorts(count: number): Promise<number[]> {
+  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'))
+  await Promise.all(servers.map((server) => once(server, 'listening')))
+  const ports = servers.map((server) => (server.address() as AddressInfo).port)
+  await Promise.all(servers.map((server) => once(server.close(), 'close')))
+  return ports
 }
 
-const peers = new Map<NodeId, string>()
-for (const id of ids) peers.set(id, `127.0.0.1:${await freePort()}`)
+const ports = await freePorts(ids.length)
+const peers = new Map(ids.map((id, index) => [id, `127.0.0.1:${ports[index]}`]))
 
 const members = [...peers].map(([id, address]) => {
   const storage = MemStorage.bootstrap({ voters: ids })
