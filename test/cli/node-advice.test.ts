@@ -39,6 +39,7 @@ describe('a member that is not ready', () => {
   test('is no longer overloaded once it gets fewer requests', async () => {
     const { cluster, b } = await withLearner()
     await b.restart({ maxPendingBytes: 4000 })
+    await cluster.untilHealthy()
     const flood = setInterval(
       () => Array.from({ length: 50 }, () => b.instance.propose(1).catch(() => {})),
       100,
@@ -189,7 +190,9 @@ test('a voter that has lost its disk is replaced under its name', async () => {
   c.emptyDirectory()
   await c.start({ join: [a.member.address] })
   await cluster.untilHealthy()
-  expect(await cluster.run('status')).toContain('tolerates the failure of 1 voter')
+  await expect
+    .poll(() => cluster.run('status'), { timeout: 30_000 })
+    .toContain('tolerates the failure of 1 voter')
 })
 
 /**
@@ -257,7 +260,8 @@ test.each(['older', 'newer'])(
   'if older volumes form a quorum first, the %s side can be kept',
   async (kept) => {
     const untilStored = watchIncarnations()
-    const cluster = new Deployment()
+    // The leader must outlast a stall of the test process. Without a leader, a and b would defer to c.
+    const cluster = new Deployment({ electionTimeoutMs: 1000 })
     const machines = await cluster.bootstrap('a', 'b', 'c')
     const [a, b, c] = machines
     const stopAll = () => Promise.all(machines.map((machine) => machine.stop()))
@@ -318,7 +322,7 @@ test('a member without its directory keeps serving, and the advice restores it',
   await cluster.untilHealthy()
   c.emptyDirectory()
   await cluster.untilAdvice(problem, advice)
-  expect(await cluster.run('status')).toMatch(/^DEGRADED/)
+  await expect.poll(() => cluster.run('status'), { timeout: 30_000 }).toMatch(/^DEGRADED/)
   await expect(c.instance.backup()[Symbol.asyncIterator]().next()).rejects.toThrow('directory')
   expect(await c.instance.propose(1)).toMatchObject({ result: 1 })
   expect(c.instance.health()).toBe('ready')

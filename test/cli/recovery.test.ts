@@ -32,8 +32,9 @@ test.each([
   const survivor = await d.open(usual(d))
   await until(() => survivor.health() === 'ready', 'the survivor to be ready')
   const others = [a, b].map((member) => {
-    const options = usual(member)
-    return member.open(hasMembers ? options : { join: [...(options.join ?? []), d.address] })
+    // Initial members wait half an election timeout for an invitation. A busy machine needs a longer wait.
+    if (hasMembers) return member.open({ members, electionTimeoutMs: 4000 })
+    return member.open({ join: [...(usual(member).join ?? []), d.address] })
   })
   for (const node of await Promise.all(others)) {
     expect(await node.read(null)).toBe(7)

@@ -42,6 +42,8 @@ if (role === 'member') {
   await client.machines.locks.request('count', { ttlMs: 30_000 }, async () => {
     while (results.push(await client.machines.counter.increment()) < 40) {
       if (results.length === 10) print(`writing through ${client.member}`)
+      // The test kills the first member during these writes. Do not finish before that has happened.
+      if (results.length === 39) while (client.member === 'a') await sleep(20)
       await sleep(20)
     }
   })

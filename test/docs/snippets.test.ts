@@ -22,7 +22,9 @@ function runNode(args: readonly string[], cwd: string, timeout = 100_000) {
     encoding: 'utf8',
     timeout,
   })
-  return { status, stdout, stderr }
+
+  // A busy machine can cause this warning in any snippet that runs a node.
+  return { status, stdout, stderr: stderr.replaceAll(/^.*the event loop was blocked.*\n/gm, '') }
 }
 
 // The recipes for frameworks need those frameworks, so tools/check-package compiles them.

@@ -149,7 +149,7 @@ test('a node refuses invalid requests, and restarts after a kill between a snaps
     expect(await send(1, method, path, body), `${method} ${path}`).toMatchObject({ status: expected })
 
   // The snapshot is due at exactly the last of these writes.
-  for (let left = 501 - (await status(1)).applied; left > 0; left -= 25)
+  for (let left = 501 - (await status(1)).lastIndex; left > 0; left -= 25)
     await Promise.all(Array.from({ length: Math.min(left, 25) }, () => send(1, 'PUT', '/keys/a', 'kept')))
   await expect.poll(async () => (await status(1)).firstIndex, pollOptions).toBe(402)
   await nodes.kill(1)

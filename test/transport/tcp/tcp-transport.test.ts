@@ -183,13 +183,14 @@ test('keeps the connections of a process when others claim its id', async () => 
 
 test('returns to the recorded address from a copy that it has reached during a restart', async () => {
   const node1 = await startTransport(1, noopHandler, { peers: new Map() })
-  const original = await startLabeled('original', node1)
-  const address = original.address as PeerAddress
-  node1.setPeer(3, address)
+  // Avoid an ephemeral port, which the system could reassign before the restart.
+  const [port = 0] = await freePorts(1)
+  const original = await startLabeled('original', node1, port)
+  node1.setPeer(3, original.address as PeerAddress)
   await original.stop()
   await startLabeled('copy', node1)
   await vi.waitFor(async () => expect(await labelAt(node1)).toBe('copy'), 20_000)
-  await startLabeled('restarted', node1, address.port)
+  await startLabeled('restarted', node1, port)
   await vi.waitFor(async () => expect(await labelAt(node1)).toBe('restarted'), 20_000)
 })
 
