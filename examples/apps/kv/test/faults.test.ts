@@ -165,7 +165,9 @@ test('serves only local reads without a quorum', async () => {
 })
 
 test('transfers leadership and completes pending writes on SIGTERM', async () => {
-  const cluster = await TestCluster.start(3)
+  const cluster = await TestCluster.create(3)
+  // The test counts terms, so a stall of a process must not cause an election.
+  await cluster.startAll('--election-ms=2000')
   const leader = await cluster.leader(1)
   const other = (leader % 3) + 1
   const { term } = (await cluster.request(other, 'GET', '/status')).json
