@@ -60,12 +60,15 @@ test('the fourth member of the guide to membership is a learner, and takes over 
   rmSync(join(cwd, 'data'), { recursive: true, force: true })
   const members = cluster('app.ts', cwd, ['a', 'b', 'c'])
   const fourth = cluster('fourth.ts', cwd)
-  const status = async () => (await quorate('status', `--endpoints=127.0.0.1:${ports.raft(3)}`)).out
+  const status = async (): Promise<string> => {
+    const { out, error } = await quorate('status', `--endpoints=127.0.0.1:${ports.raft(3)}`)
+    return out + error
+  }
   members.start(0, 1, 2)
   await vi.waitFor(() => expect(outputs(members).length).toBe(3), 60_000)
   fourth.start(0)
   await vi.waitFor(() => expect(fourth.get(0)!.stdout).toMatch(/^dark-mode is (true|false)\n$/), 30_000)
-  expect(await status()).toMatch(/^d +learner/m)
+  await vi.waitFor(async () => expect(await status()).toMatch(/^d +learner/m), 30_000)
   await members.kill(0)
   await vi.waitFor(async () => expect(await status()).toMatch(/^d +(voter|leader)/m), 60_000)
 })
