@@ -8,7 +8,7 @@ import type { StartedNode } from '../node/operations/start.ts'
 
 const intervalMs = 2000
 
-/** Polls `isLost` until the node stops. The other members learn the result from this one's reports. */
+/** Polls `isLost` until the node stops. The other members learn the result from the node's reports. */
 export function watchDirectory(node: StartedNode, path: string, isLost: () => boolean): void {
   if (node.lifecycle.hasStopped()) return
   const { clock, log } = node.config

@@ -256,51 +256,63 @@ test('members whose volumes were restored from different times are recovered fro
   expect(await (await b.start()).read(null)).toBe(5)
 })
 
-test.each(['older', 'newer'])(
-  'if older volumes form a quorum first, the %s side can be kept',
-  async (kept) => {
-    const untilStored = watchIncarnations()
-    // The leader must outlast a stall of the test process. Without a leader, a and b would defer to c.
-    const cluster = new Deployment({ electionTimeoutMs: 1000 })
-    const machines = await cluster.bootstrap('a', 'b', 'c')
-    const [a, b, c] = machines
-    const stopAll = () => Promise.all(machines.map((machine) => machine.stop()))
-    const copies = new Map([a, b].map((machine) => [machine, temporaryDirectory()]))
-    await stopAll()
-    for (const [machine, copy] of copies) cpSync(machine.member.directory, copy, { recursive: true })
-    await Promise.all(machines.map((machine) => machine.start()))
-    await cluster.untilHealthy()
-    for (let i = 0; i < 30; i++) await c.instance.propose(1)
-    await untilStored('c', ['a', 'b'])
-    await stopAll()
-    for (const [machine, copy] of copies) {
-      machine.emptyDirectory()
-      cpSync(copy, machine.member.directory, { recursive: true })
-      await machine.start()
-    }
-    await a.instance.propose(100, { timeoutMs: 30_000 })
-    await c.start()
-    const leader = a.instance.clusterStatus().leader
+test.each([
+  ['older', 'while it has a leader'],
+  ['newer', 'while the older side has a leader'],
+  ['older', 'after it has lost its leader'],
+])('if older volumes form a quorum first, the %s side can be kept %s', async (kept, when) => {
+  const untilStored = watchIncarnations()
+  // The leader must outlast a stall of the test process. Without a leader, a and b would defer to c.
+  const cluster = new Deployment({ electionTimeoutMs: 1000 })
+  const machines = await cluster.bootstrap('a', 'b', 'c')
+  const [a, b, c] = machines
+  const stopAll = () => Promise.all(machines.map((machine) => machine.stop()))
+  const copies = new Map([a, b].map((machine) => [machine, temporaryDirectory()]))
+  await stopAll()
+  for (const [machine, copy] of copies) cpSync(machine.member.directory, copy, { recursive: true })
+  await Promise.all(machines.map((machine) => machine.start()))
+  await cluster.untilHealthy()
+  for (let i = 0; i < 30; i++) await c.instance.propose(1)
+  await untilStored('c', ['a', 'b'])
+  await stopAll()
+  for (const [machine, copy] of copies) {
+    machine.emptyDirectory()
+    cpSync(copy, machine.member.directory, { recursive: true })
+    await machine.start()
+  }
+  await a.instance.propose(100, { timeoutMs: 30_000 })
+  await c.start()
+  const leader = a.instance.clusterStatus().leader
+  await cluster.untilAdvice(
+    'The data of a, b was rolled back',
+    `Save both sides with \`quorate-raft backup FILE --local --endpoints ADDRESS\`. To keep the data of c, stop all members, and run \`quorate-raft recover DIRECTORY\` there. To keep the data of ${leader}, start c with an empty directory, and with a running member in \`join\`.`,
+  )
+  for (const { member } of [a, c])
+    await cluster.follow('backup', { FILE: join(temporaryDirectory(), 'backup'), ADDRESS: member.address })
+  if (when === 'after it has lost its leader') {
+    for (const machine of [a, b]) machine.drops = () => true
     await cluster.untilAdvice(
-      'The data of a, b was rolled back',
-      `Save both sides with \`quorate-raft backup FILE --local --endpoints ADDRESS\`. To keep the data of c, stop all members, and run \`quorate-raft recover DIRECTORY\` there. To keep the data of ${leader}, start c with an empty directory, and with a running member in \`join\`.`,
+      'the data of a, b was rolled back. Each side may have writes that the other lacks.',
+      'Stop all members, copy their directories, and run `quorate-raft recover DIRECTORY` on the member whose data you want to keep.',
     )
-    for (const { member } of [a, c])
-      await cluster.follow('backup', { FILE: join(temporaryDirectory(), 'backup'), ADDRESS: member.address })
-    if (kept === 'newer') {
-      await stopAll()
-      await cluster.follow('recover', { DIRECTORY: c.member.directory })
-      await c.start()
-    } else {
-      await vi.waitFor(() => expect(c.instance.health()).toBe('no-quorum'), 30_000)
-      await c.stop()
-      c.emptyDirectory()
-      await c.start({ join: [a.member.address] })
-      await cluster.untilHealthy()
-    }
-    expect(await c.instance.read(null)).toBe(kept === 'newer' ? 30 : 100)
-  },
-)
+    await stopAll()
+    await cluster.follow('recover', { DIRECTORY: a.member.directory })
+    expect(await (await a.start()).read(null)).toBe(100)
+    return
+  }
+  if (kept === 'newer') {
+    await stopAll()
+    await cluster.follow('recover', { DIRECTORY: c.member.directory })
+    await c.start()
+  } else {
+    await vi.waitFor(() => expect(c.instance.health()).toBe('no-quorum'), 30_000)
+    await c.stop()
+    c.emptyDirectory()
+    await c.start({ join: [a.member.address] })
+    await cluster.untilHealthy()
+  }
+  expect(await c.instance.read(null)).toBe(kept === 'newer' ? 30 : 100)
+})
 
 test('a member without its directory keeps serving, and the advice restores it', async () => {
   const cluster = new Deployment()

@@ -46,7 +46,7 @@ interface Feed {
   timer: ReturnType<typeof setTimeout> | null
 }
 
-/** A node that has not yet responded to `GET /faults` counts too, or an early click would have no effect. */
+/** Also true before the node has responded to `GET /faults`, so that an early click takes effect. */
 function mayAcceptFaults({ disconnectedAt, faults }: Feed): boolean {
   return disconnectedAt === null && faults !== null
 }
