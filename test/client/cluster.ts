@@ -18,7 +18,12 @@ export function serverOf(cluster: NodeCluster, id: number, version = 1): Server 
 }
 
 /** Connects a client to the first of `ids`. It can reach the others afterwards. */
-export async function connectTo<M extends Machines>(cluster: NodeCluster, machines: M, ids = [2, 1, 3]) {
+export async function connectTo<M extends Machines>(
+  cluster: NodeCluster,
+  machines: M,
+  ids = [2, 1, 3],
+  name = 'script',
+) {
   const clock = cluster.time.createClock()
   const reach = { ids: ids.slice(0, 1) }
   const servers = () => new Map(reach.ids.map((id) => [`host-${id}`, serverOf(cluster, id)]))
@@ -26,7 +31,7 @@ export async function connectTo<M extends Machines>(cluster: NodeCluster, machin
   const warnings: string[] = []
   const log = (level: string, message: string): boolean => level === 'info' || warnings.push(message) > 0
   const options = {
-    name: 'script',
+    name,
     machines,
     transport: network,
     clock,

@@ -199,14 +199,14 @@ export class NodeCluster {
   }
 
   /** Advances time until `body` settles, then fails if a node has stopped unexpectedly. */
-  async run(body: (cluster: NodeCluster) => Promise<void>): Promise<void> {
+  async run(body: (cluster: NodeCluster) => Promise<void>, limitMs = 600_000): Promise<void> {
     const state = { isDone: false }
     const done = body(this).finally(() => (state.isDone = true))
     done.catch(() => {})
     const isDue = (): boolean => state.isDone || [...this.#conditions].some((check) => check())
     while (!state.isDone)
-      if (!(await this.time.runUntil(isDue, 600_000 - this.time.now)))
-        throw new Error('The test is still waiting after ten minutes of virtual time')
+      if (!(await this.time.runUntil(isDue, limitMs - this.time.now)))
+        throw new Error(`The test is still waiting after ${limitMs} ms of virtual time`)
     for (const { fatal } of this.#hosts.values()) if (fatal !== null) throw fatal
     await done
   }
