@@ -1,6 +1,6 @@
 /** The commands for the built-in locks. */
 
-import { type LockInfo, type LockSnapshot, readLocks } from '../machines/built-in/locks.ts'
+import { type LockInfo, type LockSnapshot, readLocks, requestsToRelease } from '../machines/built-in/locks.ts'
 import type { Commands } from './command.ts'
 import { CommandError, usageError } from './errors.ts'
 import { findMachine, findMachines, machineOptions, type RemoteMachine } from './remote-machine.ts'
@@ -54,7 +54,7 @@ export const lockCommands: Commands = {
     options: ['token', 'yes', ...machineOptions],
     summary: 'Take a lock from its holders',
     details:
-      'The next request gets the lock with a higher token. A former holder may still be running until its signal is aborted, so only the token protects a resource from it. A request that is granted while you confirm keeps the lock.',
+      'The next request gets the lock with a higher token. A former holder may still be running until its signal is aborted, so only the token protects a resource from it. A request that is granted while you confirm keeps the lock. If nobody holds the lock and --token is omitted, the first waiting request is removed instead, because its process may have died.',
     example: 'lock release import --token 42',
     async run(invocation) {
       const { args, values, terminal } = invocation
@@ -63,10 +63,12 @@ export const lockCommands: Commands = {
         throw usageError(`Expected a positive integer in --token, got "${values.token}"`)
 
       const machine = await findMachine(invocation, 'locks')
-      const { held } = await query(machine, name)
-      const holders = held.filter(({ token }) => token === Number(values.token ?? token))
+      const targets = requestsToRelease(
+        await query(machine, name),
+        values.token === undefined ? undefined : Number(values.token),
+      )
       const lock = `the lock ${printable(name)}`
-      if (holders.length === 0) {
+      if (targets.length === 0) {
         const condition = values.token === undefined ? '' : ` with the token ${values.token}`
         throw new CommandError(
           'ERR_REFUSED',
@@ -74,25 +76,28 @@ export const lockCommands: Commands = {
         )
       }
 
-      const members = [...new Set(holders.map(({ member }) => printable(member)))].join(', ')
+      const members = [...new Set(targets.map(({ member }) => printable(member)))].join(', ')
+      const isWaiter = targets[0]?.token === null
       await terminal.confirm(
-        `${plural(holders.length, 'holder')} on ${members} will lose ${lock}, and may still be running when the next one starts.`,
+        isWaiter
+          ? `Nobody holds ${lock}. The first waiting request, of ${members}, will lose its place.`
+          : `${plural(targets.length, 'holder')} on ${members} will lose ${lock}, and may still be running when the next one starts.`,
         values.yes === true,
       )
 
       const released: LockInfo[] = []
-      for (const holder of holders) {
-        const isReleased = await machine.command<boolean>('forceRelease', name, holder.id, holder.token)
-        if (isReleased) released.push(holder)
+      for (const target of targets) {
+        const isReleased = await machine.command<boolean>('forceRelease', name, target.id, target.token)
+        if (isReleased) released.push(target)
       }
 
+      const change = isWaiter
+        ? `Removed the waiting request of ${members} for ${lock}.`
+        : `Took ${lock} from ${plural(released.length, 'holder')}.`
+      const cause = isWaiter ? 'the request has stopped waiting' : `${lock} was released`
       return {
         json: { released },
-        lines: [
-          released.length === 0
-            ? `Nothing has changed, because ${lock} was released in the meantime.`
-            : `Took ${lock} from ${plural(released.length, 'holder')}.`,
-        ],
+        lines: [released.length > 0 ? change : `Nothing has changed, because ${cause} in the meantime.`],
       }
     },
   },

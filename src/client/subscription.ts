@@ -62,7 +62,13 @@ export class Subscription {
     if (connection === null) return
     connection.onEvents = (text) => this.#deliver(text)
     connection.onProgress = (text) => this.#advance(JSON.parse(text) as Progress)
-    for (const [subscriber, { after }] of this.#registrations) this.add(subscriber, after)
+    for (const [subscriber, { id, after }] of this.#registrations) {
+      // A new start from the applied state would silently skip the events since the first start.
+      if (id !== 0 && after === undefined) {
+        this.#registrations.delete(subscriber)
+        subscriber.onError(new Error('The connection has ended before the watcher had a position'))
+      } else this.add(subscriber, after)
+    }
   }
 
   #deliver(text: string): void {

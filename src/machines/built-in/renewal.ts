@@ -27,6 +27,8 @@ export class Renewal {
   readonly #context: ClientContext
   readonly #lease: Lease
   readonly #controller = new AbortController()
+  /** Ends the wait for the next renewal. */
+  #wake = new AbortController()
   #expiresAt = Infinity
   #cancelTimer = (): void => {}
 
@@ -45,8 +47,14 @@ export class Renewal {
       unsubscribe()
       unsubscribeSplit()
       this.#cancelTimer()
+      this.#wake.abort(this.signal.reason)
     })
     this.#run(renew).catch((error: unknown) => this.#lose('its renewal failed', error))
+  }
+
+  /** Renews the lease early, which shows whether the cluster has ended it. */
+  renewNow(): void {
+    this.#wake.abort()
   }
 
   /** Stops renewing the lease. */
@@ -75,9 +83,10 @@ export class Renewal {
       if (signal.aborted) return
       this.#expiresAt = sentAt + trustedShare * ttlMs
       this.#cancelTimer()
-      this.#cancelTimer = clock.setTimer(this.#expiresAt - clock.now(), () => this.#expire())
+      this.#cancelTimer = clock.setTimer(Math.max(0, this.#expiresAt - clock.now()), () => this.#expire())
 
-      await sleep(context, sentAt + ttlMs / renewalsPerLease - clock.now(), signal)
+      await sleep(context, sentAt + ttlMs / renewalsPerLease - clock.now(), this.#wake.signal)
+      this.#wake = new AbortController()
       isHeld = await retry(context, `the renewal of ${name}`, signal, send)
     }
     this.#lose('the cluster has ended its lease')

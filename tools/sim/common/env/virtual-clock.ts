@@ -118,6 +118,8 @@ export class VirtualClock {
 
   /** Calls `callback` after `ms` local milliseconds. Returns a function that cancels the timer. */
   setTimer(ms: number, callback: () => void): () => void {
+    // Node.js prints a warning for such a delay.
+    if (ms < 0) throw new RangeError(`Cannot set a timer with the negative delay ${ms} ms`)
     let pending: (() => void) | null = callback
     const dueAt = this.now() + ms
     const wait = (remainingMs: number): void => {

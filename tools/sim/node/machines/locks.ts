@@ -56,16 +56,17 @@ export async function takeLocks(member: Member, process: MemberProcess): Promise
   for (await sleep(random.between(0, 1000)); !signal.aborted; await sleep(random.between(500, 4000))) {
     if (random.between(0, 3) === 0) await forceRelease(member, process).catch(ignoreFaults)
     const highestToken = Math.max(0, ...grantsOf(process).holders.map(({ token }) => token))
-    let lastGranted = -1
+    const granted: { readonly call: number; readonly mode: LockMode }[] = []
     const requests = Array.from({ length: random.pick([1, 1, 3]) }, (_, call) => {
       const mode = random.pick<LockMode>(['exclusive', 'exclusive', 'shared'])
       return machines.locks.request('lock', { mode, signal, ttlMs }, (lock) => {
-        if (call < lastGranted)
+        const later = granted.find((other) => other.call > call && [mode, other.mode].includes('exclusive'))
+        if (later !== undefined)
           process.world.violated(
             'LockOrder',
-            `a member's request ${call} was granted after its request ${lastGranted}`,
+            `a member's request ${call} was granted after its request ${later.call}`,
           )
-        lastGranted = call
+        granted.push({ call, mode })
         checkGrant(lock, highestToken, process)
         return hold(lock, member, process)
       })
