@@ -2,6 +2,7 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { connect } from 'quorate-raft/client'
 import { defineMachine, locks, type MachineNode, map, table } from 'quorate-raft/machines'
 import { expect, test, vi } from 'vitest'
 import { bootstrapCluster, Member } from '../server/nodes.ts'
@@ -70,6 +71,27 @@ test('lists locks, and takes one from its holders after a confirmation', async (
   await vi.waitFor(() => expect(first.signal.reason).toMatchObject({ code: 'ERR_LOCK_LOST' }), 30_000)
   await Promise.all([(await next).release(), other.release()])
   expect((await run('lock release import --yes')).error).toContain('Nobody holds the lock import')
+})
+
+test('removes the first waiter of a lock that nobody holds, and says so', async () => {
+  const member = await Member.create('a')
+  const node = await member.open(options)
+  const { run } = runner(member)
+  const { mutexes } = machinesOf(node)
+  const holder = await mutexes.acquire('import', { ttlMs: 600_000 })
+  const client = await connect({ name: 'dead', endpoints: [member.address], machines, logger: false })
+  client.machines.mutexes.acquire('import', { ttlMs: 600_000 }).catch(() => {})
+  await vi.waitFor(async () => expect((await mutexes.query()).pending).toHaveLength(1), 30_000)
+  await client.close({ timeoutMs: 0 })
+  const next = mutexes.acquire('import', { ttlMs: 600_000 })
+  await holder.release()
+
+  expect(await run(`lock release import --yes --token ${holder.token}`)).toMatchObject({ code: 1 })
+  expect((await run('lock release import')).error).toContain('request, of dead, will lose its place')
+  expect((await run('lock release import --yes')).out).toBe(
+    'Removed the waiting request of dead for the lock import.\n',
+  )
+  await (await next).release()
 })
 
 test('prints the same tables and rows from a running cluster and from its backup', async () => {

@@ -1,8 +1,9 @@
 import { type JobRun, type Lock, locks, type MachineClients, scheduler } from 'quorate-raft/machines'
 import { describe, expect } from 'vitest'
-import { clusterTest } from '../support/node-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
+import { callerTest, leaseTimes } from './callers.ts'
 import { aborted, start } from './cluster.ts'
-import { overload, startSlow } from './overload.ts'
+import { overload, overloadOptions, slowMachine } from './overload.ts'
 
 describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
   const machines = { locks: locks(), jobs: scheduler() }
@@ -21,71 +22,121 @@ describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
       else on.locks.request('a', { ttlMs }, callback).catch(() => {})
     })
 
-  for (const id of [1, 2])
-    clusterTest(`outlasts an overload by node ${id}, which holds it`, async (cluster) => {
-      const on = await startSlow(cluster, machines)
-      const { signal } = await hold(on(id), aborted, 2000)
-      await overload(cluster, on(id).slow)
-      expect(signal.aborted).toBe(false)
-    })
+  const finishAfter = (cluster: NodeCluster, workMs: number) => async (run: Lock | JobRun) => {
+    if (kind === 'lock') await aborted(run)
+    await cluster.sleep(workMs)
+  }
 
-  clusterTest('is seen to have expired by the first code that runs after a pause', async (cluster) => {
-    const { signal } = await hold((await start(cluster, machines))(2))
-    const { clock } = cluster.host(2)
-    const isAborted = new Promise((resolve) => clock.setTimer(1000, () => resolve(signal.aborted)))
-    clock.pause(11_000)
-    expect(await isAborted).toBe(true)
+  callerTest('outlasts an overload by its holder', async (cluster, startCallers) => {
+    const [holder] = await startCallers({ ...machines, slow: slowMachine(cluster) }, overloadOptions)
+    const { signal } = await hold(holder.machines, aborted, 2000)
+    await overload(cluster, holder.machines.slow)
+    expect(signal.aborted).toBe(false)
   })
 
-  clusterTest(
-    "is aborted before it passes on, although the holder's clock is 9 % slower",
-    async (cluster) => {
-      const on = await start(cluster, machines)
-      cluster.host(2).clock.setRate(0.91)
-      const first = await hold(on(2))
-      cluster.partition([1, 3], [2])
-      const next = await hold(on(3))
-      expect([first.signal.aborted, next.token > first.token]).toEqual([true, true])
-    },
-  )
+  for (const ttlMs of leaseTimes)
+    describe(`with ttlMs: ${ttlMs}`, () => {
+      // Fewer heartbeats make ten idle minutes cheaper to simulate.
+      const timing =
+        ttlMs > 10_000 ? { heartbeatIntervalMs: 1000, electionTimeoutMs: 5000, timeoutMs: 30_000 } : {}
 
-  // A stop aborts a lock at once, but lets the run of a job continue.
-  for (const [id, method, workMs, isReleased] of [
-    [1, 'stop', 600, true],
-    [2, 'stop', 600, true],
-    [2, 'leave', 50, true],
-    [2, 'stop', 7000, false],
-  ] as const)
-    clusterTest(
-      `passes on after ${workMs} ms of work, and not earlier, at ${method}() of node ${id}`,
-      async (cluster) => {
-        const on = await start(cluster, machines)
-        await hold(on(id), async (run) => {
-          if (kind === 'lock') await aborted(run)
-          await cluster.sleep(workMs)
-        })
-        const next = hold(on(3))
-        const stoppedAt = cluster.time.now
-        const stopped = cluster.node(id)[method]()
-        // A node that leaves keeps serving until the leader has released it.
-        if (method === 'stop' && kind === 'lock')
-          await expect(on(id).locks.acquire('b')).rejects.toMatchObject({ reason: 'stopped' })
-        await Promise.all([stopped, next])
-        expect(cluster.time.now - stoppedAt).toSatisfy(
-          (ms: number) => ms >= workMs && ms < 2000 === isReleased,
+      callerTest(
+        'is seen to have expired by the first code that runs after a pause',
+        async (_, startCallers) => {
+          const [holder] = await startCallers(machines, timing)
+          const { signal } = await hold(holder.machines, aborted, ttlMs)
+          const isAborted = new Promise((resolve) =>
+            holder.clock.setTimer(1000, () => resolve(signal.aborted)),
+          )
+          holder.clock.pause(1.1 * ttlMs)
+          expect(await isAborted).toBe(true)
+        },
+      )
+
+      callerTest(
+        "is aborted before it passes on, although the holder's clock is 9 % slower",
+        async (_, startCallers) => {
+          const [holder, other] = await startCallers(machines, timing)
+          holder.clock.setRate(0.91)
+          const first = await hold(holder.machines, aborted, ttlMs)
+          holder.isolate()
+          const next = await hold(other.machines, aborted, ttlMs)
+          expect([first.signal.aborted, next.token > first.token]).toEqual([true, true])
+        },
+      )
+
+      callerTest('outlasts a pause for 60 % of the lease', async (cluster, startCallers) => {
+        const [holder] = await startCallers(machines, timing)
+        const { signal } = await hold(holder.machines, aborted, ttlMs)
+        await cluster.sleep(0.24 * ttlMs)
+        holder.clock.pause(0.6 * ttlMs)
+        await cluster.sleep(0.8 * ttlMs)
+        expect(signal.aborted).toBe(false)
+      })
+
+      callerTest('passes on after one lease if its holder dies', async (cluster, startCallers) => {
+        const [holder, other] = await startCallers(machines, timing)
+        await hold(holder.machines, aborted, ttlMs)
+        const next = hold(other.machines, aborted, ttlMs)
+        await cluster.sleep(100)
+        holder.crash()
+        const crashedAt = cluster.time.now
+        await next
+        expect(cluster.time.now - crashedAt).toSatisfy((ms: number) => ms > ttlMs - 1000 && ms < ttlMs + 1500)
+      })
+
+      // A stop aborts a lock at once, but lets the run of a job continue.
+      for (const [workMs, isReleased] of [
+        [600, true],
+        [7000, false],
+      ] as const)
+        callerTest(
+          `passes on after ${workMs} ms of work, and not earlier, at a stop`,
+          async (cluster, startCallers) => {
+            const [holder, other] = await startCallers(machines, timing)
+            await hold(holder.machines, finishAfter(cluster, workMs), ttlMs)
+            const next = hold(other.machines, aborted, ttlMs)
+            const stoppedAt = cluster.time.now
+            const stopped = holder.stop()
+            if (kind === 'lock')
+              await expect(holder.machines.locks.acquire('b')).rejects.toMatchObject({ reason: 'stopped' })
+            await Promise.all([stopped, next])
+            expect(cluster.time.now - stoppedAt).toSatisfy(
+              (ms: number) => ms >= workMs && ms < 2000 === isReleased,
+            )
+          },
         )
-      },
-    )
-
-  for (const method of ['stop', 'leave'] as const)
-    clusterTest(`is renewed while ${method}() waits for longer than the lease`, async (cluster) => {
-      const on = await start(cluster, machines)
-      let isWorking = true
-      await hold(on(2), () => cluster.sleep(20_000).then(() => (isWorking = false)))
-      const overlaps = hold(on(3)).then(() => isWorking)
-      await cluster.node(2)[method]({ timeoutMs: 30_000 })
-      expect([isWorking, await overlaps]).toEqual([false, false])
     })
+
+  clusterTest('passes on after the work, and not earlier, at leave()', async (cluster) => {
+    const on = await start(cluster, machines)
+    await hold(on(2), finishAfter(cluster, 50))
+    const leftAt = cluster.time.now
+    await Promise.all([hold(on(3)), cluster.node(2).leave()])
+    expect(cluster.time.now - leftAt).toSatisfy((ms: number) => ms >= 50 && ms < 2000)
+  })
+
+  async function outlastStop(
+    cluster: NodeCluster,
+    [holder, other]: MachineClients<typeof machines>[],
+    stop: () => Promise<void>,
+  ) {
+    let isWorking = true
+    await hold(holder!, () => cluster.sleep(20_000).then(() => (isWorking = false)))
+    const overlaps = hold(other!).then(() => isWorking)
+    await stop()
+    expect([isWorking, await overlaps]).toEqual([false, false])
+  }
+
+  callerTest('is renewed while a stop waits for longer than the lease', async (cluster, startCallers) => {
+    const [holder, other] = await startCallers(machines)
+    await outlastStop(cluster, [holder.machines, other.machines], () => holder.stop({ timeoutMs: 30_000 }))
+  })
+
+  clusterTest('is renewed while leave() waits for longer than the lease', async (cluster) => {
+    const on = await start(cluster, machines)
+    await outlastStop(cluster, [on(2), on(3)], () => cluster.node(2).leave({ timeoutMs: 30_000 }))
+  })
 
   for (const count of [1, 3])
     clusterTest(`outlasts the loss of ${count} renewals`, async (cluster) => {
@@ -95,27 +146,6 @@ describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
         type === 'propose' && lost++ < count ? new Promise(() => {}) : send()
       await cluster.sleep(15_000)
       expect([lost > count, signal.aborted]).toEqual([true, false])
-    })
-
-  for (const id of [1, 2])
-    clusterTest(`outlasts a pause of node ${id} for 60 % of the lease`, async (cluster) => {
-      const { signal } = await hold((await start(cluster, machines))(id))
-      await cluster.sleep(2400)
-      cluster.host(id).clock.pause(6000)
-      await cluster.sleep(15_000)
-      expect(signal.aborted).toBe(false)
-    })
-
-  for (const id of [1, 2])
-    clusterTest(`passes on after one lease if node ${id} dies`, async (cluster) => {
-      const on = await start(cluster, machines)
-      await hold(on(id))
-      const next = hold(on(3))
-      await cluster.sleep(100)
-      cluster.crash(id)
-      const crashedAt = cluster.time.now
-      await next
-      expect(cluster.time.now - crashedAt).toSatisfy((ms: number) => ms > 9000 && ms < 11_500)
     })
 
   clusterTest('is kept if leave() is refused', async (cluster) => {

@@ -5,17 +5,22 @@ import { outcomeOf } from '../node/helpers.ts'
 import type { NodeCluster } from '../support/node-cluster.ts'
 import { shortTimeouts, start } from './cluster.ts'
 
-/** Like `start`, with a further machine `slow`, of whose commands the leader evaluates 50 per second. */
-export function startSlow<M extends Machines>(cluster: NodeCluster, machines: M) {
-  const slow = defineMachine({
+export const overloadOptions = {
+  ...shortTimeouts,
+  ...withInternals({ limits: { maxBacklogMs: 200, minWindow: 8 } }),
+}
+
+/** Returns a machine of whose commands the leader evaluates 50 per second. */
+export function slowMachine(cluster: NodeCluster) {
+  return defineMachine({
     state: () => ({}),
     commands: { work: () => cluster.host(1).clock.advance(20) },
   })
-  return start(
-    cluster,
-    { ...machines, slow },
-    { ...shortTimeouts, ...withInternals({ limits: { maxBacklogMs: 200, minWindow: 8 } }) },
-  )
+}
+
+/** Like `start`, with a further machine `slow`. */
+export function startSlow<M extends Machines>(cluster: NodeCluster, machines: M) {
+  return start(cluster, { ...machines, slow: slowMachine(cluster) }, overloadOptions)
 }
 
 /** Offers four times as many commands as the leader can evaluate, for four seconds. */
