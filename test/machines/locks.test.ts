@@ -356,7 +356,7 @@ describe('the requests of one process', () => {
     },
   )
 
-  callerTest('are all granted if they are shared, with or without ifAvailable', async (cluster, start) => {
+  callerTest('are all granted if they are shared, with or without ifAvailable', async (_, start) => {
     const { on } = await startLocks(start)
     const requests = [false, true, true].map((ifAvailable) =>
       on(3).acquire('a', { mode: 'shared', ifAvailable }),
