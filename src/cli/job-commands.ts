@@ -63,17 +63,20 @@ export const jobCommands: Commands = {
 
   'job pause': change('pause', 'paused', {
     summary: 'Stop starting runs of a job',
-    details: 'A running attempt continues. The job stays paused across restarts.',
+    details:
+      'A running attempt continues, and a triggered run that has not started is cancelled. The job stays paused across restarts.',
   }),
 
   'job resume': change('resume', 'resumed', {
-    summary: 'Continue a paused job from the present',
-    details: 'The slots that were due during the pause are recorded as skipped.',
+    summary: 'Continue a paused job',
+    details:
+      "Due slots that have not started are recorded as skipped. A job with `missed: 'all'` runs them instead.",
   }),
 
   'job trigger': change('trigger', 'triggered', {
     summary: 'Request an extra run of a job',
-    details: 'It starts after the current slot, also if the job is paused. `job show` reports its outcome.',
+    details:
+      'The run starts after the current slot and before other due slots, also if the job is paused. `job show` reports its outcome.',
   }),
 
   'job remove': change('remove', 'removed', {

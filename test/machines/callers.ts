@@ -73,7 +73,7 @@ export function callerTest(
 }
 
 /** The result also represents the member after a restart. */
-function memberCaller<M extends Machines>(cluster: NodeCluster, host: number): Caller<M> {
+export function memberCaller<M extends Machines>(cluster: NodeCluster, host: number): Caller<M> {
   return {
     name: `n${host}`,
     host,

@@ -3,6 +3,7 @@ import { describe, expect } from 'vitest'
 import { wallEpoch } from '../../tools/sim/common/env/virtual-clock.ts'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
+import { callerTest, type StartCallers } from './callers.ts'
 import { running, start } from './cluster.ts'
 
 const machines = { jobs: scheduler() }
@@ -25,15 +26,16 @@ async function connect(
   return { jobs: client.machines.jobs, warnings: () => client.warnings }
 }
 
-describe.each(['member', 'client'] as const)('in a %s', (kind) => {
-  async function setUp(cluster: NodeCluster) {
-    const { jobs, warnings } = await connect(cluster, kind, await start(cluster, machines))
+describe('the warning about a missing slot', () => {
+  async function setUp(startCallers: StartCallers) {
+    const [caller] = await startCallers(machines)
+    const { jobs } = caller.machines
     const slots: number[] = []
     return {
       jobs,
       slots,
       schedule: (cron: Calendar) => jobs.schedule('a', { cron }, ({ slot }) => slots.push(slot)),
-      warnings: () => warnings().filter((warning) => warning.includes('no next slot')),
+      warnings: () => caller.warnings.filter((warning) => warning.includes('no next slot')),
     }
   }
 
@@ -41,47 +43,56 @@ describe.each(['member', 'client'] as const)('in a %s', (kind) => {
     ['never has a slot', february30, '0 0 30 2 *'],
     ['has only a past slot', once(-60), 'calendar'],
   ] as const)
-    clusterTest(`a calendar that ${title} causes one warning, and can be triggered`, async (cluster) => {
-      const { jobs, slots, schedule, warnings } = await setUp(cluster)
-      schedule(cron)
-      // The logger suppresses a repeated message for one minute.
-      await cluster.sleep(130_000)
-      expect(warnings()).toEqual([
-        expect.stringContaining(
-          `the job a has no next slot, so it runs only if it is triggered; its schedule is: ${description}`,
-        ),
-      ])
-      expect(await jobs.list()).toMatchObject([{ nextSlot: null, problem: null }])
+    callerTest(
+      `a calendar that ${title} causes one warning, and can be triggered`,
+      async (cluster, startCallers) => {
+        const { jobs, slots, schedule, warnings } = await setUp(startCallers)
+        schedule(cron)
+        // The logger suppresses a repeated message for one minute.
+        await cluster.sleep(130_000)
+        expect(warnings()).toEqual([
+          expect.stringContaining(
+            `the job a has no next slot, so it runs only if it is triggered; its schedule is: ${description}`,
+          ),
+        ])
+        expect(await jobs.list()).toMatchObject([{ nextSlot: null, problem: null }])
 
-      await jobs.trigger('a')
+        await jobs.trigger('a')
+        await cluster.sleep(2000)
+        expect(slots).toHaveLength(1)
+      },
+    )
+
+  callerTest(
+    'a calendar without a slot causes a warning if it replaces another',
+    async (cluster, startCallers) => {
+      const { schedule, warnings } = await setUp(startCallers)
+      const cancel = schedule(once(3600))
+      await cluster.sleep(2000).then(cancel)
+      expect(warnings()).toEqual([])
+
+      schedule(february30)
       await cluster.sleep(2000)
-      expect(slots).toHaveLength(1)
-    })
+      expect(warnings()).toHaveLength(1)
+    },
+  )
 
-  clusterTest('a calendar without a slot causes a warning if it replaces another', async (cluster) => {
-    const { schedule, warnings } = await setUp(cluster)
-    const cancel = schedule(once(3600))
-    await cluster.sleep(2000).then(cancel)
-    expect(warnings()).toEqual([])
+  callerTest(
+    'a job that has run its last slot warns only when it is scheduled again',
+    async (cluster, startCallers) => {
+      const { slots, schedule, warnings } = await setUp(startCallers)
+      const cancel = schedule(once(10))
+      await cluster.sleep(20_000).then(cancel)
+      expect([slots.length, warnings().length]).toEqual([1, 0])
 
-    schedule(february30)
-    await cluster.sleep(2000)
-    expect(warnings()).toHaveLength(1)
-  })
+      schedule(once(10))
+      await cluster.sleep(2000)
+      expect([slots.length, warnings().length]).toEqual([1, 1])
+    },
+  )
 
-  clusterTest('a job that has run its last slot warns only when it is scheduled again', async (cluster) => {
-    const { slots, schedule, warnings } = await setUp(cluster)
-    const cancel = schedule(once(10))
-    await cluster.sleep(20_000).then(cancel)
-    expect([slots.length, warnings().length]).toEqual([1, 0])
-
-    schedule(once(10))
-    await cluster.sleep(2000)
-    expect([slots.length, warnings().length]).toEqual([1, 1])
-  })
-
-  clusterTest('a last slot that was missed runs without a warning', async (cluster) => {
-    const { slots, schedule, warnings } = await setUp(cluster)
+  callerTest('a last slot that was missed runs without a warning', async (cluster, startCallers) => {
+    const { slots, schedule, warnings } = await setUp(startCallers)
     const cancel = schedule(once(10))
     await cluster.sleep(2000).then(cancel)
     await cluster.sleep(20_000)
@@ -90,7 +101,9 @@ describe.each(['member', 'client'] as const)('in a %s', (kind) => {
     await cluster.sleep(2000)
     expect([slots.length, warnings()]).toEqual([1, []])
   })
+})
 
+describe.each(['member', 'client'] as const)('in a %s', (kind) => {
   clusterTest('a job that waits for the initial values does not blame a migration', async (cluster) => {
     const on = await start(cluster, { values: map() })
     await cluster.restart(2, running({ values: map(), ...machines }))

@@ -23,7 +23,7 @@ export interface JobInfo extends Omit<JobMetrics, 'machine'> {
     readonly member: string | null
     readonly error: string | null
   } | null
-  /** The latest 20 records, oldest first. Consecutive slots that have completed share a record. */
+  /** The latest 20 records, in the order of recording. Consecutive completed slots share a record. */
   readonly history: readonly SlotRecord[]
 }
 
