@@ -20,9 +20,9 @@ export const calendar = (...slots: number[]) => ({
  * each process is the member with that id.
  */
 export async function setUp(cluster: NodeCluster, startCallers?: StartCallers, nodeOptions?: NodeOptions) {
-  const [second, third, first] = await (startCallers?.(machines, nodeOptions) ??
+  const [two, three, one] = await (startCallers?.(machines, nodeOptions) ??
     startMembers(cluster, nodeOptions))
-  const caller = (id: number) => [first, second, third][id - 1]!
+  const caller = (id: number) => [one, two, three][id - 1]!
   const on = (id: number) => caller(id).machines
   const runs: { id: number; slot: number; attempt: number; at: number }[] = []
   const info = async (id = 1) => (await on(id).jobs.list())[0] as JobInfo
