@@ -406,20 +406,6 @@ describe('a client', () => {
 })
 
 describe('a watcher of a client', () => {
-  clusterTest('starts from the present, before the commands that follow the call', async (cluster) => {
-    const on = await start(cluster, machines)
-    const { values } = (await connectTo(cluster, machines)).machines
-    await values.set('old', 0)
-    await on(1).values.set('old', 1)
-    const { node } = accessOf(cluster, 2)
-    const barrier = node.barrier.bind(node)
-    node.barrier = (options) => cluster.sleep(100).then(() => barrier(options))
-    const changes = values.watch()
-    await values.set('new', 2)
-    await values.set('later', 3)
-    expect((await changes.next()).value).toMatchObject({ event: { key: 'new' } })
-  })
-
   clusterTest('misses and repeats no event when its member crashes', async (cluster) => {
     const on = await start(cluster, machines)
     const { values } = (await connectTo(cluster, machines)).machines
@@ -460,16 +446,4 @@ describe('a watcher of a client', () => {
     expect((await take(patient, 2)).map(({ change }) => change?.key)).toEqual(['a', 'b'])
   })
 
-  clusterTest('rejects invalid options, and ends with its signal', async (cluster) => {
-    await start(cluster, machines)
-    const { values } = (await connectTo(cluster, machines)).machines
-    for (const key of [1, null])
-      expect(() => values.watch({ key: key as never })).toThrow(/`key` to be a string/)
-    await expect(values.watch({ after: 'x' }).next()).rejects.toMatchObject({ reason: 'unknown' })
-    const controller = new AbortController()
-    const next = values.watch({ signal: controller.signal }).next()
-    await cluster.sleep(100)
-    controller.abort()
-    expect(await next).toMatchObject({ done: true })
-  })
 })

@@ -1,43 +1,49 @@
 import { getEventListeners } from 'node:events'
-import { defineMachine, type MachineNode, map } from 'quorate-raft/machines'
+import { defineMachine, locks, type MachineNode, map } from 'quorate-raft/machines'
 import { startTestCluster } from 'quorate-raft/testing'
 import { describe, expect } from 'vitest'
+import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
-import { start, take } from './cluster.ts'
+import { callerTest } from './callers.ts'
+import { accessOf, start, take } from './cluster.ts'
 
 const snapshots = { everyEntries: 4, trailingEntries: 0, minRatio: 0 }
 
-clusterTest('a watcher continues through a snapshot, and resumes on another member', async (cluster) => {
-  const on = await start(cluster, { values: map<number>() }, { snapshots })
-  const watcher = on(3).values.watch({ prefix: 'a' })
+callerTest('a watcher continues through a snapshot, and resumes on another member', async (cluster, startCallers) => {
+  const [caller, writer, other] = await startCallers({ values: map<number>() }, { snapshots })
+  const { values } = writer.machines
+  const watcher = caller.machines.values.watch({ prefix: 'a' })
   const first = watcher.next()
-  const installed = new Promise((resolve) => cluster.node(3).once('snapshotInstalled', resolve))
-  cluster.partition([1, 2], [3])
+  await caller.machines.values.get('a')
+  const installed = new Promise((resolve) => cluster.node(caller.host).once('snapshotInstalled', resolve))
+  cluster.partition([writer.host, other.host], [caller.host])
   // The leader retains the log for a follower that has responded recently.
-  await cluster.sleep(3000)
-  for (let i = 0; i < 20; i++) await on(1).values.set(i % 2 === 0 ? `a${i}` : 'b', i)
-  const ahead = on(3).values.watch({ after: (await on(1).values.list()).position })
+  await cluster.sleep(5000)
+  for (let i = 0; i < 20; i++) await values.set(i % 2 === 0 ? `a${i}` : 'b', i)
+  const ahead = caller.machines.values.watch({ after: (await values.list()).position })
   cluster.network.heal()
   expect((await first).value).toMatchObject({ event: { type: 'set', key: 'a0', value: 0 } })
   const rest = await take(watcher, 9)
   await installed
   expect(rest.map(({ event }) => event.value)).toEqual([2, 4, 6, 8, 10, 12, 14, 16, 18])
-  await cluster.restart(2)
-  expect(await take(on(2).values.watch({ prefix: 'a', after: rest[0]?.position }), 8)).toEqual(rest.slice(1))
-  await on(1).values.delete('b')
+  await cluster.restart(other.host)
+  expect(await take(other.machines.values.watch({ prefix: 'a', after: rest[0]?.position }), 8)).toEqual(rest.slice(1))
+  await values.delete('b')
   expect((await ahead.next()).value).toMatchObject({ event: { type: 'delete', key: 'b' } })
 })
 
-clusterTest(
+callerTest(
   'a watcher that falls behind gets an error, unless it missed only other keys',
-  async (cluster) => {
-    const { values } = (await start(cluster, { values: map<number>({ history: { maxBytes: 750 } }) }))(2)
+  async (_, startCallers) => {
+    const [caller] = await startCallers({ values: map({ history: { maxBytes: 750 } }) })
+    const { values } = caller.machines
     await values.set('rare', 0)
     const { position } = await values.list()
     const [slow, selective] = [values.watch(), values.watch({ key: 'rare' })]
-    for (let i = 0; i < 5; i++) await values.set('busy', i)
+    // The values also exceed what a client buffers for a watcher.
+    for (let i = 0; i < 6; i++) await values.set('busy', 'x'.repeat(300_000))
     for (const watcher of [slow, values.watch({ after: position })])
-      await expect(watcher.next()).rejects.toMatchObject({ code: 'ERR_WATCH_POSITION', reason: 'expired' })
+      await expect(take(watcher, 6)).rejects.toMatchObject({ code: 'ERR_WATCH_POSITION', reason: 'expired' })
     const resumed = values.watch({ after: (await values.list()).position })
     await values.set('rare', 1)
     for (const watcher of [selective, resumed])
@@ -45,7 +51,7 @@ clusterTest(
   },
 )
 
-clusterTest('events are copies, which a snapshot preserves', async (cluster) => {
+callerTest('events are copies, which a snapshot preserves', async (cluster, startCallers) => {
   const echo = defineMachine({
     state: () => ({}),
     commands: {
@@ -55,19 +61,20 @@ clusterTest('events are copies, which a snapshot preserves', async (cluster) => 
       },
     },
   })
-  const on = await start(cluster, { echo })
+  const [caller] = await startCallers({ echo })
   const events = [{ a: 1 }, { a: -0 }, { a: [new Date(0)] }, ['text']]
-  for (const event of events) await on(1).echo.send(event)
-  for (const { event } of await take(on(1).echo.watch({ after: '0' }), 4))
+  for (const event of events) await caller.machines.echo.send(event)
+  for (const { event } of await take(caller.machines.echo.watch({ after: '0' }), 4))
     Object.assign(event as object, { a: 2 })
-  await cluster.node(1).snapshot()
-  await cluster.restart(1)
-  await cluster.node(1).barrier()
-  expect((await take(on(1).echo.watch({ after: '0' }), 4)).map(({ event }) => event)).toEqual(events)
+  await cluster.node(caller.host).snapshot()
+  await cluster.restart(caller.host)
+  await cluster.node(caller.host).barrier()
+  expect((await take(caller.machines.echo.watch({ after: '0' }), 4)).map(({ event }) => event)).toEqual(events)
 })
 
-clusterTest('a position from elsewhere or from the future is refused', async (cluster) => {
-  const { a, b } = (await start(cluster, { a: map(), b: map() }))(2)
+callerTest('a position from elsewhere or from the future is refused', async (cluster, startCallers) => {
+  const [caller] = await startCallers({ a: map(), b: map() })
+  const { a, b } = caller.machines
   await using other = await startTestCluster({
     machines: { b: map() },
     size: 1,
@@ -80,26 +87,33 @@ clusterTest('a position from elsewhere or from the future is refused', async (cl
     await expect(b.watch({ after }).next()).rejects.toMatchObject({ reason: 'unknown' })
 })
 
-clusterTest(
-  'a watcher ends with its signal, `return` or the node, and fails on a removed one',
-  async (cluster) => {
-    const on = await start(cluster, { values: map() })
-    const controller = new AbortController()
-    const watchers = [
-      on(1).values.watch({ signal: controller.signal }),
-      on(1).values.watch(),
-      on(2).values.watch(),
-    ]
-    const pending = watchers.map((watcher) => watcher.next())
-    const removed = on(3).values.watch()
-    controller.abort()
-    await watchers[1]?.return?.()
-    await cluster.node(1).changeMembership({ remove: 3 })
-    await expect(removed.next()).rejects.toMatchObject({ reason: 'removed' })
-    await cluster.stop(2)
-    expect((await Promise.all(pending)).map(({ done }) => done)).toEqual([true, true, true])
-  },
-)
+callerTest('invalid options are refused', async (_, startCallers) => {
+  const [{ machines }] = await startCallers({ values: map() })
+  for (const key of [1, null])
+    expect(() => machines.values.watch({ key: key as never })).toThrow('`key` to be a string')
+  expect(() => machines.values.watch({ failIfStale: 1 as never })).toThrow('`failIfStale`')
+})
+
+callerTest('a watcher ends with its signal, `return` or a stop', async (cluster, startCallers) => {
+  const [caller] = await startCallers({ values: map() })
+  const { values } = caller.machines
+  const controller = new AbortController()
+  const watchers = [values.watch({ signal: controller.signal }), values.watch(), values.watch()]
+  const [aborted, returned, stopped] = watchers.map((watcher) => watcher.next())
+  await cluster.sleep(100)
+  controller.abort()
+  expect(await aborted).toMatchObject({ done: true })
+  await watchers[1]?.return?.()
+  expect(await returned).toMatchObject({ done: true })
+  await caller.stop()
+  expect(await stopped).toMatchObject({ done: true })
+})
+
+clusterTest('a watcher fails when its node is removed', async (cluster) => {
+  const watcher = (await start(cluster, { values: map() }))(3).values.watch()
+  await cluster.node(1).changeMembership({ remove: 3 })
+  await expect(watcher.next()).rejects.toMatchObject({ reason: 'removed' })
+})
 
 clusterTest('a watcher fails when its node fails', async (cluster) => {
   const on = await start(cluster, { values: map() })
@@ -121,12 +135,12 @@ clusterTest('watchers with a backlog yield to the event loop', async (cluster) =
   expect(await readWhenTimerFired).toBeLessThan(10)
 })
 
-clusterTest('return() ends a watcher that is waiting to catch up with its position', async (cluster) => {
-  const on = await start(cluster, { values: map<number>() })
-  cluster.partition([1, 2], [3])
-  await on(1).values.set('a', 1)
+callerTest('return() ends a watcher that is waiting to catch up with its position', async (cluster, startCallers) => {
+  const [caller, { machines }] = await startCallers({ values: map<number>() })
+  caller.isolate()
+  await machines.values.set('a', 1)
   const { signal } = new AbortController()
-  const watcher = on(3).values.watch({ after: (await on(1).values.list()).position, signal })
+  const watcher = caller.machines.values.watch({ after: (await machines.values.list()).position, signal })
   const next = watcher.next()
   const returnedAt = cluster.time.now
   await watcher.return?.()
@@ -182,6 +196,8 @@ describe('a watcher without a position', () => {
             const on = await start(cluster, machines, options)
             const id = await arrange(cluster, on, count)
             const next = on(id).values.watch().next()
+            // A local query sees the old state, and must not move the start there.
+            await on(id).values.with({ consistency: 'local' }).get('old')
             await cluster.sleep(13_000)
             await on(1).values.set('new', 1)
             expect((await next).value).toMatchObject({ event: { key: 'new' } })
@@ -222,38 +238,144 @@ describe('a watcher without a position', () => {
   })
 })
 
-describe('failIfStale', () => {
-  for (const id of [1, 3])
-    clusterTest(
-      `fails a watcher on node ${id} once it is cut off, after the events that it has`,
-      async (cluster) => {
-        const { values } = (await start(cluster, { values: map<number>() }))(id)
-        const [waiting, slow] = [
-          values.watch({ key: 'b', failIfStale: true }),
-          values.watch({ failIfStale: true }),
-        ]
-        const patient = values.watch({ key: 'b' }).next()
-        await values.set('a', 1)
-        cluster.partition([id], [2, 4 - id])
-        const stale = { code: 'ERR_REFUSED', reason: 'stale' }
-        await expect(waiting.next()).rejects.toMatchObject(stale)
-        expect((await slow.next()).value).toMatchObject({ event: { key: 'a' } })
-        await expect(slow.next()).rejects.toMatchObject(stale)
-        await expect(values.watch({ failIfStale: true }).next()).rejects.toMatchObject(stale)
-        cluster.network.heal()
-        await values.set('b', 1)
-        expect((await patient).value).toMatchObject({ event: { key: 'b' } })
-      },
-    )
+describe('the start of a watcher', () => {
+  const machines = { values: map<number>({ history: { maxBytes: 12500 } }), other: map(), locks: locks() }
 
-  clusterTest('outlasts an idle period and an election', async (cluster) => {
-    const { values } = (await start(cluster, { values: map<number>() }))(2)
+  /** Lets later calls overtake the barriers of the watchers on `host`. */
+  async function delayBarriers(cluster: NodeCluster, host: number, delayMs: number): Promise<void> {
+    // The watchers of a member need a barrier only if that member has recently been cut off.
+    cluster.partition([1], [2], [3])
+    await cluster.until(() => cluster.node(host).health() === 'no-quorum')
+    await cluster.sleep(500)
+    cluster.network.heal()
+    await cluster.node(host).barrier()
+    await cluster.sleep(2000)
+
+    // A client may have moved to any member.
+    for (const id of [1, 2, 3]) {
+      const { node } = accessOf(cluster, id)
+      const barrier = node.barrier.bind(node)
+      node.barrier = (options) => cluster.sleep(delayMs).then(() => barrier(options))
+    }
+  }
+
+  for (const [kind, options] of Object.entries({
+    'default options': {},
+    'high priority': { priority: 'high' },
+    'an idempotency key': { idempotencyKey: 'key' },
+    'no timeout': { timeoutMs: Infinity },
+  } as const))
+    callerTest(`precedes a later command with ${kind}`, async (cluster, startCallers) => {
+      const [caller] = await startCallers(machines)
+      const { values } = caller.machines
+      await values.set('old', 0)
+      await delayBarriers(cluster, caller.host, 500)
+      const watcher = values.watch()
+      await values.with(options).set('own', 1)
+      await cluster.sleep(1000)
+      await values.set('later', 2)
+      expect((await watcher.next()).value).toMatchObject({ event: { key: 'own' } })
+    })
+
+  for (const consistency of ['linearizable', 'lease'] as const)
+    callerTest(`precedes what a later ${consistency} query does not reflect`, async (cluster, startCallers) => {
+      const [caller, writer] = await startCallers(machines)
+      const { values } = caller.machines
+      await values.set('old', 0)
+      await delayBarriers(cluster, caller.host, 500)
+      // A client requests only 256 positions at a time.
+      const watchers = Array.from({ length: 300 }, () => values.watch())
+      await values.with({ consistency }).get('new')
+      await writer.machines.values.set('new', 1)
+      await cluster.sleep(1500)
+      await values.set('later', 2)
+      for (const watcher of watchers) expect((await watcher.next()).value).toMatchObject({ event: { key: 'new' } })
+    })
+
+  callerTest('precedes a later command if another member takes over', async (cluster, startCallers, kind) => {
+    const [caller] = await startCallers(machines)
+    const { values } = caller.machines
+    await values.set('old', 0)
+    const watcher = values.watch()
+    const written = values.with({ priority: 'high' }).set('own', 1)
+    if (kind === 'leader') await cluster.node(1).transferLeadership(2)
+    else cluster.crash(kind === 'client' ? caller.host : 1)
+    await written
+    await values.set('later', 2)
+    expect((await watcher.next()).value).toMatchObject({ event: { key: 'own' } })
+  })
+
+  callerTest('is not moved back by a deduplicated retry', async (cluster, startCallers) => {
+    const [caller] = await startCallers(machines)
+    const { values } = caller.machines
+    const book = () => values.with({ idempotencyKey: 'booking' }).set('seat', 1)
+    await book()
+    await delayBarriers(cluster, caller.host, 500)
+    const watcher = values.watch()
+    await book()
+    await values.set('new', 1)
+    expect((await watcher.next()).value).toMatchObject({ event: { key: 'new' } })
+  })
+
+  callerTest('delays no renewal, no local query and no call of another machine', async (cluster, startCallers) => {
+    const [caller] = await startCallers(machines)
+    const { values, other } = caller.machines
+    await delayBarriers(cluster, caller.host, 60_000)
+    const watcher = values.watch()
+    const patient = values.with({ priority: 'high', timeoutMs: Infinity })
+    const calls = Promise.all([patient.set('a', 1), patient.get('a')])
+    const lock = await caller.machines.locks.acquire('lock')
+    await Promise.all([values.with({ consistency: 'local' }).get('a'), other.get('a')])
+    await cluster.sleep(20_000)
+    expect(lock.signal.aborted).toBe(false)
+    await lock.release()
+    await watcher.return?.()
+    await calls
+  })
+
+  for (const [source, options] of Object.entries({ 'the log': {}, 'a snapshot': { snapshots } }))
+    clusterTest(`has not expired once the member of a client has caught up from ${source}`, async (cluster) => {
+      const on = await start(cluster, machines, options)
+      const { values } = (await connectTo(cluster, machines, [2])).machines
+      cluster.partition([1, 3], [2])
+      await cluster.sleep('snapshots' in options ? 3000 : 0)
+      await Promise.all(Array.from({ length: 200 }, (_, i) => on(1).values.set('busy', i)))
+      const next = values.watch({ key: 'quiet' }).next()
+      await cluster.sleep(20)
+      cluster.network.heal()
+      await values.set('quiet', 1)
+      expect((await next).value).toMatchObject({ event: { key: 'quiet' } })
+    })
+})
+
+describe('failIfStale', () => {
+  callerTest('fails a watcher once it is cut off, after the events that it has', async (cluster, startCallers) => {
+    const [caller] = await startCallers({ values: map<number>() })
+    const { values } = caller.machines
+    const [waiting, slow] = [values.watch({ key: 'b', failIfStale: true }), values.watch({ failIfStale: true })]
+    const patient = values.watch({ key: 'b' }).next()
+    await values.set('a', 1)
+    await cluster.sleep(100)
+    caller.isolate()
+    const stale = { code: 'ERR_REFUSED', reason: 'stale' }
+    await expect(waiting.next()).rejects.toMatchObject(stale)
+    expect((await slow.next()).value).toMatchObject({ event: { key: 'a' } })
+    await expect(slow.next()).rejects.toMatchObject(stale)
+    await expect(values.watch({ failIfStale: true }).next()).rejects.toMatchObject(stale)
+    caller.heal()
+    await values.set('b', 1)
+    expect((await patient).value).toMatchObject({ event: { key: 'b' } })
+  })
+
+  callerTest('outlasts an idle period and an election', async (cluster, startCallers, kind) => {
+    const [caller] = await startCallers({ values: map<number>() })
+    const { values } = caller.machines
     const next = values.watch({ failIfStale: true }).next()
     await cluster.sleep(5000)
-    cluster.crash(1)
+    if (kind === 'leader') await cluster.node(1).transferLeadership(2)
+    else cluster.crash(1)
     await cluster.sleep(3000)
     await values.set('a', 1)
     expect((await next).value).toMatchObject({ event: { key: 'a' } })
-    expect(() => values.watch({ failIfStale: 1 as never })).toThrow('`failIfStale`')
   })
 })
