@@ -445,5 +445,4 @@ describe('a watcher of a client', () => {
     await values.set('b', 2)
     expect((await take(patient, 2)).map(({ change }) => change?.key)).toEqual(['a', 'b'])
   })
-
 })

@@ -98,22 +98,6 @@ clusterTest('a watcher misses no event if its member fails before the request ar
   expect((await first).value).toMatchObject({ event: { key: 'a' } })
 })
 
-clusterTest('the first waiter of a client learns of a release during a failover', async (cluster) => {
-  const on = await start(cluster, machines)
-  const held = await on(1).locks.acquire('a')
-  const { client, network } = await connectTo(cluster, machines)
-  const waiting = client.machines.locks.acquire('a', { ttlMs: 600_000 })
-  // The member fails before it has reported a position for the watcher of lock events.
-  await cluster.sleep(100)
-  network.route = () => 'cut'
-  cluster.crash(2)
-  await held.release()
-  network.route = () => 1
-  const releasedAt = cluster.time.now
-  await waiting
-  expect(cluster.time.now - releasedAt).toBeLessThan(10_000)
-})
-
 clusterTest('the default history outlasts a failover at 4,000 events per second', async (cluster) => {
   const on = await start(cluster, machines)
   const { values } = (await connectTo(cluster, machines)).machines

@@ -9,28 +9,33 @@ import { accessOf, start, take } from './cluster.ts'
 
 const snapshots = { everyEntries: 4, trailingEntries: 0, minRatio: 0 }
 
-callerTest('a watcher continues through a snapshot, and resumes on another member', async (cluster, startCallers) => {
-  const [caller, writer, other] = await startCallers({ values: map<number>() }, { snapshots })
-  const { values } = writer.machines
-  const watcher = caller.machines.values.watch({ prefix: 'a' })
-  const first = watcher.next()
-  await caller.machines.values.get('a')
-  const installed = new Promise((resolve) => cluster.node(caller.host).once('snapshotInstalled', resolve))
-  cluster.partition([writer.host, other.host], [caller.host])
-  // The leader retains the log for a follower that has responded recently.
-  await cluster.sleep(5000)
-  for (let i = 0; i < 20; i++) await values.set(i % 2 === 0 ? `a${i}` : 'b', i)
-  const ahead = caller.machines.values.watch({ after: (await values.list()).position })
-  cluster.network.heal()
-  expect((await first).value).toMatchObject({ event: { type: 'set', key: 'a0', value: 0 } })
-  const rest = await take(watcher, 9)
-  await installed
-  expect(rest.map(({ event }) => event.value)).toEqual([2, 4, 6, 8, 10, 12, 14, 16, 18])
-  await cluster.restart(other.host)
-  expect(await take(other.machines.values.watch({ prefix: 'a', after: rest[0]?.position }), 8)).toEqual(rest.slice(1))
-  await values.delete('b')
-  expect((await ahead.next()).value).toMatchObject({ event: { type: 'delete', key: 'b' } })
-})
+callerTest(
+  'a watcher continues through a snapshot, and resumes on another member',
+  async (cluster, startCallers) => {
+    const [caller, writer, other] = await startCallers({ values: map<number>() }, { snapshots })
+    const { values } = writer.machines
+    const watcher = caller.machines.values.watch({ prefix: 'a' })
+    const first = watcher.next()
+    await caller.machines.values.get('a')
+    const installed = new Promise((resolve) => cluster.node(caller.host).once('snapshotInstalled', resolve))
+    cluster.partition([writer.host, other.host], [caller.host])
+    // The leader retains the log for a follower that has responded recently.
+    await cluster.sleep(5000)
+    for (let i = 0; i < 20; i++) await values.set(i % 2 === 0 ? `a${i}` : 'b', i)
+    const ahead = caller.machines.values.watch({ after: (await values.list()).position })
+    cluster.network.heal()
+    expect((await first).value).toMatchObject({ event: { type: 'set', key: 'a0', value: 0 } })
+    const rest = await take(watcher, 9)
+    await installed
+    expect(rest.map(({ event }) => event.value)).toEqual([2, 4, 6, 8, 10, 12, 14, 16, 18])
+    await cluster.restart(other.host)
+    expect(await take(other.machines.values.watch({ prefix: 'a', after: rest[0]?.position }), 8)).toEqual(
+      rest.slice(1),
+    )
+    await values.delete('b')
+    expect((await ahead.next()).value).toMatchObject({ event: { type: 'delete', key: 'b' } })
+  },
+)
 
 callerTest(
   'a watcher that falls behind gets an error, unless it missed only other keys',
@@ -69,7 +74,9 @@ callerTest('events are copies, which a snapshot preserves', async (cluster, star
   await cluster.node(caller.host).snapshot()
   await cluster.restart(caller.host)
   await cluster.node(caller.host).barrier()
-  expect((await take(caller.machines.echo.watch({ after: '0' }), 4)).map(({ event }) => event)).toEqual(events)
+  expect((await take(caller.machines.echo.watch({ after: '0' }), 4)).map(({ event }) => event)).toEqual(
+    events,
+  )
 })
 
 callerTest('a position from elsewhere or from the future is refused', async (cluster, startCallers) => {
@@ -135,19 +142,22 @@ clusterTest('watchers with a backlog yield to the event loop', async (cluster) =
   expect(await readWhenTimerFired).toBeLessThan(10)
 })
 
-callerTest('return() ends a watcher that is waiting to catch up with its position', async (cluster, startCallers) => {
-  const [caller, { machines }] = await startCallers({ values: map<number>() })
-  caller.isolate()
-  await machines.values.set('a', 1)
-  const { signal } = new AbortController()
-  const watcher = caller.machines.values.watch({ after: (await machines.values.list()).position, signal })
-  const next = watcher.next()
-  const returnedAt = cluster.time.now
-  await watcher.return?.()
-  expect(getEventListeners(signal, 'abort')).toEqual([])
-  expect(await next).toMatchObject({ done: true })
-  expect(cluster.time.now).toBe(returnedAt)
-})
+callerTest(
+  'return() ends a watcher that is waiting to catch up with its position',
+  async (cluster, startCallers) => {
+    const [caller, { machines }] = await startCallers({ values: map<number>() })
+    caller.isolate()
+    await machines.values.set('a', 1)
+    const { signal } = new AbortController()
+    const watcher = caller.machines.values.watch({ after: (await machines.values.list()).position, signal })
+    const next = watcher.next()
+    const returnedAt = cluster.time.now
+    await watcher.return?.()
+    expect(getEventListeners(signal, 'abort')).toEqual([])
+    expect(await next).toMatchObject({ done: true })
+    expect(cluster.time.now).toBe(returnedAt)
+  },
+)
 
 describe('a watcher without a position', () => {
   const machines = { values: map<number>({ history: { maxBytes: 12500 } }) }
@@ -244,11 +254,15 @@ describe('the start of a watcher', () => {
   /** Lets later calls overtake the barriers of the watchers on `host`. */
   async function delayBarriers(cluster: NodeCluster, host: number, delayMs: number): Promise<void> {
     // The watchers of a member need a barrier only if that member has recently been cut off.
-    cluster.partition([1], [2], [3])
+    cluster.partition(
+      [host],
+      [1, 2, 3].filter((id) => id !== host),
+    )
     await cluster.until(() => cluster.node(host).health() === 'no-quorum')
     await cluster.sleep(500)
     cluster.network.heal()
     await cluster.node(host).barrier()
+    await cluster.node(1).transferLeadership(1)
     await cluster.sleep(2000)
 
     // A client may have moved to any member.
@@ -278,19 +292,23 @@ describe('the start of a watcher', () => {
     })
 
   for (const consistency of ['linearizable', 'lease'] as const)
-    callerTest(`precedes what a later ${consistency} query does not reflect`, async (cluster, startCallers) => {
-      const [caller, writer] = await startCallers(machines)
-      const { values } = caller.machines
-      await values.set('old', 0)
-      await delayBarriers(cluster, caller.host, 500)
-      // A client requests only 256 positions at a time.
-      const watchers = Array.from({ length: 300 }, () => values.watch())
-      await values.with({ consistency }).get('new')
-      await writer.machines.values.set('new', 1)
-      await cluster.sleep(1500)
-      await values.set('later', 2)
-      for (const watcher of watchers) expect((await watcher.next()).value).toMatchObject({ event: { key: 'new' } })
-    })
+    callerTest(
+      `precedes what a later ${consistency} query does not reflect`,
+      async (cluster, startCallers) => {
+        const [caller, writer] = await startCallers(machines)
+        const { values } = caller.machines
+        await values.set('old', 0)
+        await delayBarriers(cluster, caller.host, 500)
+        // A client requests only 256 positions at a time.
+        const watchers = Array.from({ length: 300 }, () => values.watch())
+        await values.with({ consistency }).get('new')
+        await writer.machines.values.set('new', 1)
+        await cluster.sleep(1500)
+        await values.set('later', 2)
+        for (const watcher of watchers)
+          expect((await watcher.next()).value).toMatchObject({ event: { key: 'new' } })
+      },
+    )
 
   callerTest('precedes a later command if another member takes over', async (cluster, startCallers, kind) => {
     const [caller] = await startCallers(machines)
@@ -317,55 +335,69 @@ describe('the start of a watcher', () => {
     expect((await watcher.next()).value).toMatchObject({ event: { key: 'new' } })
   })
 
-  callerTest('delays no renewal, no local query and no call of another machine', async (cluster, startCallers) => {
-    const [caller] = await startCallers(machines)
-    const { values, other } = caller.machines
-    await delayBarriers(cluster, caller.host, 60_000)
-    const watcher = values.watch()
-    const patient = values.with({ priority: 'high', timeoutMs: Infinity })
-    const calls = Promise.all([patient.set('a', 1), patient.get('a')])
-    const lock = await caller.machines.locks.acquire('lock')
-    await Promise.all([values.with({ consistency: 'local' }).get('a'), other.get('a')])
-    await cluster.sleep(20_000)
-    expect(lock.signal.aborted).toBe(false)
-    await lock.release()
-    await watcher.return?.()
-    await calls
-  })
+  callerTest(
+    'delays no renewal, no local query and no call of another machine',
+    async (cluster, startCallers) => {
+      const [caller] = await startCallers(machines)
+      const { values, other } = caller.machines
+      await delayBarriers(cluster, caller.host, 30_000)
+      const startedAt = cluster.time.now
+      const watcher = values.watch()
+      const patient = values.with({ priority: 'high', timeoutMs: Infinity })
+      const calls = Promise.all([patient.set('a', 1), patient.get('a')])
+      const lock = await caller.machines.locks.acquire('lock')
+      await Promise.all([values.with({ consistency: 'local' }).get('a'), other.get('a')])
+      await cluster.sleep(20_000)
+      expect(lock.signal.aborted).toBe(false)
+      await lock.release()
+      expect(cluster.time.now - startedAt).toBeLessThan(30_000)
+      await watcher.return?.()
+      await calls
+    },
+  )
 
   for (const [source, options] of Object.entries({ 'the log': {}, 'a snapshot': { snapshots } }))
-    clusterTest(`has not expired once the member of a client has caught up from ${source}`, async (cluster) => {
-      const on = await start(cluster, machines, options)
-      const { values } = (await connectTo(cluster, machines, [2])).machines
-      cluster.partition([1, 3], [2])
-      await cluster.sleep('snapshots' in options ? 3000 : 0)
-      await Promise.all(Array.from({ length: 200 }, (_, i) => on(1).values.set('busy', i)))
-      const next = values.watch({ key: 'quiet' }).next()
-      await cluster.sleep(20)
-      cluster.network.heal()
-      await values.set('quiet', 1)
-      expect((await next).value).toMatchObject({ event: { key: 'quiet' } })
-    })
+    clusterTest(
+      `has not expired once the member of a client has caught up from ${source}`,
+      async (cluster) => {
+        const on = await start(cluster, machines, options)
+        const { values } = (await connectTo(cluster, machines, [2])).machines
+        cluster.partition([1, 3], [2])
+        await cluster.sleep('snapshots' in options ? 3000 : 0)
+        await Promise.all(Array.from({ length: 200 }, (_, i) => on(1).values.set('busy', i)))
+        const next = values.watch({ key: 'quiet' }).next()
+        await cluster.sleep(20)
+        cluster.network.heal()
+        await values.set('quiet', 1)
+        expect((await next).value).toMatchObject({ event: { key: 'quiet' } })
+      },
+    )
 })
 
 describe('failIfStale', () => {
-  callerTest('fails a watcher once it is cut off, after the events that it has', async (cluster, startCallers) => {
-    const [caller] = await startCallers({ values: map<number>() })
-    const { values } = caller.machines
-    const [waiting, slow] = [values.watch({ key: 'b', failIfStale: true }), values.watch({ failIfStale: true })]
-    const patient = values.watch({ key: 'b' }).next()
-    await values.set('a', 1)
-    await cluster.sleep(100)
-    caller.isolate()
-    const stale = { code: 'ERR_REFUSED', reason: 'stale' }
-    await expect(waiting.next()).rejects.toMatchObject(stale)
-    expect((await slow.next()).value).toMatchObject({ event: { key: 'a' } })
-    await expect(slow.next()).rejects.toMatchObject(stale)
-    await expect(values.watch({ failIfStale: true }).next()).rejects.toMatchObject(stale)
-    caller.heal()
-    await values.set('b', 1)
-    expect((await patient).value).toMatchObject({ event: { key: 'b' } })
-  })
+  callerTest(
+    'fails a watcher once it is cut off, after the events that it has',
+    async (cluster, startCallers) => {
+      const [caller] = await startCallers({ values: map<number>() })
+      const { values } = caller.machines
+      const [waiting, slow] = [
+        values.watch({ key: 'b', failIfStale: true }),
+        values.watch({ failIfStale: true }),
+      ]
+      const patient = values.watch({ key: 'b' }).next()
+      await values.set('a', 1)
+      await cluster.sleep(100)
+      caller.isolate()
+      const stale = { code: 'ERR_REFUSED', reason: 'stale' }
+      await expect(waiting.next()).rejects.toMatchObject(stale)
+      expect((await slow.next()).value).toMatchObject({ event: { key: 'a' } })
+      await expect(slow.next()).rejects.toMatchObject(stale)
+      await expect(values.watch({ failIfStale: true }).next()).rejects.toMatchObject(stale)
+      caller.heal()
+      await values.set('b', 1)
+      expect((await patient).value).toMatchObject({ event: { key: 'b' } })
+    },
+  )
 
   callerTest('outlasts an idle period and an election', async (cluster, startCallers, kind) => {
     const [caller] = await startCallers({ values: map<number>() })

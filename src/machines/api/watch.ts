@@ -4,9 +4,10 @@
 export interface WatchOptions {
   /**
    * The position of an event or a query, from any member.
-   * @defaultValue the cluster's present. A member that is starting or cut off first catches up, and skips the
-   * events that it replays. The events of commands that this member proposes after the call are always
-   * included
+   * @defaultValue about the cluster's present. The stream includes every change that a later successful
+   * command of this machine makes through the same node or client, and every change that a later linearizable
+   * query there does not reflect. A deduplicated retry makes no change. The stream may omit what other
+   * processes write before that query, and may begin with slightly earlier changes
    */
   readonly after?: string | undefined
   /** Selects the events with this key. */

@@ -1,0 +1,43 @@
+/**
+ * Holds back the calls that follow `watch()` on the same machine, until the watcher has its position. The
+ * position could otherwise lie after the event of such a command, or after a change that such a query has
+ * missed. Sending the requests in order is not enough, because a member may complete them in any order.
+ *
+ * The calls wait here and not in their queues, where they would delay the calls of other machines, such as
+ * the renewal of a lock.
+ */
+
+import type { Request } from './protocol.ts'
+
+export class WatchOrder<Call extends { readonly request: Request; readonly machine: string | null }> {
+  /** By machine: the pending requests for a position and the calls that are held back, oldest first. */
+  readonly #calls = new Map<string | null, Set<Call>>()
+  readonly #onReady: (call: Call) => void
+
+  /** @param onReady - is called once a call may be sent */
+  constructor(onReady: (call: Call) => void) {
+    this.#onReady = onReady
+  }
+
+  add(call: Call): void {
+    const { request, machine } = call
+    const calls = this.#calls.get(machine)
+    if (request.type === 'position') this.#calls.set(machine, (calls ?? new Set<Call>()).add(call))
+    else if (calls !== undefined && request.consistency !== 'local') return void calls.add(call)
+    this.#onReady(call)
+  }
+
+  /** Forgets a call that has ended, and releases the calls that no longer follow a pending position. */
+  delete(ended: Call): void {
+    const calls = this.#calls.get(ended.machine)
+    if (calls === undefined) return
+
+    calls.delete(ended)
+    for (const call of calls) {
+      if (call.request.type === 'position') return
+      calls.delete(call)
+      this.#onReady(call)
+    }
+    this.#calls.delete(ended.machine)
+  }
+}
