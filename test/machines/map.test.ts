@@ -4,7 +4,7 @@ import { clusterTest } from '../support/node-cluster.ts'
 import { callerTest } from './callers.ts'
 import { running, updateAll } from './cluster.ts'
 
-callerTest('compares by contents, updates atomically and lists in order', async (_, start) => {
+callerTest('compares by contents, updates atomically and lists in order', async (_cluster, start) => {
   const { values } = (await start({ values: map() }))[0].machines
   expect(await values.compareAndSet('a', undefined, { x: 1, y: [new Date(1)] })).toBe(true)
   for (const expected of [undefined, { x: 1 }, { x: 1, y: [new Date(2)] }, { x: 1, z: undefined }])
@@ -27,7 +27,7 @@ callerTest('compares by contents, updates atomically and lists in order', async 
   await expect(values.set('a', 1, { ttl: 5 } as never)).rejects.toThrow('Unknown option `ttl`')
 })
 
-callerTest('no write takes undefined as its new value', async (_, start) => {
+callerTest('no write takes undefined as its new value', async (_cluster, start) => {
   const { values } = (await start({ values: map() }))[0].machines
   await values.set('a', 1)
   for (const write of [
@@ -48,7 +48,7 @@ test('refuses the option `schema`, rather than store values that it has not vali
   expect(() => map({ schema: {} } as never)).toThrow('Unknown option `schema`')
 })
 
-callerTest('refuses an update with a part that would have no effect', async (_, start) => {
+callerTest('refuses an update with a part that would have no effect', async (_cluster, start) => {
   const { values } = (await start({ values: map() }))[0].machines
   const valid = { key: 'a', value: 1 }
   for (const part of [
@@ -67,7 +67,7 @@ callerTest('refuses an update with a part that would have no effect', async (_, 
   expect(await values.get('a')).toBeUndefined()
 })
 
-callerTest('bounds the work of one call', async (_, start) => {
+callerTest('bounds the work of one call', async (_cluster, start) => {
   const { values } = (await start({ values: map() }))[0].machines
   const updates = Array.from({ length: 10_001 }, (_, i) => ({ key: `small/${i}`, value: i }))
   await expect(values.update(updates.slice(0, 1001))).rejects.toThrow('at most 1000 updates, got 1001')
@@ -87,7 +87,7 @@ callerTest('bounds the work of one call', async (_, start) => {
   }
 })
 
-callerTest('expires keys, unless they are written again', async (_, start) => {
+callerTest('expires keys, unless they are written again', async (_cluster, start) => {
   const { values } = (await start({ values: map() }))[0].machines
   await updateAll(
     values,
@@ -115,3 +115,39 @@ for (const ids of [[1], [3, 2, 1]])
       expect(await values().get('a')).toBeUndefined()
     },
   )
+
+function nested(levels: number): unknown {
+  return levels === 0 ? 0 : [nested(levels - 1)]
+}
+
+callerTest(
+  'a value that a row cannot hold is an invalid argument of every write',
+  async (_cluster, start) => {
+    const { values } = (await start({ values: map() }))[0].machines
+    for (const write of [
+      (value: unknown) => values.set('a', value),
+      (value: unknown) => values.compareAndSet('a', undefined, value),
+      (value: unknown) => values.update([{ key: 'a', value }]),
+    ]) {
+      for (const value of [NaN, { a: new Set([NaN]) }, new Date(NaN), nested(129), nested(300), /a/])
+        await expect(write(value)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' })
+
+      for (const value of [Infinity, { a: undefined }, nested(128)]) {
+        await write(value)
+        expect(await values.delete('a')).toBe(true)
+      }
+    }
+  },
+)
+
+callerTest(
+  'a stop lets pending reads finish, also behind a watcher that is starting',
+  async (_cluster, start) => {
+    const [caller, other] = await start({ values: map() })
+    const { values } = caller.machines
+    await other.machines.values.set('a', 1)
+    const first = values.get('a')
+    values.watch()
+    expect(await Promise.all([first, values.get('a'), caller.stop()])).toEqual([1, 1, undefined])
+  },
+)

@@ -19,7 +19,8 @@ export interface WatchOptions {
   /**
    * Makes the stream throw a `RefusedError` with the reason `stale` instead of waiting, while the member is
    * cut off from the quorum, is stalled or is lagging. The member notices such a condition after five
-   * election timeouts, so an election causes no error.
+   * election timeouts, so an election causes no error. A client throws after five seconds without a member
+   * that serves it, which an election can exceed if `electionTimeoutMs` is raised.
    * @defaultValue false
    */
   readonly failIfStale?: boolean | undefined
