@@ -21,13 +21,13 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
     ),
     'Common jobs': under(
       'docs/guide',
-      'locks schedules map machines changing-machines migrations client testing coming-from-redis-or-etcd',
+      'locks leader-election schedules map machines changing-machines migrations client testing coming-from-redis-or-etcd',
     ),
     Operations: under(
       'docs/guide',
       'deployment security monitoring operations operating-jobs membership backup-and-recovery tuning troubleshooting',
     ),
-    Recipes: under('docs/recipes', 'leader-election nextjs nestjs processes'),
+    Recipes: under('docs/recipes', 'nextjs nestjs processes'),
     'In depth': under(
       'docs/guide',
       'guarantees retries reads machine-or-state-machine tutorial state-machine leader-tasks state-machine-versions on-disk-state scaling',
@@ -91,6 +91,6 @@ export const optionGroups: Readonly<Record<string, string>> = {
 /** Queries, with the result that the search must show first. Every error code is checked too. */
 export const searches: Readonly<Record<string, string>> = {
   'remove a member': 'guide/membership.html#removing-a-member',
-  'leader election': 'recipes/leader-election.html#leader-election',
+  'leader election': 'guide/leader-election.html#leader-election',
   openNode: 'api/quorate-raft/node/functions/openNode.html#opennode',
 }

@@ -7,6 +7,7 @@ import { type Client, connect, type ConnectOptions, type TlsFiles, TransportErro
 import {
   type Calendar,
   CommandRejectedError,
+  type Election,
   type Followed,
   type FollowOptions,
   HandlerError,
@@ -115,6 +116,13 @@ export async function useLocks(client: LocksClient, signal: AbortSignal): Promis
 
   const { held, pending }: LockSnapshot = await client.query('import')
   return [...held, ...pending]
+}
+
+export async function useElection(client: LocksClient, signal: AbortSignal): Promise<boolean> {
+  const election: Election = client.election('consumer', { ttlMs: 5000, signal })
+  await election.run((leadership) => [leadership.token, leadership.signal.aborted])
+  await client.election('other').run()
+  return election.isLeader()
 }
 
 export async function useJobs(jobs: SchedulerClient): Promise<SlotRecord[]> {
