@@ -139,6 +139,12 @@ test.each([
     to: '$3$2$1',
     error: 'Send persistedMessages (step 3 of the Ready loop) only after the write (step 2) has completed.',
   },
+  {
+    mistake: 'never sending persistedMessages',
+    from: 'ready.persistedMessages.forEach(send)',
+    to: '',
+    error: 'The last command was applied 0 times',
+  },
 ])('the property test of the core finds the mistake of $mistake', ({ mistake, from, to, error }) => {
   const codeOf = (name: string) => snippets.find(({ file }) => file === `docs/guide/${name}`)!.code
   const name = mistake.replaceAll(' ', '-')
@@ -150,6 +156,15 @@ test.each([
   const { status, stdout } = runNode(['--test-reporter=tap', runnable(project, `${name}.ts`)], project)
   expect(stdout).toContain('Counterexample')
   expect(stdout).toContain(error)
+  expect(status).toBe(1)
+})
+
+test('the test of the tutorial fails for a state machine that stores nothing', () => {
+  const codeOf = (name: string) => snippets.find(({ file }) => file === `docs/guide/${name}`)!.code
+  writeFileSync(join(project, 'seats.ts'), codeOf('seats.ts').replace('this.bookings.set(seat, booking)', ''))
+  writeFileSync(join(project, 'seats.test.ts'), codeOf('seats.test.ts'))
+  const { status, stdout } = runNode(['--test-reporter=tap', runnable(project, 'seats.test.ts')], project)
+  expect(stdout).toContain('AssertionError')
   expect(status).toBe(1)
 })
 
