@@ -159,6 +159,52 @@ test.each([
   expect(status).toBe(1)
 })
 
+/** Runs a program that imports files of the guides. */
+function runBesideGuides(name: string, code: string) {
+  const file = `docs/guide/${name}`
+  writeFileSync(join(project, file), code)
+  return runNode([runnable(project, file)], project)
+}
+
+test('the cluster of the RawNode guide can remove a follower', () => {
+  const code = `
+    import { createCluster } from './raw-cluster.ts'
+    const { members: [{ raw }], settle } = createCluster()
+    raw.proposeConfChange({ version: 2, changes: [{ type: 'RemoveNode', nodeId: 3 }] })
+    settle()
+    console.log(raw.status().confState.voters.join())`
+  expect(runBesideGuides('remove-follower.ts', code)).toEqual({ status: 0, stdout: '1,2\n', stderr: '' })
+})
+
+test('the LeaseNode of the guide uses its lease for local and forwarded reads, except after a pause', () => {
+  const code = `
+    import { equal } from 'node:assert/strict'
+    import { LeaseNode } from './lease-node.ts'
+    import { createCluster, encode } from './raw-cluster.ts'
+    let now = 0
+    performance.now = () => now
+
+    for (const from of [1, 3]) for (const pauseMs of [99, 100, 5000]) {
+      const { members: [leader], settle, tick } = createCluster({ readOnly: 'lease-based' })
+      const raw = leader.raw = new LeaseNode({ id: 1, storage: leader.storage, readOnly: 'lease-based' })
+      tick(50)
+      raw.transferLeadership(1)
+      settle()
+      raw.proposeConfChange({ version: 2, changes: [{ type: 'AddLearnerNode', nodeId: 3 }] })
+      tick(2)
+
+      now += pauseMs
+      const context = encode('read')
+      if (from === 1) raw.readIndex(context)
+      else raw.step({ type: 'MsgReadIndex', from, to: 1, context })
+      const { readStates, messages } = raw.ready()
+      const isConfirmed = readStates.length > 0 || messages.some(({ type }) => type === 'MsgReadIndexResp')
+      equal(isConfirmed, pauseMs < 100, 'read of node ' + from + ' after ' + pauseMs + ' ms')
+      now = 0
+    }`
+  expect(runBesideGuides('paused-lease.ts', code)).toMatchObject({ status: 0, stderr: '' })
+})
+
 test('the test of the tutorial fails for a state machine that stores nothing', () => {
   const codeOf = (name: string) => snippets.find(({ file }) => file === `docs/guide/${name}`)!.code
   writeFileSync(join(project, 'seats.ts'), codeOf('seats.ts').replace('this.bookings.set(seat, booking)', ''))
