@@ -70,6 +70,21 @@ describe('a command that the codec cannot decode', () => {
     expect(await outcomeOf(cluster.node(2).propose('a'))).toBe('CommandRejectedError')
   })
 
+  clusterTest('stops a node whose stricter codec rejects it in a replay', async (cluster) => {
+    const reject = (): never => {
+      throw new CommandRejectedError('invalid')
+    }
+    const leader = await cluster.bootstrap(3)
+    const { revision } = await leader.propose('a')
+
+    const follower = await cluster.restart(2, { codecs: { command: { ...json, decode: reject } } })
+    expect(await outcomeOf(follower.read(null))).toBe('stopped')
+    expect(await cluster.failure(2)).toMatchObject({ code: 'ERR_STATE_MACHINE', revision })
+
+    await cluster.restart(2, { codecs: {} })
+    expect(await cluster.converged()).toEqual(['a'])
+  })
+
   clusterTest("is refused alone if only the leader's codec rejects it", async (cluster) => {
     await cluster.bootstrap(3, { codecs })
     const follower = await cluster.restart(2, { codecs: {} })
