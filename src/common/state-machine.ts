@@ -106,7 +106,7 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
   /**
    * Converts the state from `context.version - 1` to `context.version` when that version is activated, at the
    * same revision on every node. A new state machine counts as version 1, so a new cluster runs every
-   * migration before its first command. An exception stops the node.
+   * migration before its first command, even if it starts from existing data. An exception stops the node.
    */
   migrate?(context: ApplyContext): void | PromiseLike<void>
   /**
@@ -225,8 +225,8 @@ export interface DurableStateMachine<
   /** Discards the transaction after a failure, before the node stops. */
   rollback(): void | PromiseLike<void>
   /**
-   * Makes all commits durable. The node calls it before it compacts the log. Leave it empty if `commit` is
-   * durable.
+   * Makes all commits and restored data durable. The node calls it after a restore, and before it compacts
+   * the log. Leave it empty if `commit` and the restore are durable.
    */
   sync(): void | PromiseLike<void>
 }
@@ -240,8 +240,8 @@ export interface Codec<T> {
   encode(value: T): Uint8Array
   /**
    * Decodes a value. The bytes are a plain Uint8Array with its own ArrayBuffer, and may be kept, changed or
-   * transferred. It may throw to refuse a command, and is also called before a command is submitted, so it
-   * must have no side effects.
+   * transferred. It is also called before a command is submitted, so it must have no side effects. An
+   * exception at that point refuses the command. An exception for a committed command stops the node.
    */
   decode(bytes: Uint8Array): T
 }

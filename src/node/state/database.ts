@@ -10,6 +10,9 @@ import type { Config } from '../runtime/config.ts'
 import { ownerKey, type RecordChanges, type StateRecord } from './records.ts'
 import { SystemState } from './system-state.ts'
 
+const mismatchAdvice =
+  'Otherwise move the database and the log aside, and then rejoin if the other members have a quorum, or restore a backup. To create a new cluster from the data, start with an empty log and delete only the records that `load` returns; that cluster runs `migrate` again for every version, and its revisions start at 1'
+
 export class Database {
   readonly #machine: AnyDurableStateMachine
   readonly #owner: string
@@ -36,7 +39,7 @@ export class Database {
     if (owner === undefined || decodeText(owner) !== this.#owner) {
       throw new DatabaseMismatchError(
         'The database was written together with another Raft log',
-        'Start the node with the log that belongs to it. To rejoin a cluster or to restore a backup, delete the database. To create a new cluster from its data, start with an empty log and delete only the records that `load` returns',
+        `Start the node with the log that belongs to it. ${mismatchAdvice}`,
       )
     }
     this.isInitialized = true
@@ -48,7 +51,7 @@ export class Database {
     if (log.term(index) === term) return state
     throw new DatabaseMismatchError(
       `The database has applied entry ${index} of term ${term}, which is not in the log; the log ends at index ${log.lastIndex()}`,
-      'The log was replaced by an older copy. Delete both and rejoin the cluster, or delete the log and the records that `load` returns to create a new cluster from the data',
+      `The log was replaced by an older copy, so put the current log back. ${mismatchAdvice}`,
     )
   }
 
