@@ -48,6 +48,15 @@ describe('a request leaves the queue', () => {
     expect((await other.machines.locks.query()).pending).toEqual([])
   })
 
+  callerTest('before the next request of its caller, on an idle cluster', async (_, start) => {
+    const client = (await start(machines))[0].machines.locks
+    const controller = new AbortController()
+    const request = client.acquire('a', { ttlMs, signal: controller.signal })
+    controller.abort('gave up')
+    await expect(request).rejects.toBe('gave up')
+    expect(await client.acquire('a', { ifAvailable: true })).not.toBeNull()
+  })
+
   callerTest('if its release is refused at first', async (cluster, start) => {
     const [caller, other] = await start(machines)
     const lock = await caller.machines.locks.acquire('a', { ttlMs })

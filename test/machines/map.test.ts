@@ -151,3 +151,22 @@ callerTest(
     expect(await Promise.all([first, values.get('a'), caller.stop()])).toEqual([1, 1, undefined])
   },
 )
+
+callerTest('a stop does not wait for the calls that follow it', async (cluster, start) => {
+  const [caller] = await start({ values: map() })
+  const { values } = caller.machines
+  const repeat = async (call: () => Promise<unknown>): Promise<never> => {
+    for (;;) await call()
+  }
+  const loops = Promise.allSettled([
+    repeat(() => values.get('a')),
+    repeat(() => values.set('a', 1)),
+    cluster.sleep(7).then(() => repeat(() => values.get('a'))),
+  ])
+  await cluster.sleep(100)
+
+  const stoppedAt = cluster.time.now
+  await caller.stop({ timeoutMs: 30_000 })
+  expect(cluster.time.now - stoppedAt).toBeLessThan(1000)
+  for (const outcome of await loops) expect(outcome).toMatchObject({ reason: { reason: 'stopped' } })
+})
