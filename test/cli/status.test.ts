@@ -164,3 +164,38 @@ test('an upgrade of the package is shown, and leaves the cluster healthy', () =>
   expect(statusWith(upgraded, [])).toMatch(/HEALTHY.*support format level 2. Run `quorate-raft activate`/)
   expect(statusWith(upgraded, [])).not.toContain('Package versions')
 })
+
+// Each letter is a member. The member a was not rolled back, and does not know the members in `later`.
+test.each([
+  { voters: 'abc', learners: '', later: '', rolledBack: 'bc', down: '' },
+  { voters: 'abc', learners: 'd', later: '', rolledBack: 'bc', down: '' },
+  { voters: 'abc', learners: 'd', later: 'e', rolledBack: 'bcd', down: '' },
+  { voters: 'abc', learners: '', later: 'd', rolledBack: 'bc', down: '' },
+  { voters: 'abcd', learners: 'e', later: '', rolledBack: 'bcd', down: 'e' },
+  { voters: 'abcde', learners: '', later: '', rolledBack: 'bcd', down: '' },
+  { voters: 'abc', learners: '', later: '', rolledBack: 'b', down: 'c' },
+  { voters: 'abcde', learners: '', later: '', rolledBack: 'bc', down: 'd' },
+])('after a rollback, the operator chooses the copy: %j', ({ voters, learners, later, rolledBack, down }) => {
+  const members = Array.from(voters + learners, (name, i): MemberStatus => ({
+    ...((rolledBack + down).includes(name) ? silent : voter),
+    id: i + 1,
+    name,
+    role: voters.includes(name) ? 'voter' : 'learner',
+  }))
+  const running = Array.from(voters + learners + later).filter((name) => !down.includes(name))
+
+  for (const ahead of running) {
+    const views = running.map((name): Reached => ({
+      ...leader,
+      ...(name === ahead ? { lastTerm: 5, lastIndex: 50, lastWriteAt: 5000 } : {}),
+      name,
+      health: rolledBack.includes(name) ? 'shut-out' : 'no-quorum',
+      leader: null,
+      members,
+    }))
+    const out = format({ views: views as [Reached], failures: [] })
+    expect(out).toContain('may have writes that the other lacks')
+    expect(out).toContain('copy their directories')
+    expect(out).not.toMatch(/newest|latest log|nothing is lost/)
+  }
+})
