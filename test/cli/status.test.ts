@@ -185,7 +185,7 @@ test.each([
   const running = Array.from(voters + learners + later).filter((name) => !down.includes(name))
 
   for (const ahead of running) {
-    const views = running.map((name): Reached => ({
+    const views = Array.from(running, (name): Reached => ({
       ...leader,
       ...(name === ahead ? { lastTerm: 5, lastIndex: 50, lastWriteAt: 5000 } : {}),
       name,
