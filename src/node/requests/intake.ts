@@ -4,7 +4,7 @@
  * it is.
  */
 
-import { CommandRejectedError, RefusedError } from '../../common/errors.ts'
+import { RefusedError } from '../../common/errors.ts'
 import { describeCause } from '../../core/errors.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
 import { addRefusal, type CommandRefusal } from '../cluster/command-refusal.ts'
@@ -136,8 +136,6 @@ export class Intake {
         if (operation.type === 'command' && (operation.version ?? 1) <= applier.version)
           this.#options.codecs.command.decode(operation.command)
       } catch (error) {
-        // A rejection is an ordinary result when the entry is applied.
-        if (error instanceof CommandRejectedError) continue
         const problem = `The leader cannot decode the command: ${describeCause(error)}`
         addRefusal(refusals, position, new RefusedError('undecodable-command', problem))
       }

@@ -70,10 +70,18 @@ describe('a command that the codec cannot decode', () => {
     expect(await outcomeOf(cluster.node(2).propose('a'))).toBe('CommandRejectedError')
   })
 
+  const reject = (): never => {
+    throw new CommandRejectedError('invalid')
+  }
+
+  clusterTest("does not reach the log if the leader's stricter codec throws a rejection", async (cluster) => {
+    await cluster.bootstrap(3, { codecs: { command: { ...json, decode: reject } } })
+    const follower = await cluster.restart(2, { codecs: {} })
+    expect(await outcomeOf(follower.propose('a'))).toBe('undecodable-command')
+    expect(await cluster.converged()).toEqual([])
+  })
+
   clusterTest('stops a node whose stricter codec rejects it in a replay', async (cluster) => {
-    const reject = (): never => {
-      throw new CommandRejectedError('invalid')
-    }
     const leader = await cluster.bootstrap(3)
     const { revision } = await leader.propose('a')
 
