@@ -318,3 +318,65 @@ clusterTest(
     expect(await cluster.converged()).toEqual(['a'])
   },
 )
+
+for (const electionTimeoutMs of [1000, 3000]) {
+  clusterTest(
+    `a wiped member with an election timeout of 150 ms rejoins a leader with ${electionTimeoutMs} ms in one attempt`,
+    async (cluster) => {
+      const leader = await cluster.bootstrap(3, { electionTimeoutMs, heartbeatIntervalMs: 100 })
+      await leader.propose('a')
+      cluster.wipe(3)
+
+      await cluster.start(3, { electionTimeoutMs: 150, heartbeatIntervalMs: 50, joinTimeoutMs: 1 })
+      await ready(cluster)
+
+      expect(await roles(cluster)).toContain('n3 voter host-3')
+      expect(await cluster.converged()).toEqual(['a'])
+    },
+  )
+}
+
+clusterTest('a joining node turns to the next leader if its request gets no response', async (cluster) => {
+  await cluster.bootstrap(5, { electionTimeoutMs: 1000, heartbeatIntervalMs: 100 })
+  cluster.wipe(5)
+  const starting = cluster.start(5, { electionTimeoutMs: 150, heartbeatIntervalMs: 50 })
+  cluster.intercept = async ({ to }, send) => {
+    const response = send()
+    await response.catch(() => {})
+    return to === 1 && !cluster.host(1).isUp ? new Promise(() => {}) : response
+  }
+  await cluster.sleep(1000)
+  cluster.crash(1)
+  const crashedAt = cluster.time.now
+
+  await starting
+
+  expect(cluster.time.now - crashedAt).toBeLessThan(10_000)
+})
+
+for (const size of [1, 3]) {
+  clusterTest(`a server of a cluster of ${size} is replaced under a new name`, async (cluster) => {
+    await (await cluster.bootstrap(size)).propose('a')
+    const added = await start(cluster, 4, { join: ['host-1'] })
+    await ready(cluster)
+
+    await added.changeMembership({ remove: 'n1' })
+    cluster.wipe(1)
+
+    expect(await cluster.converged()).toEqual(['a'])
+    expect(added.members().filter(({ role }) => role === 'voter')).toHaveLength(size)
+  })
+}
+
+clusterTest('a server is replaced under its old name, even if the old server returns', async (cluster) => {
+  await bootstrapNamed(cluster)
+  await cluster.stop(3)
+  await start(cluster, 4, { name: 'n3', members: { ...members, n3: 'host-4' } })
+  await ready(cluster)
+
+  const old = await start(cluster, 3)
+  await cluster.until(() => old.health() === 'removed')
+
+  expect(await roles(cluster)).toEqual(['n1 voter host-1', 'n2 voter host-2', 'n3 voter host-4'])
+  expect(await cluster.converged()).toEqual(['a'])
+})
