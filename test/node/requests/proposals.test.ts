@@ -62,17 +62,14 @@ describe('a command that the codec cannot decode', () => {
     expect(await outcomeOf(node.propose('a'))).toBe('UsageError')
   })
 
-  clusterTest('fails with the CommandRejectedError of the codec', async (cluster) => {
-    const reject = (): never => {
-      throw new CommandRejectedError('invalid')
-    }
-    await cluster.bootstrap(3, { codecs: { command: { ...json, decode: reject } } })
-    expect(await outcomeOf(cluster.node(2).propose('a'))).toBe('CommandRejectedError')
-  })
-
   const reject = (): never => {
     throw new CommandRejectedError('invalid')
   }
+
+  clusterTest('fails with the CommandRejectedError of the codec', async (cluster) => {
+    await cluster.bootstrap(3, { codecs: { command: { ...json, decode: reject } } })
+    expect(await outcomeOf(cluster.node(2).propose('a'))).toBe('CommandRejectedError')
+  })
 
   clusterTest("does not reach the log if the leader's stricter codec throws a rejection", async (cluster) => {
     await cluster.bootstrap(3, { codecs: { command: { ...json, decode: reject } } })
