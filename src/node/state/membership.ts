@@ -49,7 +49,10 @@ export type MembershipChange<Reference = NodeId | string> =
   | { readonly update: Reference; readonly address: string }
   /** Removes a member. Its id can never be added again. */
   | { readonly remove: Reference }
-  /** Replaces the configuration through joint consensus (thesis §4.3). */
+  /**
+   * Replaces the configuration through joint consensus (thesis §4.3). A member that is in neither list is
+   * removed for good.
+   */
   | {
       readonly replace: {
         readonly voters: readonly NodeId[]
