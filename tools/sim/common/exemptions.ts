@@ -46,7 +46,7 @@ export const nodeExemptions = [
   'orchestrator: quorum not checked',
   'orchestrator: voter could not leave',
   'orchestrator: restarting replicas counted as running',
-  'orchestrator: grace period doubled',
+  'orchestrator: grace period extended',
 
   // The timestamp follows a majority of clocks that agree within a second (reference/cluster.md#time).
   'clocks: timestamp not checked without a correct majority',

@@ -395,7 +395,7 @@ export class Orchestrator {
 
   async #leave(process: RunningProcess): Promise<void> {
     if (this.#settings.graceMs > graceTimeouts * this.#world.config.node.electionTimeoutMs)
-      this.#world.exempt('orchestrator: grace period doubled')
+      this.#world.exempt('orchestrator: grace period extended')
     if (await this.#operator.attempt(this.#operator.voters.leave(process, 0.9 * this.#settings.graceMs)))
       return
     this.#world.note(`node ${process.number} exits with an error, because it could not leave`)
@@ -438,7 +438,7 @@ export class Orchestrator {
 
 /**
  * Returns the time from SIGTERM until a process is killed.
- * `leave()` requires the duration of several catch-ups, so a run in which those are slow gets twice as long.
+ * `leave()` requires the duration of several catch-ups, so a run in which those are slow gets longer.
  */
 function gracePeriodMs({ machine, node }: Config): number {
   const {
@@ -450,5 +450,8 @@ function gracePeriodMs({ machine, node }: Config): number {
   const hasSlowSnapshots = node.snapshots !== false && node.snapshots?.maxRate === 10_000
   // Machines have more data. At the lowest rate, their snapshot alone takes six seconds.
   const isSlow = machine === 'machines' ? windowBytes <= 400 || hasSlowSnapshots : windowBytes <= 200
-  return (isSlow ? 2 : 1) * graceTimeouts * node.electionTimeoutMs
+  // The smallest window carries 3 kB/s between regions, which is about what machines write. A learner then
+  // needs more than 30 election timeouts to catch up with a single voter.
+  const slowFactor = machine === 'machines' && windowBytes <= 200 ? 4 : 2
+  return (isSlow ? slowFactor : 1) * graceTimeouts * node.electionTimeoutMs
 }
