@@ -1,6 +1,6 @@
 import { toAsyncStorage } from '../node/api/options.ts'
-import type { Cluster } from '../node/cluster/cluster-record.ts'
-import { type Metadata, readMetadata, writeMetadata } from '../node/cluster/metadata.ts'
+import type { Cluster } from '../node/peers/cluster-record.ts'
+import { type Metadata, readMetadata, writeMetadata } from '../node/peers/metadata.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import type { SnapshotStore } from '../storage/snapshot-store.ts'
 import type { AsyncStorage } from '../storage/storage.ts'

@@ -10,7 +10,7 @@ import { WalStorage } from 'quorate-raft/wal'
 import { describe, expect, test } from 'vitest'
 import { decodeMessage as decodeClientMessage } from '../../src/client/protocol.ts'
 import { systemClock } from '../../src/common/clock.ts'
-import { decodeRequest, encodeRequest } from '../../src/node/cluster/request-envelope.ts'
+import { decodeRequest, encodeRequest } from '../../src/node/peers/request-envelope.ts'
 import { decodeEnvelopes, encodeEnvelope, packEntries } from '../../src/node/state/envelope.ts'
 import { encodeHeader, FrameReader, FrameType } from '../../src/transport/tcp/framing.ts'
 import {

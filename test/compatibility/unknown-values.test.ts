@@ -9,13 +9,13 @@ import {
   OutcomeUnknownError,
   RefusedError,
 } from '../../src/common/errors.ts'
-import { addRefusal, type CommandRefusal } from '../../src/node/cluster/command-refusal.ts'
+import { addRefusal, type CommandRefusal } from '../../src/node/peers/command-refusal.ts'
 import {
   decodeRequest,
   encodeErrorResponse,
   encodeRequest,
   encodeResponse,
-} from '../../src/node/cluster/request-envelope.ts'
+} from '../../src/node/peers/request-envelope.ts'
 import { Proposals } from '../../src/node/requests/proposals.ts'
 import { MemTransport } from '../../src/transport/mem-transport.ts'
 import { connectTo } from '../client/cluster.ts'

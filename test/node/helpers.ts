@@ -2,8 +2,8 @@
 
 import type { NodeId, TransportMessage } from 'quorate-raft'
 import { deferred } from '../../src/common/async.ts'
-import { encodeRequest } from '../../src/node/cluster/request-envelope.ts'
-import type { RpcRequest } from '../../src/node/cluster/rpc.ts'
+import { encodeRequest } from '../../src/node/peers/request-envelope.ts'
+import type { RpcRequest } from '../../src/node/peers/rpc.ts'
 import { encodeEnvelope } from '../../src/node/state/envelope.ts'
 import { type Host, ListMachine, type NodeCluster, type TestNode } from '../support/node-cluster.ts'
 

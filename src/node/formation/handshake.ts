@@ -16,10 +16,10 @@ import {
   haveSameMembers,
   initialMemberOf,
   newCluster,
-} from '../cluster/cluster-record.ts'
-import type { Hello } from '../cluster/hello.ts'
-import type { Identity } from '../cluster/identity.ts'
-import type { IncarnationReport } from '../cluster/incarnation.ts'
+} from '../peers/cluster-record.ts'
+import type { Hello } from '../peers/hello.ts'
+import type { Identity } from '../peers/identity.ts'
+import type { IncarnationReport } from '../peers/incarnation.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Membership } from '../state/membership.ts'
 

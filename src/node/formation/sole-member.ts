@@ -9,8 +9,8 @@ import type { LogReader } from '../../core/log/log-reader.ts'
 import { RawNode } from '../../core/raw-node.ts'
 import type { ConfState } from '../../core/types.ts'
 import type { ResolvedNodeOptions } from '../api/options.ts'
-import { type Cluster, formatClusterId, isSameCluster } from '../cluster/cluster-record.ts'
-import type { Identity } from '../cluster/identity.ts'
+import { type Cluster, formatClusterId, isSameCluster } from '../peers/cluster-record.ts'
+import type { Identity } from '../peers/identity.ts'
 import { discover } from './discovery.ts'
 
 /**

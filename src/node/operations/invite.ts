@@ -8,8 +8,8 @@
  * the recovered node.
  */
 
-import { isSameCluster } from '../cluster/cluster-record.ts'
 import { discover } from '../formation/discovery.ts'
+import { isSameCluster } from '../peers/cluster-record.ts'
 import type { MemberParts } from './clearance.ts'
 
 /**

@@ -20,8 +20,8 @@ import {
 import { isJoint, isMember } from '../../core/conf-state.ts'
 import { majoritySize } from '../../core/quorum/majority.ts'
 import type { ConfState, EntryId, LogIndex, NodeId } from '../../core/types.ts'
-import type { RpcResponses } from '../cluster/rpc.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
+import type { RpcResponses } from '../peers/rpc.ts'
 import type { Config } from '../runtime/config.ts'
 import {
   findMember,

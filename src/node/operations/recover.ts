@@ -6,8 +6,8 @@ import type { ConfChangeSingle, ConfState, Entry, EntryId, LogIndex, NodeId, Ter
 import { assertNodeId, withDefaults } from '../../core/validate.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import { toAsyncStorage } from '../api/options.ts'
-import { readMetadata, renewIdentity } from '../cluster/metadata.ts'
 import { finalConfState } from '../formation/sole-member.ts'
+import { readMetadata, renewIdentity } from '../peers/metadata.ts'
 import { encodeEnvelope } from '../state/envelope.ts'
 import { skipAhead } from './skip-ahead.ts'
 

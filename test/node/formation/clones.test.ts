@@ -1,8 +1,8 @@
 import { expect } from 'vitest'
 import { concatChunks } from '../../../src/common/chunks.ts'
-import { readMetadata } from '../../../src/node/cluster/metadata.ts'
-import { encodeRequest } from '../../../src/node/cluster/request-envelope.ts'
 import { recoverCluster } from '../../../src/node/operations/recover.ts'
+import { readMetadata } from '../../../src/node/peers/metadata.ts'
+import { encodeRequest } from '../../../src/node/peers/request-envelope.ts'
 import { clusterTest, type NodeCluster } from '../../support/node-cluster.ts'
 import { outcomeOf, recordMessages } from '../helpers.ts'
 

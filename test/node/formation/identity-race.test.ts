@@ -1,9 +1,9 @@
 import { LogLostError, MemNetwork, MemStorage, MemTransport } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { resolveNodeOptions } from '../../../src/node/api/options.ts'
-import type { Cluster } from '../../../src/node/cluster/cluster-record.ts'
-import { Identity } from '../../../src/node/cluster/identity.ts'
 import { Handshake } from '../../../src/node/formation/handshake.ts'
+import type { Cluster } from '../../../src/node/peers/cluster-record.ts'
+import { Identity } from '../../../src/node/peers/identity.ts'
 import { emptyMembership } from '../../../src/node/state/membership.ts'
 
 test.each(['before', 'after'])(

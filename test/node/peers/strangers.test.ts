@@ -1,8 +1,8 @@
 /** Peers that are not members: those that claim an unused id, and those whose names are revoked. */
 
 import { expect } from 'vitest'
-import { encodeRequest } from '../../../src/node/cluster/request-envelope.ts'
 import { restoreBackup } from '../../../src/node/operations/restore.ts'
+import { encodeRequest } from '../../../src/node/peers/request-envelope.ts'
 import { encodeEnvelope } from '../../../src/node/state/envelope.ts'
 import { clusterTest, ListMachine, type NodeCluster } from '../../support/node-cluster.ts'
 

@@ -1,7 +1,7 @@
 import { CommandRejectedError, jsonCodec, RefusedError } from 'quorate-raft/cluster'
 import { describe, expect } from 'vitest'
 import { withInternals } from '../../../src/node/api/internals.ts'
-import { encodeErrorResponse, encodeResponse } from '../../../src/node/cluster/request-envelope.ts'
+import { encodeErrorResponse, encodeResponse } from '../../../src/node/peers/request-envelope.ts'
 import { decodeEnvelopes } from '../../../src/node/state/envelope.ts'
 import { callsOf } from '../../support/node-calls.ts'
 import { clusterTest } from '../../support/node-cluster.ts'

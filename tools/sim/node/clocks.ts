@@ -3,7 +3,7 @@
 import type { Clock } from '../../../src/common/clock.ts'
 import type { ApplyContext } from '../../../src/common/state-machine.ts'
 import type { ConfState, EntryId, LogIndex, Term } from '../../../src/core/types.ts'
-import { maxClockErrorMs } from '../../../src/node/cluster/agreed-clock.ts'
+import { maxClockErrorMs } from '../../../src/node/peers/agreed-clock.ts'
 import type { FaultInjector } from '../common/env/faults.ts'
 import type { Rng } from '../common/env/rng.ts'
 import { type VirtualClock, type VirtualTime, wallEpoch } from '../common/env/virtual-clock.ts'

@@ -10,8 +10,8 @@
 
 import { InvariantError } from '../../../src/core/errors.ts'
 import type { RaftNodeOptions } from '../../../src/node/api/options.ts'
-import { isSameCluster } from '../../../src/node/cluster/cluster-record.ts'
-import { type Incarnation, outranks } from '../../../src/node/cluster/incarnation.ts'
+import { isSameCluster } from '../../../src/node/peers/cluster-record.ts'
+import { type Incarnation, outranks } from '../../../src/node/peers/incarnation.ts'
 import { RaftNode } from '../../../src/node/raft-node.ts'
 import type { SimulatedFileSystem } from '../common/env/file-system.ts'
 import type { Rng } from '../common/env/rng.ts'
