@@ -1,6 +1,6 @@
 /** Finds the member to which a command sends its request. */
 
-import type { MemberStatus } from '../node/operations/cluster-status.ts'
+import type { MemberStatus } from '../cluster/operations/cluster-status.ts'
 import { Client, type Reached, type Survey } from './client.ts'
 import type { Invocation } from './command.ts'
 import { diagnoseMixedClusters } from './diagnosis.ts'

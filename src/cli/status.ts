@@ -1,6 +1,6 @@
 /** Formats the output of `quorate-raft status`, in 80 columns. */
 
-import type { MemberStatus } from '../node/operations/cluster-status.ts'
+import type { MemberStatus } from '../cluster/operations/cluster-status.ts'
 import { isDown, type Reached, type Survey } from './client.ts'
 import { type Diagnosis, knowsOnlyLeader } from './diagnosis.ts'
 import { formatBytes, formatDuration, formatTime, plural, style, table, wrap } from './terminal.ts'

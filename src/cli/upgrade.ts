@@ -1,5 +1,5 @@
-import { type ClusterVersion, nextActivation } from '../node/api/cluster-version.ts'
-import type { ClusterStatus } from '../node/operations/cluster-status.ts'
+import { type ClusterVersion, nextActivation } from '../cluster/api/cluster-version.ts'
+import type { ClusterStatus } from '../cluster/operations/cluster-status.ts'
 
 /** Returns what `quorate-raft activate` would put into effect. */
 export function nextActivationOf(

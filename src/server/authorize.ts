@@ -6,10 +6,10 @@
  * leader in its own name.
  */
 
+import type { CallOptions } from '../cluster/api/options.ts'
+import { beginRequest } from '../cluster/operations/call-options.ts'
+import type { StartedNode } from '../cluster/operations/start.ts'
 import { RefusedError } from '../common/errors.ts'
-import type { CallOptions } from '../node/api/options.ts'
-import { beginRequest } from '../node/operations/call-options.ts'
-import type { StartedNode } from '../node/operations/start.ts'
 import { revokedError } from '../transport/tcp/errors.ts'
 
 /**

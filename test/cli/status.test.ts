@@ -5,8 +5,8 @@ import type { Reached, Survey } from '../../src/cli/client.ts'
 import { diagnose } from '../../src/cli/diagnosis.ts'
 import { fromFailure } from '../../src/cli/errors.ts'
 import { formatStatus } from '../../src/cli/status.ts'
+import type { MemberStatus } from '../../src/cluster/operations/cluster-status.ts'
 import type { Health } from '../../src/common/health.ts'
-import type { MemberStatus } from '../../src/node/operations/cluster-status.ts'
 
 const voter: MemberStatus = {
   id: 1,

@@ -3,7 +3,7 @@
 import { defineMachine } from 'quorate-raft/machines'
 import { describe, expect } from 'vitest'
 import { z } from 'zod'
-import { withInternals } from '../../src/node/api/internals.ts'
+import { withInternals } from '../../src/cluster/api/internals.ts'
 import { start } from '../machines/cluster.ts'
 import { clusterTest } from '../support/node-cluster.ts'
 import { connectTo, loseNextResult } from './cluster.ts'

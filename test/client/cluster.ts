@@ -3,7 +3,7 @@
 import { seededRandom } from 'quorate-raft'
 import type { MachineNode, Machines } from 'quorate-raft/machines'
 import { startClient } from '../../src/client/client.ts'
-import { defaultLimits } from '../../src/node/api/internals.ts'
+import { defaultLimits } from '../../src/cluster/api/internals.ts'
 import { ClientNetwork, type Server } from '../../tools/sim/node/machines/client-network.ts'
 import { accessOf } from '../machines/cluster.ts'
 import type { NodeCluster } from '../support/node-cluster.ts'

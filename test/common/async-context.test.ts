@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { afterAll, expect } from 'vitest'
-import { range } from '../node/helpers.ts'
+import { range } from '../cluster/helpers.ts'
 import { clusterTest, ListMachine } from '../support/node-cluster.ts'
 
 const requests = new AsyncLocalStorage<string>()

@@ -2,7 +2,7 @@ import { MemNetwork, MemStorage, MemTransport } from 'quorate-raft'
 import { RaftNode } from 'quorate-raft/cluster'
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../src/common/clock.ts'
-import { fill } from '../node/helpers.ts'
+import { fill } from '../cluster/helpers.ts'
 import { ListMachine } from '../support/node-cluster.ts'
 
 test('with the system clock, the event loop runs between slow commands', async () => {

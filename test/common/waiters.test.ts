@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events'
 import { expect } from 'vitest'
-import { outcomeOf, range, rejectionOf, track } from '../node/helpers.ts'
+import { outcomeOf, range, rejectionOf, track } from '../cluster/helpers.ts'
 import { clusterTest } from '../support/node-cluster.ts'
 
 clusterTest('requests that share a signal share one listener, and are all aborted', async (cluster) => {

@@ -3,7 +3,7 @@
  * has them all.
  */
 
-import type { CommandOperation, Operation } from '../../src/node/state/envelope.ts'
+import type { CommandOperation, Operation } from '../../src/cluster/state/envelope.ts'
 
 const context = { revision: 5, term: 6, timestamp: 7, elapsed: 8, version: 9 }
 const prefixes: readonly Partial<CommandOperation>[] = [

@@ -3,20 +3,20 @@
 import { defineMachine } from 'quorate-raft/machines'
 import { afterEach, describe, expect, vi } from 'vitest'
 import { z } from 'zod'
+import { addRefusal, type CommandRefusal } from '../../src/cluster/peers/command-refusal.ts'
+import {
+  decodeRequest,
+  encodeErrorResponse,
+  encodeRequest,
+  encodeResponse,
+} from '../../src/cluster/peers/request-envelope.ts'
+import { Proposals } from '../../src/cluster/requests/proposals.ts'
 import {
   HandlerError,
   IncompleteChangeError,
   OutcomeUnknownError,
   RefusedError,
 } from '../../src/common/errors.ts'
-import { addRefusal, type CommandRefusal } from '../../src/node/peers/command-refusal.ts'
-import {
-  decodeRequest,
-  encodeErrorResponse,
-  encodeRequest,
-  encodeResponse,
-} from '../../src/node/peers/request-envelope.ts'
-import { Proposals } from '../../src/node/requests/proposals.ts'
 import { MemTransport } from '../../src/transport/mem-transport.ts'
 import { connectTo } from '../client/cluster.ts'
 import { start } from '../machines/cluster.ts'

@@ -5,7 +5,7 @@ type EventFields = [type: string, fields: string[]]
 
 /** Returns the members of the interface `NodeEvents`. */
 function declaredEvents(): EventFields[] {
-  const source = readSource('src/node/api/events.ts').replaceAll(/\/\*\*.*?\*\//gs, '')
+  const source = readSource('src/cluster/api/events.ts').replaceAll(/\/\*\*.*?\*\//gs, '')
   const body = /^export interface NodeEvents \{(.*?)^\}/ms.exec(source)?.[1] ?? ''
   const members = body.split(/^ {2}(?=\w)/m).slice(1)
   return members.map((member) => {

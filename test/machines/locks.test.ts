@@ -3,7 +3,7 @@
 import { type HeldLock, type Lock, type LockMode, locks, type LocksClient } from 'quorate-raft/machines'
 import { describe, expect } from 'vitest'
 import { RefusedError } from '../../src/common/errors.ts'
-import { range } from '../node/helpers.ts'
+import { range } from '../cluster/helpers.ts'
 import type { NodeCluster } from '../support/node-cluster.ts'
 import { callerTest, type StartCallers } from './callers.ts'
 import { accessOf, aborted } from './cluster.ts'

@@ -8,11 +8,11 @@ import {
   type Watched,
 } from 'quorate-raft/machines'
 import { expect, test } from 'vitest'
+import { restoreBackup } from '../../src/cluster/operations/restore.ts'
+import { packResult, unpackResult } from '../../src/cluster/state/results.ts'
 import { concatChunks } from '../../src/common/chunks.ts'
-import { restoreBackup } from '../../src/node/operations/restore.ts'
-import { packResult, unpackResult } from '../../src/node/state/results.ts'
 import { connectTo } from '../client/cluster.ts'
-import { sessionCommand } from '../node/sessions.ts'
+import { sessionCommand } from '../cluster/sessions.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { accessOf, running, start, take } from './cluster.ts'
 

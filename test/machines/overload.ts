@@ -1,7 +1,7 @@
 import { defineMachine, type Machines } from 'quorate-raft/machines'
 import { expect } from 'vitest'
-import { withInternals } from '../../src/node/api/internals.ts'
-import { outcomeOf } from '../node/helpers.ts'
+import { withInternals } from '../../src/cluster/api/internals.ts'
+import { outcomeOf } from '../cluster/helpers.ts'
 import type { NodeCluster } from '../support/node-cluster.ts'
 import { shortTimeouts, start } from './cluster.ts'
 

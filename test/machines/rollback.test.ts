@@ -10,7 +10,7 @@ import {
   table,
 } from 'quorate-raft/machines'
 import { expect, test } from 'vitest'
-import { restoreBackup } from '../../src/node/operations/restore.ts'
+import { restoreBackup } from '../../src/cluster/operations/restore.ts'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type NodeOptions, type NodeCluster } from '../support/node-cluster.ts'
 import { accessOf, running, start } from './cluster.ts'

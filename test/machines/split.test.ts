@@ -5,11 +5,11 @@
 
 import { locks, map, scheduler } from 'quorate-raft/machines'
 import { describe, expect, vi } from 'vitest'
+import { recoverCluster } from '../../src/cluster/operations/recover.ts'
+import { restoreBackup } from '../../src/cluster/operations/restore.ts'
 import { concatChunks } from '../../src/common/chunks.ts'
-import { recoverCluster } from '../../src/node/operations/recover.ts'
-import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { connectTo } from '../client/cluster.ts'
-import { outcomeOf, stallDisk, track } from '../node/helpers.ts'
+import { outcomeOf, stallDisk, track } from '../cluster/helpers.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { aborted, start } from './cluster.ts'
 

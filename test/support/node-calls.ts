@@ -1,7 +1,7 @@
 /** Gives tests the internal interface through which machines and clients call a node. */
 
-import type { NodeCalls } from '../../src/node/operations/node-calls.ts'
-import type { NodeEnvironment } from '../../src/node/raft-node.ts'
+import type { NodeCalls } from '../../src/cluster/operations/node-calls.ts'
+import type { NodeEnvironment } from '../../src/cluster/raft-node.ts'
 
 const callsByNode = new WeakMap<object, NodeCalls>()
 

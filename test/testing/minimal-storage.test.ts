@@ -3,8 +3,8 @@
 import { seededRandom } from 'quorate-raft'
 import { storageSuite } from 'quorate-raft/testing'
 import { describe, expect, test } from 'vitest'
+import { toAsyncStorage } from '../../src/cluster/api/options.ts'
 import { deferred } from '../../src/common/async.ts'
-import { toAsyncStorage } from '../../src/node/api/options.ts'
 import { clusterTest, ListMachine, NodeCluster } from '../support/node-cluster.ts'
 import {
   asynchronousStorage,

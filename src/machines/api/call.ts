@@ -1,7 +1,7 @@
 /** The commands and queries that a node with machines handles. */
 
-import type { NodeCalls } from '../../node/operations/node-calls.ts'
-import type { AttachedNode } from '../../node/raft-node.ts'
+import type { NodeCalls } from '../../cluster/operations/node-calls.ts'
+import type { AttachedNode } from '../../cluster/raft-node.ts'
 
 /**
  * A command or a query as the node sees it: the name of the machine, the name of the method, and the

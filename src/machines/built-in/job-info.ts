@@ -1,6 +1,6 @@
 /** What the application and its operators see of a job. */
 
-import type { JobMetrics } from '../../node/api/metrics.ts'
+import type { JobMetrics } from '../../cluster/api/metrics.ts'
 import type { DeepReadonly } from '../api/handler-types.ts'
 import type { Job, SlotRecord } from './job-table.ts'
 

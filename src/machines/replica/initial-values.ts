@@ -7,9 +7,9 @@
  * release lacks that field, and the member uses its own initial value for that term.
  */
 
+import type { NodeEnvironment } from '../../cluster/raft-node.ts'
 import { RefusedError } from '../../common/errors.ts'
 import type { Term } from '../../core/types.ts'
-import type { NodeEnvironment } from '../../node/raft-node.ts'
 import { type MachineHandle, upgradeStep } from '../api/call.ts'
 
 export class InitialValues {

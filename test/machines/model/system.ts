@@ -6,6 +6,7 @@
 
 import assert from 'node:assert/strict'
 import { CommandRejectedError, RefusedError, UsageError } from 'quorate-raft/machines'
+import type { Draft, EffectResult } from '../../../src/cluster/state/effects.ts'
 import { systemClock } from '../../../src/common/clock.ts'
 import type { ApplyContext } from '../../../src/common/state-machine.ts'
 import type { MachineCall } from '../../../src/machines/api/call.ts'
@@ -13,7 +14,6 @@ import type { Table } from '../../../src/machines/data/table.ts'
 import { MachineSet } from '../../../src/machines/machine-set.ts'
 import { resultOf } from '../../../src/machines/replica/effect.ts'
 import { statusOf } from '../../../src/machines/replica/status.ts'
-import type { Draft, EffectResult } from '../../../src/node/state/effects.ts'
 import {
   machinesOf,
   maxEffectBytes,

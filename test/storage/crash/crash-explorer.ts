@@ -6,8 +6,8 @@
 
 import { MemStorage } from 'quorate-raft'
 import type { WalStorage } from 'quorate-raft/wal'
+import { toAsyncStorage } from '../../../src/cluster/api/options.ts'
 import { seededRandom } from '../../../src/core/random.ts'
-import { toAsyncStorage } from '../../../src/node/api/options.ts'
 import type { FileCall } from '../../../src/storage/fs/file-system.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import { afterKill, batchOf, contentsOf, diskIdle, entryOf, observe, openOn } from '../../support/wal.ts'

@@ -1,10 +1,10 @@
 /** The application under test. */
 
+import { type EffectResult, effectsOf } from '../../../src/cluster/state/effects.ts'
 import { isThenable } from '../../../src/common/async.ts'
 import { jsonCodec } from '../../../src/common/codecs.ts'
 import type { AnyStateMachine, ApplyContext, Codec } from '../../../src/common/state-machine.ts'
 import { resultOf } from '../../../src/machines/replica/effect.ts'
-import { type EffectResult, effectsOf } from '../../../src/node/state/effects.ts'
 import type { Rng } from '../common/env/rng.ts'
 import type { SimulatedDisk } from './database.ts'
 import type { Evaluated } from './machines/evaluations.ts'

@@ -1,5 +1,8 @@
 /** Runs the workload, and checks the outcome of each call. */
 
+import type { CallOptions } from '../../../src/cluster/api/options.ts'
+import type { ReadOptions } from '../../../src/cluster/operations/node-calls.ts'
+import type { RequestId } from '../../../src/cluster/state/envelope.ts'
 import {
   CommandRejectedError,
   HandlerError,
@@ -7,9 +10,6 @@ import {
   RefusedError,
 } from '../../../src/common/errors.ts'
 import { describeCause } from '../../../src/core/errors.ts'
-import type { CallOptions } from '../../../src/node/api/options.ts'
-import type { ReadOptions } from '../../../src/node/operations/node-calls.ts'
-import type { RequestId } from '../../../src/node/state/envelope.ts'
 import type { Rng } from '../common/env/rng.ts'
 import { codec } from './application.ts'
 import type { CommandLog, TaggedCommand } from './command-log.ts'

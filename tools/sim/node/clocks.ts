@@ -1,9 +1,9 @@
 /** Makes wall clocks wrong, and checks the time of commands against the true time. */
 
+import { maxClockErrorMs } from '../../../src/cluster/peers/agreed-clock.ts'
 import type { Clock } from '../../../src/common/clock.ts'
 import type { ApplyContext } from '../../../src/common/state-machine.ts'
 import type { ConfState, EntryId, LogIndex, Term } from '../../../src/core/types.ts'
-import { maxClockErrorMs } from '../../../src/node/peers/agreed-clock.ts'
 import type { FaultInjector } from '../common/env/faults.ts'
 import type { Rng } from '../common/env/rng.ts'
 import { type VirtualClock, type VirtualTime, wallEpoch } from '../common/env/virtual-clock.ts'

@@ -1,7 +1,7 @@
 /** The fault kinds of the full-stack simulator, and the settings that a seed chooses. */
 
-import { defaultLimits, type Limits } from '../../../src/node/api/internals.ts'
-import type { RaftNodeOptions } from '../../../src/node/api/options.ts'
+import { defaultLimits, type Limits } from '../../../src/cluster/api/internals.ts'
+import type { RaftNodeOptions } from '../../../src/cluster/api/options.ts'
 import { type FaultSpecs, kindsOf, type Rates, swarmRates, zeroRates } from '../common/env/faults.ts'
 import type { NetworkConfig } from '../common/env/network.ts'
 import { Rng } from '../common/env/rng.ts'

@@ -8,11 +8,11 @@
  * original.
  */
 
+import type { RaftNodeOptions } from '../../../src/cluster/api/options.ts'
+import { isSameCluster } from '../../../src/cluster/peers/cluster-record.ts'
+import { type Incarnation, outranks } from '../../../src/cluster/peers/incarnation.ts'
+import { RaftNode } from '../../../src/cluster/raft-node.ts'
 import { InvariantError } from '../../../src/core/errors.ts'
-import type { RaftNodeOptions } from '../../../src/node/api/options.ts'
-import { isSameCluster } from '../../../src/node/peers/cluster-record.ts'
-import { type Incarnation, outranks } from '../../../src/node/peers/incarnation.ts'
-import { RaftNode } from '../../../src/node/raft-node.ts'
 import type { SimulatedFileSystem } from '../common/env/file-system.ts'
 import type { Rng } from '../common/env/rng.ts'
 import type { Computer } from './computer.ts'

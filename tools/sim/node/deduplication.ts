@@ -3,9 +3,9 @@
  * must be executed.
  */
 
+import type { Envelope, RequestId } from '../../../src/cluster/state/envelope.ts'
 import { crc32 } from '../../../src/codec/crc32.ts'
 import type { LogIndex } from '../../../src/core/types.ts'
-import type { Envelope, RequestId } from '../../../src/node/state/envelope.ts'
 import type { World } from './world.ts'
 
 /** What the first replica to apply an operation did with it. */

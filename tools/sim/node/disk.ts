@@ -3,14 +3,14 @@
  * from it.
  */
 
+import { notEmbedded } from '../../../src/cluster/operations/start.ts'
+import type { Cluster } from '../../../src/cluster/peers/cluster-record.ts'
+import { readMetadata } from '../../../src/cluster/peers/metadata.ts'
 import { decodeText } from '../../../src/codec/bytes.ts'
 import { isCorruption } from '../../../src/common/errors.ts'
 import type { Log } from '../../../src/common/logger.ts'
 import { isRaftError } from '../../../src/core/errors.ts'
 import type { NodeId, Term } from '../../../src/core/types.ts'
-import { notEmbedded } from '../../../src/node/operations/start.ts'
-import type { Cluster } from '../../../src/node/peers/cluster-record.ts'
-import { readMetadata } from '../../../src/node/peers/metadata.ts'
 import { recordFile } from '../../../src/server/member-record.ts'
 import { MemberDirectory, type StartNode } from '../../../src/server/repair.ts'
 import type { FileCall } from '../../../src/storage/fs/file-system.ts'

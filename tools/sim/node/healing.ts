@@ -1,9 +1,9 @@
 /** The liveness checks that follow the fault phase. */
 
+import type { Member } from '../../../src/cluster/api/members.ts'
+import type { MembershipChange } from '../../../src/cluster/state/membership.ts'
 import { isJoint } from '../../../src/core/conf-state.ts'
 import type { NodeId } from '../../../src/core/types.ts'
-import type { Member } from '../../../src/node/api/members.ts'
-import type { MembershipChange } from '../../../src/node/state/membership.ts'
 import type { Clients } from './clients.ts'
 import type { Computer, RunningProcess } from './computer.ts'
 import { Copies } from './copies.ts'

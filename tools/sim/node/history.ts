@@ -3,10 +3,10 @@
  * own history.
  */
 
+import { type Cluster, formatClusterId } from '../../../src/cluster/peers/cluster-record.ts'
 import { isMember, memberIds } from '../../../src/core/conf-state.ts'
 import type { TraceEvent } from '../../../src/core/trace.ts'
 import type { ConfState, EntryId, LogIndex, NodeId, Term } from '../../../src/core/types.ts'
-import { type Cluster, formatClusterId } from '../../../src/node/peers/cluster-record.ts'
 import type { ClusterContext, LogImage } from '../common/checkers/context.ts'
 import { DurabilityChecker } from '../common/checkers/durability.ts'
 import { Ledger } from '../common/checkers/ledger.ts'

@@ -1,7 +1,7 @@
 /** Runs a `whileLeader` task on a node, and checks when it starts and ends. */
 
+import type { RaftNode } from '../../../src/cluster/raft-node.ts'
 import type { Term } from '../../../src/core/types.ts'
-import type { RaftNode } from '../../../src/node/raft-node.ts'
 import type { History } from './history.ts'
 import type { World } from './world.ts'
 

@@ -3,7 +3,7 @@
  * real orchestrator, it acts only on processes, readiness and zones, and does not know which replicas vote.
  */
 
-import { defaultLimits } from '../../../src/node/api/internals.ts'
+import { defaultLimits } from '../../../src/cluster/api/internals.ts'
 import { kindsOf } from '../common/env/faults.ts'
 import type { Rng } from '../common/env/rng.ts'
 import type { Computer, RunningProcess } from './computer.ts'

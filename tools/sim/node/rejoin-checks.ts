@@ -3,12 +3,12 @@
  * one. It follows the entries instead of `Membership.rejoining`, which is under test.
  */
 
+import type { StateObserver } from '../../../src/cluster/api/internals.ts'
+import { decodeEnvelopes } from '../../../src/cluster/state/envelope.ts'
+import type { SystemState } from '../../../src/cluster/state/system-state.ts'
 import { decodeText } from '../../../src/codec/bytes.ts'
 import { changesOf } from '../../../src/core/confchange/changer.ts'
 import type { Entry, NodeId } from '../../../src/core/types.ts'
-import type { StateObserver } from '../../../src/node/api/internals.ts'
-import { decodeEnvelopes } from '../../../src/node/state/envelope.ts'
-import type { SystemState } from '../../../src/node/state/system-state.ts'
 import type { World } from './world.ts'
 
 /** A node waits for 60 election timeouts, but its clock may be fast. */

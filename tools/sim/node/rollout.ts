@@ -1,11 +1,11 @@
 /** Records which release each computer runs, and checks when a version is activated. */
 
+import type { StateObserver } from '../../../src/cluster/api/internals.ts'
+import { decodeEnvelopes, type Envelope } from '../../../src/cluster/state/envelope.ts'
+import type { SystemState } from '../../../src/cluster/state/system-state.ts'
 import { RefusedError } from '../../../src/common/errors.ts'
 import { memberIds } from '../../../src/core/conf-state.ts'
 import type { Entry, NodeId } from '../../../src/core/types.ts'
-import type { StateObserver } from '../../../src/node/api/internals.ts'
-import { decodeEnvelopes, type Envelope } from '../../../src/node/state/envelope.ts'
-import type { SystemState } from '../../../src/node/state/system-state.ts'
 import { type Application, codec, type Machine } from './application.ts'
 import { Database } from './database.ts'
 import { MigrationChecks, migrationCoverage } from './machines/migration-checks.ts'

@@ -1,9 +1,9 @@
 /** Checks who votes: that departures keep the quorum, and that the autopilot completes its work. */
 
+import type { MembershipChange } from '../../../src/cluster/state/membership.ts'
 import { ShutdownTimeoutError } from '../../../src/common/errors.ts'
 import { isJoint, isMember } from '../../../src/core/conf-state.ts'
 import type { ConfState, LogIndex, NodeId } from '../../../src/core/types.ts'
-import type { MembershipChange } from '../../../src/node/state/membership.ts'
 import type { Computer, RunningProcess } from './computer.ts'
 import type { Deployment } from './deployment.ts'
 import type { History } from './history.ts'

@@ -3,10 +3,10 @@
  * meet them.
  */
 
+import type { Envelope } from '../../../../src/cluster/state/envelope.ts'
+import type { SystemState } from '../../../../src/cluster/state/system-state.ts'
 import type { Term } from '../../../../src/core/types.ts'
 import { decodeEffect } from '../../../../src/machines/replica/effect.ts'
-import type { Envelope } from '../../../../src/node/state/envelope.ts'
-import type { SystemState } from '../../../../src/node/state/system-state.ts'
 import { evaluationOf } from '../observed-machine.ts'
 import type { World } from '../world.ts'
 

@@ -3,9 +3,9 @@
  * nothing.
  */
 
+import type { Draft } from '../../../../src/cluster/state/effects.ts'
 import { RefusedError } from '../../../../src/common/errors.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
-import type { Draft } from '../../../../src/node/state/effects.ts'
 import type { World } from '../world.ts'
 
 /** Situations that a large batch of runs must reach. */

@@ -1,0 +1,97 @@
+import type { ApplyContext } from 'quorate-raft/cluster'
+import { expect } from 'vitest'
+import { recoverCluster } from '../../../src/cluster/operations/recover.ts'
+import { restoreBackup } from '../../../src/cluster/operations/restore.ts'
+import { concatChunks } from '../../../src/common/chunks.ts'
+import { wallEpoch } from '../../../tools/sim/common/env/virtual-clock.ts'
+import { callsOf } from '../../support/node-calls.ts'
+import { clusterTest, ListMachine, type NodeCluster, type TestNode } from '../../support/node-cluster.ts'
+import { fill, outcomeOf } from '../helpers.ts'
+import { sessionCommand } from '../sessions.ts'
+
+const year = 365 * 86_400_000
+
+/** Records the revision of each command, as a lock does for its fencing token. */
+class TokenMachine extends ListMachine {
+  override apply(_: unknown, context?: ApplyContext): unknown {
+    this.items.push(context?.revision)
+    return context
+  }
+}
+
+const machine = (): TokenMachine => new TokenMachine()
+
+/** Replaces all nodes with node 1, which is restored from `backup` or else recovered. */
+async function rebuild(cluster: NodeCluster, backup: Uint8Array | null, wallOffsetMs = 0): Promise<TestNode> {
+  for (const id of cluster.ids) cluster.crash(id)
+  if (backup !== null) cluster.wipe(1)
+  const clock = Object.assign(cluster.time.createClock(), { wallOffsetMs })
+  cluster.host(1).clock = clock
+  const storage = await cluster.openStorage(1)
+  if (backup === null) await recoverCluster(storage, { acceptDataLoss: true, clock })
+  else await restoreBackup(storage, { name: 'n1', backup, clock })
+  await storage.close()
+  return cluster.start(1)
+}
+
+/**
+ * Returns a function that proposes two commands, and expects a higher revision and term than in its previous
+ * call.
+ */
+function increasing(): (node: TestNode) => Promise<void> {
+  let last = { revision: 0, term: 0 }
+  return async (node) => {
+    const { revision, term } = await node.propose('first')
+    expect([revision > last.revision, term > last.term]).toEqual([true, true])
+    last = await node.propose('last')
+  }
+}
+
+clusterTest(
+  'revisions and terms increase across any sequence of restores and recoveries',
+  async (cluster) => {
+    const leader = await cluster.bootstrap(3, { machine })
+    const check = increasing()
+    const { revision } = await leader.propose('kept')
+    cluster.host(1).clock.wallOffsetMs = year
+    const older = await concatChunks(leader.backup())
+    cluster.crash(1)
+    await fill(await cluster.leader(), 20)
+    for (const id of [2, 3, 2, 3]) await cluster.elect(id)
+    await check(cluster.node(2))
+    await check(await rebuild(cluster, null))
+    expect(cluster.host(1).machine.items[0]).toBe(revision)
+    const newer = await concatChunks(cluster.node(1).backup())
+    for (const backup of [newer, newer, older, null, null, older, newer])
+      await check(await rebuild(cluster, backup))
+  },
+)
+
+clusterTest('a session id is not given to a second client, whatever the clock', async (cluster) => {
+  const backup = await concatChunks((await cluster.bootstrap(1)).backup())
+  const open = async (): Promise<number> =>
+    (await rebuild(cluster, backup, -wallEpoch - year)).sessions.open()
+  const [session, other] = [await open(), await open()]
+  expect(other).not.toBe(session)
+  expect(await outcomeOf(callsOf(cluster.node(1)).propose('a', {}, sessionCommand(session)))).not.toBe('ok')
+})
+
+clusterTest(
+  'a restore continues at the present, and keeps elapsed time and idempotency keys',
+  async (cluster) => {
+    const node = await cluster.bootstrap(1, { machine })
+    await cluster.sleep(5000)
+    cluster.host(1).clock.wallOffsetMs = year
+    const { result, revision } = await node.propose('a', { idempotencyKey: 'key' })
+    const restored = await rebuild(cluster, await concatChunks(node.backup()))
+    expect(await restored.propose('a', { idempotencyKey: 'key' })).toMatchObject({ result, revision })
+    const { timestamp, elapsed } = (await restored.propose('b')).result as ApplyContext
+    expect(timestamp - wallEpoch).toBeCloseTo(cluster.time.now, -2)
+    expect(elapsed).toBeCloseTo((result as ApplyContext).elapsed, -2)
+  },
+)
+
+clusterTest('a restore refuses a clock that would exhaust the indexes', async (cluster) => {
+  const backup = await concatChunks((await cluster.bootstrap(1)).backup())
+  await expect(rebuild(cluster, backup, 300 * year)).rejects.toThrow('the year 2329')
+})
