@@ -9,7 +9,7 @@ import type {
   AdminResponse,
   AdminType,
   MemberView,
-} from '../server/admin-protocol.ts'
+} from '../node/admin-protocol.ts'
 import { addressesOf, isAddress, parseAddress } from '../transport/tcp/address.ts'
 import { requestAdmin } from '../transport/tcp/admin-stream.ts'
 import { TransportContext } from '../transport/tcp/context.ts'

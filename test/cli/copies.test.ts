@@ -3,7 +3,7 @@
 import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
-import { bootstrapCluster, freeAddress, Member } from '../server/nodes.ts'
+import { bootstrapCluster, freeAddress, Member } from '../node/nodes.ts'
 import { runCommand } from '../support/command.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 

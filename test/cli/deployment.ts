@@ -16,7 +16,7 @@ import {
   type Node,
   type Options,
   unsyncedFileSystem,
-} from '../server/nodes.ts'
+} from '../node/nodes.ts'
 import { runCommand } from '../support/command.ts'
 
 /** Holds up operations while it is closed. */

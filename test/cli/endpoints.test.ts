@@ -5,7 +5,7 @@ import { getEventListeners } from 'node:events'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Client } from '../../src/cli/client.ts'
 import { Terminal } from '../../src/cli/terminal.ts'
-import { freeAddress, Member } from '../server/nodes.ts'
+import { freeAddress, Member } from '../node/nodes.ts'
 import { Deployment } from './deployment.ts'
 
 function mockName(name: string, addresses: readonly string[]): void {

@@ -4,7 +4,7 @@ import { type MachineNode, scheduler } from 'quorate-raft/machines'
 import { expect, test, vi } from 'vitest'
 import { systemClock } from '../../src/common/clock.ts'
 import { aborted } from '../machines/cluster.ts'
-import { Member } from '../server/nodes.ts'
+import { Member } from '../node/nodes.ts'
 import { quorate } from '../support/command.ts'
 
 const machines = { jobs: scheduler() }

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { connect } from 'quorate-raft/client'
 import { defineMachine, locks, type MachineNode, map, table } from 'quorate-raft/machines'
 import { expect, test, vi } from 'vitest'
-import { bootstrapCluster, Member } from '../server/nodes.ts'
+import { bootstrapCluster, Member } from '../node/nodes.ts'
 import { quorate } from '../support/command.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 

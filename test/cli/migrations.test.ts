@@ -2,7 +2,7 @@
 
 import { defineMachine, type MachineNode, type Machines, table } from 'quorate-raft/machines'
 import { expect, test, vi } from 'vitest'
-import { Member } from '../server/nodes.ts'
+import { Member } from '../node/nodes.ts'
 import { quorate } from '../support/command.ts'
 
 function release(convert?: (row: number) => number) {

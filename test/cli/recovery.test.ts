@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { Member } from '../server/nodes.ts'
+import { Member } from '../node/nodes.ts'
 import { quorate } from '../support/command.ts'
 import { until } from '../support/recorder.ts'
 import { temporaryDirectory } from '../support/temporary.ts'

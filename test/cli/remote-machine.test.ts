@@ -6,7 +6,7 @@ import type { Invocation, Values } from '../../src/cli/command.ts'
 import { connect } from '../../src/cli/connect.ts'
 import { findMachine, findMachines } from '../../src/cli/remote-machine.ts'
 import { Terminal } from '../../src/cli/terminal.ts'
-import { Member } from '../server/nodes.ts'
+import { Member } from '../node/nodes.ts'
 
 const machines = {
   flags: map<unknown>(),

@@ -3,7 +3,7 @@
 import { connect } from 'quorate-raft/client'
 import { locks, map, scheduler } from 'quorate-raft/machines'
 import { expect, onTestFinished, test } from 'vitest'
-import { Member, secret } from '../server/nodes.ts'
+import { Member, secret } from '../node/nodes.ts'
 
 const machines = { values: map<number>(), locks: locks(), jobs: scheduler() }
 

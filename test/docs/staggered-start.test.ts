@@ -32,7 +32,7 @@ test.each([
   ['cron.mts', ['a', 'b', 'c']],
   ['tools/docs/cron.mts', ['a', 'b', 'c']],
   ['docs/guide/app.ts', ['a', 'b', 'c']],
-  [exampleIn('src/server/open-node.ts'), ['app-0', 'app-1', 'app-2']],
+  [exampleIn('src/node/open-node.ts'), ['app-0', 'app-1', 'app-2']],
 ])('the first member of %s says what it is waiting for, and outlasts the timeouts', async (file, names) => {
   const nodes = cluster(basename(file), join(project, dirname(file)), names)
   nodes.start(0)

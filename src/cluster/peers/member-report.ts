@@ -13,7 +13,7 @@ export interface MemberReport {
   readonly health: Health
   /** Present while the member itself finds another cluster with a leader. See `split.ts`. */
   readonly hasFoundSplit?: true | undefined
-  /** Present while the member's data directory is missing. See `server/watch-directory.ts`. */
+  /** Present while the member's data directory is missing. See `node/watch-directory.ts`. */
   readonly hasLostDirectory?: true | undefined
   readonly incarnation: Incarnation
   /** The wall time at which the cluster was created, as far as the member knows. */

@@ -5,7 +5,7 @@
 
 import type { ClientTransport } from '../../../../src/client/member-connection.ts'
 import type { Channel, ChannelListener } from '../../../../src/client/protocol.ts'
-import { ClientConnection, type ServingMember } from '../../../../src/server/client-service.ts'
+import { ClientConnection, type ServingMember } from '../../../../src/node/client-service.ts'
 import type { VirtualClock, VirtualTime } from '../../common/env/virtual-clock.ts'
 
 export interface Server {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { resolveAddresses } from '../../src/server/network.ts'
+import { resolveAddresses } from '../../src/node/network.ts'
 import { secret } from './nodes.ts'
 
 test.each([
