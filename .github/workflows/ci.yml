@@ -16,7 +16,7 @@ concurrency:
 jobs:
   all:
     runs-on: ubuntu-latest
-    timeout-minutes: 30
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
