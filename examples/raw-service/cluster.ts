@@ -1,4 +1,4 @@
-/** Runs the nodes 1, 2 and 3 as processes on this machine. */
+/** Runs the nodes 1, 2 and 3 as processes on this host. */
 
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'

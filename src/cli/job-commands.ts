@@ -12,7 +12,7 @@ export const jobCommands: Commands = {
     options: machineOptions,
     summary: 'List the jobs with their schedules and states',
     details:
-      'NEXT is the next slot, in UTC. DONE and FAILED count slots. Whether a job is overdue is judged by the clock of this computer.',
+      'NEXT is the next slot, in UTC. DONE and FAILED count slots. Whether a job is overdue is judged by the clock of this host.',
     example: 'job list',
     async run(invocation) {
       const machines = await findMachines(invocation, 'scheduler')

@@ -12,7 +12,7 @@ export const lockCommands: Commands = {
     options: machineOptions,
     summary: 'List the holders of locks, and the waiting requests',
     details:
-      'The requests for each lock are in the order of its queue. AGE is the time for which a request has held the lock or has been waiting, by the clock of this computer.',
+      'The requests for each lock are in the order of its queue. AGE is the time for which a request has held the lock or has been waiting, by the clock of this host.',
     example: 'lock list import',
     async run(invocation) {
       const machines = await findMachines(invocation, 'locks')

@@ -28,7 +28,7 @@ export interface ClusterTime {
 /**
  * The position of a command in the history of a cluster, like a revision in etcd: a safe integer that is
  * unique, the same on every node, and higher for each later command, also after a restore or a recovery on a
- * machine with a correct clock. Revisions may have gaps. They are not log indexes, because a log entry may
+ * host with a correct clock. Revisions may have gaps. They are not log indexes, because a log entry may
  * hold several commands.
  */
 export type Revision = number

@@ -32,7 +32,7 @@ export async function skipAhead(from: EntryId, clock: Clock): Promise<EntryId> {
   if (now > maxWallTime) {
     throw argumentError(
       `Cannot derive the next index from the clock, which shows the year ${new Date(now).getUTCFullYear()}`,
-      'Correct the clock of this machine',
+      'Correct the clock of this host',
       now,
     )
   }

@@ -174,8 +174,8 @@ function select(
  * Returns the members that must not become `ready` yet, because a vote is going to move if nothing else
  * changes.
  *
- * A rolling replacement stops the next machine as soon as the previous replacement is ready. If the vote of
- * the first machine had not moved by then, two of three voters would be gone. If that vote is due to a member
+ * A rolling replacement stops the next server as soon as the previous replacement is ready. If the vote of
+ * the first server had not moved by then, two of three voters would be gone. If that vote is due to a member
  * that is ready already, the new members wait in that member's place.
  */
 function awaitedMembers(facts: ClusterFacts): readonly NodeId[] {

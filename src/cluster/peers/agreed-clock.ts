@@ -131,7 +131,7 @@ export class AgreedClock {
   /**
    * Discards all samples, as at a start, if the agreed time is too far before `timestamp`.
    *
-   * The samples are relative to the monotonic clock, which stops while a machine is suspended. Suppose that a
+   * The samples are relative to the monotonic clock, which stops while a host is suspended. Suppose that a
    * member resumes after an hour, and is elected before its next exchange. The member would consider its own
    * wall clock wrong, and set the time back by an hour, so that jobs would repeat their slots. Only new
    * samples can show that the time has gone back.
@@ -197,9 +197,9 @@ export class AgreedClock {
     if (Math.abs(stepMs) <= largeStepMs) return
     this.#hasLoggedStep = true
     const step = `${stepMs > 0 ? 'forward' : 'back'} from ${new Date(from).toJSON()} to ${new Date(to).toJSON()}`
-    // The monotonic clock stops while a machine is suspended, which looks like a forward step of all other
+    // The monotonic clock stops while a host is suspended, which looks like a forward step of all other
     // clocks.
-    const otherCause = stepMs > 0 ? ', or this machine was suspended' : ''
+    const otherCause = stepMs > 0 ? ', or this host was suspended' : ''
     const message = `the clocks of a majority of the voters have stepped ${step}${otherCause}; timestamps and jobs follow the majority`
     this.#options.log('warn', message, { stepMs })
   }
@@ -211,7 +211,7 @@ export class AgreedClock {
     const offsetMs = this.#offsetMs
     const fields = { clockOffsetMs: offsetMs }
     if (condition === 'right') {
-      log('info', 'the clock of this machine agrees with the voters again', fields)
+      log('info', 'the clock of this host agrees with the voters again', fields)
     } else if (offsetMs === null) {
       log(
         'warn',
@@ -221,7 +221,7 @@ export class AgreedClock {
     } else {
       log(
         'warn',
-        `the clock of this machine is ${Math.abs(offsetMs)} ms ${offsetMs > 0 ? 'ahead of' : 'behind'} a majority of the voters, and is ignored`,
+        `the clock of this host is ${Math.abs(offsetMs)} ms ${offsetMs > 0 ? 'ahead of' : 'behind'} a majority of the voters, and is ignored`,
         fields,
       )
     }

@@ -34,7 +34,7 @@ export function needsSource(recorded: PeerAddress | undefined): boolean {
   return recorded !== undefined && isIP(recorded.host) === 0
 }
 
-/** A loopback source is a proxy beside the observer, and would lead any other process to its own machine. */
+/** A loopback source is a proxy beside the observer, and would lead any other process to its own host. */
 export function isUsable(source: Source): boolean {
   const { id, instanceId, host } = source
   const isValid = isNodeId(id) && isUint(instanceId) && isAddress(source, false)

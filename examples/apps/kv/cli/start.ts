@@ -194,7 +194,7 @@ function advertisedHttpAddress({
 
 function toServiceOptions(options: StartOptions): ServiceOptions {
   const { name, cluster, listen, secretFile } = options
-  // Not an argument, because other users of the machine can read the command line.
+  // Not an argument, because other users of the host can read the command line.
   const text = secretFile === undefined ? process.env[secretVariable] : readFileSync(secretFile, 'utf8')
   const secrets = text?.trim().split(/\r?\n/)
 

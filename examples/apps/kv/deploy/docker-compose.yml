@@ -1,4 +1,4 @@
-# Five nodes on one machine. They serve clients on 127.0.0.1:8000 to 8004. See README.md.
+# Five nodes on one host. They serve clients on 127.0.0.1:8000 to 8004. See README.md.
 
 name: quorate-kv
 
