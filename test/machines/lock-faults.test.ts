@@ -3,7 +3,7 @@
 import { type HeldLock, locks, map } from 'quorate-raft/machines'
 import { describe, expect, vi } from 'vitest'
 import { RefusedError } from '../../src/common/errors.ts'
-import { connectTo } from '../client/cluster.ts'
+import { connectTo, loseNextResult } from '../client/cluster.ts'
 import { outcomeOf, range } from '../cluster/helpers.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { callerTest } from './callers.ts'
@@ -181,3 +181,23 @@ callerTest(
     expect(signal.aborted).toBe(false)
   },
 )
+
+clusterTest('a client notices a forced release that it learns of before the grant', async (cluster) => {
+  const on = await startMembers(cluster, machines)
+  const { machines: client, network } = await connectTo(cluster, machines)
+  await client.locks.request('a', () => cluster.sleep(1000))
+  loseNextResult(network, () => void on(1).locks.forceRelease('a'))
+  const { signal } = await client.locks.acquire('a', { ttlMs })
+  await cluster.sleep(1000)
+  expect(signal.aborted).toBe(true)
+})
+
+clusterTest('the releases of new requests that are aborted cannot delay a renewal', async (cluster) => {
+  const on = await startMembers(cluster, machines)
+  const propose = vi.spyOn(accessOf(cluster, 2).node, 'propose')
+  const controller = new AbortController()
+  const outcome = outcomeOf(on(2).locks.acquire('a', { signal: controller.signal }))
+  controller.abort()
+  await Promise.all([outcome, cluster.sleep(500)])
+  expect(new Set(propose.mock.calls.map(([, options]) => options?.priority))).toEqual(new Set(['normal']))
+})
