@@ -404,6 +404,20 @@ export class Healing {
       this.#deployment.failLiveness(`the change ${JSON.stringify(change)} does not succeed`)
   }
 
+  /** Returns whether a member that is between the two steps of a rejoin blocks an activation. */
+  #waitsForRejoin(): boolean {
+    return this.#deployment.leaders.some(({ node }) => {
+      const names = new Set(node.members().map(({ name }) => name))
+      return node.clusterStatus().blockedBy.some((name) => !names.has(name))
+    })
+  }
+
+  /** If that member never returns, the leader gives up after 60 election timeouts. */
+  async #awaitRejoinDeadline(): Promise<void> {
+    this.#world.exempt('releases: activation waited for an abandoned rejoin')
+    await this.#world.retry(() => !this.#waitsForRejoin(), 60 * this.#world.config.node.electionTimeoutMs)
+  }
+
   /** Waits until every member serves a write and a read. */
   async #converge(history: History): Promise<void> {
     const serves = async (id: NodeId): Promise<boolean> => {
@@ -413,6 +427,7 @@ export class Healing {
       if (!(await this.#probe(running, 'write'))) return false
       return (await this.#probe(running, 'barrier')) && !isJoint(running.node.status().confState)
     }
+    if (this.#waitsForRejoin()) await this.#awaitRejoinDeadline()
     for (const id of history.members) {
       const isDone = async (): Promise<boolean> => !history.members.includes(id) || serves(id)
       if (!(await this.#world.retry(isDone)))
