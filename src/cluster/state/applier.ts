@@ -18,13 +18,12 @@ import { crc32 } from '../../codec/crc32.ts'
 import { isThenable, runSteps, type Steps } from '../../common/async.ts'
 import { ChunkReader, concatChunks } from '../../common/chunks.ts'
 import { type Clock, timeSliceMs, timeSlices } from '../../common/clock.ts'
-import { callStateMachine, StateMachineError } from '../../common/errors.ts'
+import { callStateMachine } from '../../common/errors.ts'
 import {
   type AnyStateMachine,
   type ClusterTime,
   isDurable,
   type Revision,
-  type SnapshotBytes,
   type SnapshotView,
 } from '../../common/state-machine.ts'
 import { payloadSize } from '../../core/entry-size.ts'
@@ -55,6 +54,7 @@ import {
   timestampOf,
 } from './envelope.ts'
 import { applyAdmission, applyConfChange, type Membership } from './membership.ts'
+import { withSnapshotChunks } from './snapshot-chunks.ts'
 import { encodeHeader, readHeader } from './snapshot-format.ts'
 import { SystemState } from './system-state.ts'
 
@@ -609,6 +609,9 @@ export class Applier {
 
     this.#mode = 'capturing'
     try {
+      // A Node.js stream can emit an error from `process.nextTick`. The steps below attach its listener in
+      // microtasks, which precede that error only if the stream is created in a microtask too.
+      await Promise.resolve()
       let source = await callStateMachine('snapshot', () => this.#machine.snapshot({ version: this.version }))
       if (isBytes(source)) {
         // The state machine may have returned a buffer that later commands modify.
@@ -621,7 +624,7 @@ export class Applier {
         resume()
         source = await callStateMachine('serialize', () => captured.serialize())
       }
-      return await save(this.#timeSliced(serialize(header, source, resume)))
+      return await withSnapshotChunks(header, source, resume, (chunks) => save(this.#timeSliced(chunks)))
     } finally {
       resume()
       await callStateMachine('release', () => view?.release?.())
@@ -739,24 +742,4 @@ export class Applier {
         : machine.restoreFrom(reader.rest(), { version }),
     )
   }
-}
-
-/** Yields the header and the state machine's chunks, and calls `onEnd` after the last one. */
-async function* serialize(
-  header: Iterable<Uint8Array>,
-  bytes: SnapshotBytes,
-  onEnd: () => void,
-): AsyncGenerator<Uint8Array> {
-  yield* header
-  try {
-    const isIterable = isObject(bytes) && (Symbol.iterator in bytes || Symbol.asyncIterator in bytes)
-    for await (const chunk of isBytes(bytes) || !isIterable ? [bytes] : bytes) {
-      if (!isBytes(chunk))
-        throw new TypeError(`expected a Uint8Array or an iterable of them, got ${describeValue(chunk)}`)
-      yield chunk
-    }
-  } catch (cause) {
-    throw new StateMachineError('snapshot', cause)
-  }
-  onEnd()
 }

@@ -1,0 +1,81 @@
+/** Snapshots that are Node.js streams. An error that no listener receives fails the test run. */
+
+import { createReadStream, type ReadStream, renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import type { Logger, SnapshotBytes } from 'quorate-raft/cluster'
+import { openNode } from 'quorate-raft/node'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { temporaryDirectory } from '../support/temporary.ts'
+
+describe.for(['snapshot', 'serialize'])('chunks from %s()', (method) => {
+  async function setUp() {
+    const directory = temporaryDirectory()
+    const file = join(temporaryDirectory(), 'export')
+    writeFileSync(file, 'state')
+    const source = vi.fn<() => SnapshotBytes>(() => createReadStream(file, { highWaterMark: 1 }))
+    const restored: string[] = []
+    const stateMachine = {
+      apply() {},
+      snapshot: () => (method === 'snapshot' ? source() : { serialize: source }),
+      restore: (bytes: Uint8Array) => void restored.push(Buffer.from(bytes).toString()),
+    }
+
+    const logger = { info() {}, warn: vi.fn<Logger['warn']>(), error() {} }
+    const snapshots = { everyEntries: 10, minRatio: 0 }
+
+    const open = async () => {
+      const node = await openNode({
+        name: 'a',
+        directory,
+        stateMachine,
+        logger,
+        snapshots,
+        electionTimeoutMs: 200,
+      })
+      onTestFinished(() => node.stop())
+      await node.propose(1)
+      return node
+    }
+    return { node: await open(), open, directory, source, restored, logger }
+  }
+
+  test.for([
+    ['after I/O', () => createReadStream(join(temporaryDirectory(), 'missing'))],
+    ['at once', () => new Readable({ construct: (done) => done(new Error('ENOENT')) })],
+  ] as const)('the node warns and retries if a stream fails to open %s', async ([, failing]) => {
+    const { node, source, logger } = await setUp()
+    // Unlike the first attempt, a retry starts from a timer and not in a microtask.
+    source.mockImplementationOnce(failing).mockImplementationOnce(failing)
+    const taken = new Promise((resolve) => node.once('snapshotTaken', resolve))
+    for (let i = 0; i < 10; i++) await node.propose(i)
+    await taken
+    expect(logger.warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining('ENOENT'))
+  })
+
+  test('a stream is closed if the node cannot open its own file', async () => {
+    const { node, directory, source } = await setUp()
+    const snapshots = join(directory, 'raft', 'snapshots')
+    renameSync(snapshots, `${snapshots}.moved`)
+    await expect(node.snapshot()).rejects.toThrow('ENOENT')
+    const stream = source.mock.results.at(-1)!.value as ReadStream
+    await expect.poll(() => stream.closed).toBe(true)
+
+    renameSync(`${snapshots}.moved`, snapshots)
+    await node.snapshot()
+  })
+
+  test('the buffer of the first chunk may be reused while the node opens its file', async () => {
+    const { node, open, source, restored } = await setUp()
+    source.mockImplementationOnce(function* () {
+      const buffer = Buffer.from('first')
+      process.nextTick(() => buffer.fill('!'))
+      yield buffer
+    })
+    await node.snapshot()
+    await node.stop()
+
+    await open()
+    expect(restored.at(-1)).toBe('first')
+  })
+})
