@@ -11,7 +11,8 @@ import { StateMachineError } from './errors.ts'
 export type LogFields = Readonly<Record<string, unknown>>
 
 /**
- * A logger with the methods of pino. Fastify's `log` and bunyan have them too.
+ * A logger with the methods of pino. Fastify's `log` and bunyan have them too. winston takes the message
+ * before the fields, and needs the adapter in docs/guide/monitoring.md.
  *
  * In `fields`, `node` is the name of the node, and `err` is set if an error is the cause.
  */
@@ -38,7 +39,7 @@ export function createLog(node: string, clock: Clock, logger: Logger | false | u
   const write = (level: keyof Logger, message: string, fields: LogFields | undefined): void => {
     const line = `quorate: node ${node}: ${message}`
     if (logger === undefined) {
-      if (level !== 'info') console[level](line + formatTrace(level, fields?.['err']))
+      if (level !== 'info') console[level](line + formatError(level, fields?.['err']))
     } else if (logger === console) console[level]('%s', line, ...(fields === undefined ? [] : [fields]))
     else if (logger !== false) return logger[level]({ node, ...fields }, message)
   }
@@ -55,10 +56,10 @@ export function createLog(node: string, clock: Clock, logger: Logger | false | u
 }
 
 /**
- * Returns the stack traces of an error and its causes, for the default logger. Other properties of an error
- * are omitted, because they may hold a whole request with its credentials.
+ * Returns the codes and stack traces of an error and its causes, for the default logger. Other properties of
+ * an error are omitted, because they may hold a whole request with its credentials.
  */
-function formatTrace(level: keyof Logger, error: unknown): string {
+function formatError(level: keyof Logger, error: unknown): string {
   if (!isObject(error)) return ''
   // Iterating over a Set also visits the elements that are added meanwhile, and ends although the causes form
   // a cycle.
@@ -68,8 +69,19 @@ function formatTrace(level: keyof Logger, error: unknown): string {
     const cause = (link as Partial<Error> | null | undefined)?.cause
     if (cause !== undefined) chain.add(cause)
   }
-  if (level === 'warn' && isOperational(error) && ![...chain].some(indicatesBug)) return ''
-  return `\n${[...chain].map(stackOf).join('\nCaused by: ')}`
+
+  const errors = [...chain]
+  const codes = formatCodes(errors)
+  if (level === 'warn' && isOperational(error) && !errors.some(indicatesBug)) return codes
+  return `${codes}\n${errors.map(stackOf).join('\nCaused by: ')}`
+}
+
+/** The codes follow the message on its line, so that a search for a code finds the message. */
+function formatCodes(errors: readonly unknown[]): string {
+  const codes = errors
+    .map((error) => (error as { code?: unknown } | null | undefined)?.code)
+    .filter((code) => typeof code === 'string')
+  return codes.length === 0 ? '' : ` [${[...new Set(codes)].join(', ')}]`
 }
 
 /**

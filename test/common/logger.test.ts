@@ -72,7 +72,16 @@ test('the default logger prints the stack of an exception in a warning', () => {
 
 test('the default logger omits the stack of an operational error only in a warning', () => {
   for (const err of [refused, new OutcomeUnknownError('no response', new Error('reset'))]) {
-    expect(printed('warn', err)).toBe('quorate: node a: failed')
+    expect(printed('warn', err)).not.toContain('\n')
     expect(printed('error', err)).toContain(err.stack)
   }
 })
+
+test.each(['warn', 'error'] as const)(
+  'the default logger appends each code once at the level %s',
+  (level) => {
+    const full = Object.assign(new Error('no space left'), { code: 'ENOSPC' })
+    const err = new OutcomeUnknownError('outer', new OutcomeUnknownError('inner', full))
+    expect(printed(level, err)).toMatch(/^quorate: node a: failed \[ERR_OUTCOME_UNKNOWN, ENOSPC\]$/m)
+  },
+)
