@@ -1,5 +1,5 @@
 import { getEventListeners } from 'node:events'
-import { type Election, type Lock, locks, RefusedError } from 'quorate-raft/machines'
+import { type Election, type Lock, locks, map, RefusedError } from 'quorate-raft/machines'
 import { describe, expect, onTestFinished, vi } from 'vitest'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { callerTest, type StartCallers } from './callers.ts'
@@ -218,6 +218,33 @@ describe.for(['leading', 'waiting for the lock', 'in the delay'])('while an inst
         : cluster.node(1).changeMembership({ remove: 'n2' }))
       expect(await ended).toBe(outcome)
     })
+
+  clusterTest(
+    'a fatal error is the cause of the rejection of each call that lasts until a stop',
+    async (cluster) => {
+      const on = await startMembers(cluster, { locks: locks(), flags: map() })
+      const member = on(2)
+      await on(1).locks.acquire('taken')
+      if (state === 'waiting for the lock') await on(1).locks.acquire('leader')
+      const followed = member.flags.follow()
+      await followed.next()
+      const outcomes = Promise.allSettled([
+        member.locks.election('leader').run(callback),
+        member.locks.acquire('taken'),
+        member.flags.watch().next(),
+        followed.next(),
+      ])
+      await cluster.sleep(300)
+
+      cluster.host(2).disk.fault = () => 'EIO'
+      const failure = cluster.failure(2)
+      await on(1).locks.acquire('other')
+
+      const refusal = { reason: 'stopped', cause: await failure }
+      for (const outcome of await outcomes) expect(outcome).toMatchObject({ reason: refusal })
+      await expect(member.locks.election('later').run()).rejects.toMatchObject(refusal)
+    },
+  )
 })
 
 callerTest('bad input and a second run are refused', async (cluster, start) => {

@@ -114,10 +114,14 @@ export class Lifecycle {
     return this.#phase === 'stopped'
   }
 
-  /** @throws RefusedError unless the node accepts new requests */
+  /** @throws RefusedError unless the node accepts new requests. After a fatal error, that is its `cause`. */
   assertServing(): void {
     if (this.isServing) return
     const name = this.#options.name ?? this.#options.id
+    if (this.#failure !== null) {
+      const cause = this.#failure
+      throw new RefusedError('stopped', `Node ${name} has stopped: ${withoutFix(cause)}`, { cause })
+    }
     if (!this.isRunning) throw new RefusedError('stopped', `Node ${name} has stopped`)
     if (this.#shutOut !== null)
       throw new RefusedError('shut-out', withoutFix(this.#shutOut), { cause: this.#shutOut })
