@@ -9,9 +9,13 @@ const machines = {
   flags: map<boolean>(),
   owners: map<string>(), // Second release.
 }
-const members = JSON.parse(MEMBERS) as Record<string, string>
-const node = await openNode({ name: NAME, directory: DIRECTORY, members, machines })
+const node = await open().catch(exit)
 const { flags } = node.machines
+
+async function open() {
+  const members = JSON.parse(MEMBERS) as Record<string, string>
+  return openNode({ name: NAME, directory: DIRECTORY, members, machines })
+}
 
 /** Sends all flags and then each change. On any member, a returning client resumes after its last event. */
 async function stream(response: ServerResponse, signal: AbortSignal, lastId?: string): Promise<void> {
@@ -53,6 +57,13 @@ const server = createServer((request, response) => {
       response.headersSent ? response.destroy() : response.writeHead(503).end(JSON.stringify(String(error))),
   )
 }).listen(Number(PORT), '127.0.0.1')
+server.on('error', exit)
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => void node.stop())
-await node.stopped // Rejects after a fatal error, which ends the process.
+await node.stopped.catch(exit) // Rejects after a fatal error.
 server.close().closeAllConnections()
+
+// pm2 and some libraries keep a process running after an unhandled error.
+function exit(error: unknown): never {
+  console.error(error)
+  process.exit(1)
+}

@@ -15,15 +15,13 @@ export interface ReadyLoop {
   stop(): Promise<void>
 }
 
-/**
- * An error in the loop ends the process as an unhandled rejection. A node must not continue after a failed
- * write.
- */
+/** After an error, the loop calls `onError` and stops. A node must not continue after a failed write. */
 export function createReadyLoop(
   raw: RawNode,
   storage: AsyncStorage,
   transport: Transport,
   app: Application,
+  onError: (error: unknown) => void,
 ): ReadyLoop {
   let running: Promise<void> | null = null
   let isStopped = false
@@ -50,7 +48,7 @@ export function createReadyLoop(
 
   return {
     schedule() {
-      running ??= run()
+      running ??= run().catch(onError)
     },
     async stop() {
       isStopped = true

@@ -1,15 +1,17 @@
 import { createServer } from 'node:http'
 import { openNode } from 'quorate-raft/node'
-import { members, settings } from './settings.mjs'
+import { exit, members, settings } from './settings.mjs'
 
 const { NAME, DATA, PORT } = process.env
-const node = await openNode({ ...settings, members, name: NAME, directory: DATA, logger: console })
+const options = { ...settings, members, name: NAME, directory: DATA, logger: console }
+const node = await openNode(options).catch(exit)
 
 const server = createServer((request, response) => {
-  const isOk = request.url === '/live' || node.health() === 'ready'
+  const isOk = request.url === '/live' ? node.health() !== 'stopped' : node.health() === 'ready'
   response.writeHead(isOk ? 200 : 503).end(`${node.health()}\n`)
 }).listen(PORT)
+server.on('error', exit)
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => node.stop())
-await node.stopped // Throws after a fatal error, which ends the process.
+await node.stopped.catch(exit) // Rejects after a fatal error.
 server.close().closeAllConnections()

@@ -1,9 +1,22 @@
 import { map } from 'quorate-raft/machines'
 
-export const members = JSON.parse(process.env.MEMBERS)
-export const settings = {
-  cluster: 'shop',
-  // One secret per line, so that it can be changed without an outage.
-  secret: process.env.CLUSTER_SECRET.trim().split('\n'),
-  machines: { flags: map() },
+export const { members, settings } = readEnvironment()
+
+function readEnvironment() {
+  try {
+    // One secret per line, so that it can be changed without an outage.
+    const secret = process.env.CLUSTER_SECRET.trim().split('\n')
+    return {
+      members: JSON.parse(process.env.MEMBERS),
+      settings: { cluster: 'shop', secret, machines: { flags: map() } },
+    }
+  } catch (error) {
+    return exit(error)
+  }
+}
+
+// pm2 and some libraries keep a process running after an unhandled error.
+export function exit(error) {
+  console.error(error)
+  process.exit(1)
 }

@@ -1,8 +1,8 @@
 import { createServer } from 'node:http'
 import { connect } from 'quorate-raft/client'
-import { members, settings } from './settings.mjs'
+import { exit, members, settings } from './settings.mjs'
 
-const client = await connect({ ...settings, endpoints: Object.values(members) })
+const client = await connect({ ...settings, endpoints: Object.values(members) }).catch(exit)
 const { flags } = client.machines
 
 let isStopping = false
@@ -15,6 +15,7 @@ const server = createServer(async (request, response) => {
     response.writeHead(503).end(`${error.message}\n`)
   }
 }).listen(process.env.PORT)
+server.on('error', exit)
 
 // Closing a kept-alive connection at once could fail a request that is on its way.
 function stop() {
@@ -24,4 +25,4 @@ function stop() {
 }
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, stop)
-await client.stopped // Throws if the cluster was replaced, which ends the process.
+await client.stopped.catch(exit) // Rejects if the cluster was replaced.

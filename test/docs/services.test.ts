@@ -25,6 +25,20 @@ async function post(n: number, path: string, headers: Record<string, string> = {
   return `${response.status} ${(await response.text()).trim()}`
 }
 
+/** Runs a program in a host that, like pm2, only logs unhandled errors. The host exits with 0 after 30 s. */
+function runInHost(file: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
+  const cwd = join(project, 'docs/guide')
+  const host = "process.on('uncaughtException', console.error); setTimeout(() => process.exit(0), 30_000)"
+  return new TestProcess(['--import', `data:text/javascript,${host}`, runnable(cwd, file), ...args], {
+    cwd,
+    env,
+  }).result()
+}
+
+function failure(text: string) {
+  return { code: 1, error: expect.stringContaining(text) as unknown }
+}
+
 async function waitFor(nodes: readonly number[], path: string, body: string): Promise<void> {
   for (const n of nodes)
     await vi.waitFor(async () => expect(await (await request(n, path)).text()).toBe(`${body}\n`), 30_000)
@@ -103,6 +117,11 @@ test('the client of the recommended deployment outlasts the members, and all exi
   await waitFor([0, 1, 2], '/', 'ready')
   web.start(3)
   await waitFor([3], '/', 'undefined')
+  expect(await runInHost('member.mjs', [], { ...variablesOf(0), MEMBERS: '{' })).toMatchObject(
+    failure('SyntaxError'),
+  )
+  expect(await runInHost('member.mjs', [], variablesOf(0))).toMatchObject(failure('ERR_WAL_LOCKED'))
+  expect(await runInHost('web.mjs', [], variablesOf(3))).toMatchObject(failure('EADDRINUSE'))
   await members.kill(0)
   expect(await post(3, '/')).toBe('200 true')
   await members.kill(1, 2)
@@ -139,7 +158,7 @@ test('the service on RawNode needs a bootstrap, and keeps its total after the lo
   const cwd = join(project, 'docs/guide')
   const ids = ['1', '2', '3']
   const run = (file: string, id: string) => new TestProcess([runnable(cwd, file), id], { cwd }).result()
-  expect((await run('raw-server.ts', '1')).error).toContain('Node 1 has no data')
+  expect(await runInHost('raw-server.ts', ['1'])).toMatchObject(failure('Node 1 has no data'))
   for (const id of ids) expect(await run('raw-init.ts', id)).toMatchObject({ code: 0 })
 
   const nodes = cluster('raw-server.ts', cwd, ids)

@@ -31,4 +31,7 @@ if (process.argv[1]?.endsWith('.ts')) {
     })
 }
 
-void runProgram(program)
+void runProgram(program).finally(() => {
+  // Setting the exit code is not enough for a node that has failed, because pm2 keeps the event loop running.
+  if (program.args[0] === 'start' && process.exitCode) process.exit()
+})

@@ -24,8 +24,8 @@ function createStorage(): WalStorage {
 }
 
 /** Starts three replicas in memory, with a virtual clock. A snapshot takes a second to arrive. */
-async function startReplicas() {
-  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval'] })
+async function startReplicas(onError = (error: unknown): void => expect.unreachable(String(error))) {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'] })
   onTestFinished(() => void vi.useRealTimers())
   const log = vi.spyOn(console, 'log').mockReturnValue()
   onTestFinished(() => log.mockRestore())
@@ -54,7 +54,7 @@ async function startReplicas() {
     },
     releasePeer() {},
   } as unknown as TcpTransport
-  const create = (id: number) => new Replica(id, storages.get(id)!, transport)
+  const create = (id: number) => new Replica(id, storages.get(id)!, transport, onError)
   const replicas = [create(1), create(2), create(3)] as const
   const [leader, , follower] = replicas
 
@@ -77,7 +77,7 @@ async function startReplicas() {
   for (const replica of replicas) await replica.start()
   leader.raw.campaign()
   await tick(1)
-  return { leader, follower, disconnected, snapshots, tick, outcomeOf }
+  return { leader, follower, storages, disconnected, snapshots, tick, outcomeOf }
 }
 
 test('the log is bounded while a follower is down, and one slow snapshot suffices under load', async () => {
@@ -92,6 +92,23 @@ test('the log is bounded while a follower is down, and one slow snapshot suffice
   await tick(40, 100)
   expect(snapshots).toHaveLength(1)
   expect(follower.raw.status().applied).toBe(leader.raw.status().applied)
+})
+
+test.each(['write', 'tick'])('a replica reports a failed %s to its caller once', async (step) => {
+  const onError = vi.fn<(error: unknown) => void>()
+  const { leader, storages } = await startReplicas(onError)
+  const error = new Error('injected')
+  const fail = (): never => {
+    throw error
+  }
+  if (step === 'write') storages.get(1)!.write = fail
+  else leader.raw.tick = fail
+
+  for (let i = 0; i < 3; i++) {
+    vi.advanceTimersByTime(100)
+    await setImmediate()
+  }
+  expect(onError.mock.calls).toEqual([[error]])
 })
 
 test('each forwarded command returns its own result', async () => {
