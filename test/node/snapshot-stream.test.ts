@@ -1,6 +1,6 @@
 /** Snapshots that are Node.js streams. An error that no listener receives fails the test run. */
 
-import { createReadStream, type ReadStream, renameSync, writeFileSync } from 'node:fs'
+import { createReadStream, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import type { Logger, SnapshotBytes } from 'quorate-raft/cluster'
@@ -53,19 +53,31 @@ describe.for(['snapshot', 'serialize'])('chunks from %s()', (method) => {
     expect(logger.warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining('ENOENT'))
   })
 
-  test('a stream is closed if the node cannot open its own file', async () => {
+  test.for(['Node.js', 'web'])('a %s stream is closed if the node cannot open its own file', async (kind) => {
     const { node, directory, source } = await setUp()
+    const stream = new Readable({ read() {} })
+    source.mockReturnValueOnce(kind === 'web' ? Readable.toWeb(stream) : stream)
     const snapshots = join(directory, 'raft', 'snapshots')
     renameSync(snapshots, `${snapshots}.moved`)
     await expect(node.snapshot()).rejects.toThrow('ENOENT')
-    const stream = source.mock.results.at(-1)!.value as ReadStream
     await expect.poll(() => stream.closed).toBe(true)
 
     renameSync(`${snapshots}.moved`, snapshots)
     await node.snapshot()
   })
 
-  test('the buffer of the first chunk may be reused while the node opens its file', async () => {
+  test('a generator, which may create a stream, starts only once the node has opened its file', async () => {
+    const { node, directory, source } = await setUp()
+    const openStream = vi.fn<() => Readable>()
+    source.mockImplementationOnce(async function* () {
+      yield* openStream()
+    })
+    renameSync(join(directory, 'raft', 'snapshots'), join(directory, 'moved'))
+    await expect(node.snapshot()).rejects.toThrow('ENOENT')
+    expect(openStream).not.toHaveBeenCalled()
+  })
+
+  test('the buffer of a chunk may be reused', async () => {
     const { node, open, source, restored } = await setUp()
     source.mockImplementationOnce(function* () {
       const buffer = Buffer.from('first')

@@ -5,13 +5,21 @@ import type { SnapshotBytes } from '../../common/state-machine.ts'
 import { describeValue } from '../../core/errors.ts'
 import { isBytes, isObject } from '../../core/validate.ts'
 
+/** This module also runs in browsers, so it cannot import `node:stream`. */
+interface NodeStream {
+  on(event: 'error', listener: () => void): unknown
+  destroy(): unknown
+}
+
 /**
- * Passes the chunks of `header` and `source` to `save`, and closes `source` whatever the outcome. Calls
- * `onEnd` once `source` has been read to its end.
+ * Passes the chunks of `header` and `source` to `save`. Calls `onEnd` once `source` has been read to its end.
  *
- * The first chunk of `source` is read before `save` is called, because an iterator takes charge of a Node.js
- * stream only at its first read. Otherwise, a stream that failed while `save` opened its file would have no
- * error listener and would end the process, and the stream would stay open if `save` failed to open the file.
+ * A stream opens its file when it is created, but `for await` handles its errors and closes it only from the
+ * first read on. `save` opens its own file before that read. Without a listener, an error of the stream in
+ * that time would end the process. If `save` failed in that time, the stream would stay open.
+ *
+ * Reading the first chunk early would not do: a generator that creates a stream and then yields a header
+ * would be suspended for the same time, with the same faults.
  * @throws StateMachineError if `source` fails
  */
 export async function withSnapshotChunks<T>(
@@ -20,18 +28,24 @@ export async function withSnapshotChunks<T>(
   onEnd: () => void,
   save: (chunks: AsyncIterable<Uint8Array>) => Promise<T>,
 ): Promise<T> {
-  const chunks = readChunks(source, onEnd)
+  // The stream keeps the error, and its first read throws it.
+  if (isNodeStream(source)) source.on('error', () => {})
+
   try {
-    const { done, value } = await chunks.next()
-    // The first chunk waits for `save`. Meanwhile, the state machine may reuse the buffer of its chunks.
-    const first = done === true ? [] : [isBytes(source) ? value : new Uint8Array(value)]
-    return await save(inSequence(header, first, chunks))
-  } finally {
-    await chunks.return()
+    return await save(serialize(header, source, onEnd))
+  } catch (error) {
+    if (isNodeStream(source)) source.destroy()
+    else if (isWebStream(source)) source.cancel().catch(() => {})
+    throw error
   }
 }
 
-async function* readChunks(bytes: SnapshotBytes, onEnd: () => void): AsyncGenerator<Uint8Array, void> {
+async function* serialize(
+  header: Iterable<Uint8Array>,
+  bytes: SnapshotBytes,
+  onEnd: () => void,
+): AsyncGenerator<Uint8Array> {
+  yield* header
   try {
     const isIterable = isObject(bytes) && (Symbol.iterator in bytes || Symbol.asyncIterator in bytes)
     for await (const chunk of isBytes(bytes) || !isIterable ? [bytes] : bytes) {
@@ -45,6 +59,10 @@ async function* readChunks(bytes: SnapshotBytes, onEnd: () => void): AsyncGenera
   onEnd()
 }
 
-async function* inSequence<T>(...parts: readonly (Iterable<T> | AsyncIterable<T>)[]): AsyncGenerator<T> {
-  for (const part of parts) yield* part
+function isNodeStream(source: unknown): source is NodeStream {
+  return isObject(source) && 'pipe' in source && 'on' in source && 'destroy' in source
+}
+
+function isWebStream(source: unknown): source is { cancel(): Promise<void> } {
+  return isObject(source) && 'getReader' in source
 }
