@@ -47,3 +47,10 @@ export async function take<T>(stream: AsyncIterator<T>, count: number): Promise<
 export function aborted({ signal }: { signal: AbortSignal }): Promise<unknown> {
   return new Promise((resolve) => signal.addEventListener('abort', resolve))
 }
+
+/** Like `AbortSignal.timeout`, in virtual time. */
+export function timeout(cluster: NodeCluster, ms: number): AbortSignal {
+  const controller = new AbortController()
+  void cluster.sleep(ms).then(() => controller.abort('gave up'))
+  return controller.signal
+}

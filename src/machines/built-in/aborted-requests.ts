@@ -1,0 +1,26 @@
+/**
+ * The aborted lock requests of one process that may still be in the queue of their lock.
+ *
+ * An aborted request rejects at once, but is released only after its claim has settled. A later request that
+ * waits for its turn is merely delayed by that. A request with `ifAvailable` would find the lock taken
+ * although nobody uses the lock, and therefore waits for these requests first.
+ */
+export class AbortedRequests {
+  readonly #settled = new Map<string, Promise<void>>()
+
+  /** @param released - resolves once the claim and the first attempt to release the request have settled */
+  add(name: string, released: Promise<void>): void {
+    const settled: Promise<void> = Promise.all([this.#settled.get(name), released]).then(() => {
+      if (this.#settled.get(name) === settled) this.#settled.delete(name)
+    })
+    this.#settled.set(name, settled)
+  }
+
+  /**
+   * Returns a promise for the requests that have been aborted so far, or `undefined` if there are none. Each
+   * command has a timeout, so the promise also resolves without a quorum.
+   */
+  settled(name: string): Promise<void> | undefined {
+    return this.#settled.get(name)
+  }
+}
