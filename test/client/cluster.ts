@@ -23,6 +23,7 @@ export async function connectTo<M extends Machines>(
   machines: M,
   ids = [2, 1, 3],
   name = 'script',
+  timeoutMs = 10_000,
 ) {
   const clock = cluster.time.createClock()
   const reach = { ids: ids.slice(0, 1) }
@@ -37,7 +38,7 @@ export async function connectTo<M extends Machines>(
     clock,
     random: seededRandom(Math.round(cluster.time.now)),
     log,
-    timeoutMs: 10_000,
+    timeoutMs,
   }
   const client = await startClient(options)
   reach.ids = ids

@@ -63,7 +63,7 @@ export function callerTest(
         const [first, third] = kind === 'leader' ? [1, 2] : [2, 1]
         const create = (host: number) =>
           kind === 'client'
-            ? clientCaller(cluster, machines, host)
+            ? clientCaller(cluster, machines, host, options?.timeoutMs)
             : memberCaller<typeof machines>(cluster, host)
         return [await create(first), await create(3), await create(third)]
       }
@@ -97,6 +97,7 @@ async function clientCaller<M extends Machines>(
   cluster: NodeCluster,
   machines: M,
   host: number,
+  timeoutMs: number | undefined,
 ): Promise<Caller<M>> {
   const name = `client-${host}`
   const { client, network, clock, warnings } = await connectTo(
@@ -104,6 +105,7 @@ async function clientCaller<M extends Machines>(
     machines,
     [host, ...otherHosts(host)],
     name,
+    timeoutMs,
   )
   let isIsolated = false
   network.route = () => (isIsolated ? 'cut' : clientLatencyMs)
