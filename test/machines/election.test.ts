@@ -1,5 +1,5 @@
 import { getEventListeners } from 'node:events'
-import { type Election, type Lock, locks, map, RefusedError } from 'quorate-raft/machines'
+import { type Election, type Lock, locks, map, RefusedError, scheduler } from 'quorate-raft/machines'
 import { describe, expect, onTestFinished, vi } from 'vitest'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { callerTest, type StartCallers } from './callers.ts'
@@ -15,7 +15,7 @@ const work: Callback = async ({ signal }) => {
 
 /** Also checks that the tokens increase, and that no two leaderships overlap. */
 async function setUp(cluster: NodeCluster, start: StartCallers) {
-  const callers = await start({ locks: locks() })
+  const callers = await start({ locks: locks(), jobs: scheduler() })
   const granted: Pick<Lock, 'token' | 'signal'>[] = []
   let overlaps = 0
 
@@ -152,6 +152,44 @@ callerTest('a callback that ignores a lost lock does not run twice at once', asy
   expect([first.isLeader(), first.calls]).toEqual([false, 1])
   await cluster.sleep(7000)
   expect([first.isLeader(), first.calls]).toEqual([true, 2])
+})
+
+callerTest(
+  'a lost lock is logged at once, and not again when the callback finishes',
+  async (cluster, start) => {
+    const { join, observer } = await setUp(cluster, start)
+    // The logger would suppress a repetition within a minute.
+    const first = await join(0, () => cluster.sleep(62_000))
+    await observer.forceRelease('leader')
+    for (const ms of [100, 63_000]) {
+      await cluster.sleep(ms)
+      expect(first.errors()).toEqual([expect.stringContaining('Lost the lock')])
+    }
+  },
+)
+
+callerTest('an instance whose stop waits for a job does not start to lead', async (cluster, start) => {
+  const { join } = await setUp(cluster, start)
+  const [leader, stopping, staying] = [await join(1), await join(0), await join(1)]
+  const job = vi.fn<() => Promise<void>>(() => cluster.sleep(4000))
+  stopping.caller.machines.jobs.schedule('report', { everyMs: 1000 }, job)
+  await cluster.until(() => job.mock.calls.length > 0)
+
+  const stopped = stopping.caller.stop()
+  leader.shutdown.abort()
+  await cluster.until(staying.isLeader, 500)
+  await stopped
+  expect([stopping.calls, stopping.outcome]).toEqual([0, 'resolved'])
+})
+
+callerTest('an AbortError is a failure only before the signal is aborted', async (cluster, start) => {
+  const { join } = await setUp(cluster, start)
+  const fail = () => Promise.reject(new DOMException('Request aborted', 'AbortError'))
+  const first = await join(0, (leadership) => aborted(leadership).then(fail))
+  first.shutdown.abort()
+  const second = await join(1, fail)
+  expect([first.outcome, first.errors()]).toEqual(['resolved', []])
+  expect(second.errors()).toEqual([expect.stringContaining('Request aborted')])
 })
 
 describe.for(['leading', 'waiting for the lock', 'in the delay'])('while an instance is %s', (state) => {
