@@ -242,6 +242,7 @@ export interface Codec<T> {
    * Decodes a value. The bytes are a plain Uint8Array with its own ArrayBuffer, and may be kept, changed or
    * transferred. It is also called before a command is submitted, so it must have no side effects. An
    * exception at that point refuses the command. An exception for a committed command stops the node.
+   * The outcome must therefore depend only on the bytes, and not, for example, on the clock.
    */
   decode(bytes: Uint8Array): T
 }

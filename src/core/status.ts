@@ -52,7 +52,7 @@ export interface Status {
   readonly progress: readonly ProgressStatus[]
   /** On a leader, the target of the leadership transfer in progress. */
   readonly transferee: NodeId | null
-  /** On a leader, the payload bytes proposed but not yet applied. */
+  /** On a leader, the unapplied payload bytes that count against `maxUncommittedSize`. */
   readonly uncommittedSize: ByteCount
 }
 

@@ -47,8 +47,8 @@ export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = ne
  *     restore: (bytes) => void (total = Number(Buffer.from(bytes).toString())),
  *   },
  * })
- * // The other members may start much later.
- * await node.waitForLeader({ timeoutMs: Infinity })
+ * // The other members may start much later, and this member may have to copy their data.
+ * await node.barrier({ timeoutMs: Infinity })
  * const { result } = await node.propose(5)
  * ```
  *

@@ -156,3 +156,43 @@ describe.for(['lock', 'job'])('the lease of a %s', (kind) => {
     expect(lock.signal.aborted).toBe(false)
   })
 })
+
+clusterTest(
+  'tokens keep increasing after a restart, but start again if all disks are empty',
+  async (cluster) => {
+    const on = await start(cluster, { locks: locks() })
+    const nextToken = () => on(1).locks.request('a', ({ token }) => token)
+    const first = await nextToken()
+
+    await Promise.all(cluster.ids.map((id) => cluster.restart(id)))
+    expect(await nextToken()).toBeGreaterThan(first)
+
+    for (const id of [1, 2, 3]) cluster.wipe(id)
+    await start(cluster, { locks: locks() })
+    expect(await nextToken()).toBe(first)
+  },
+)
+
+clusterTest('an election has a leader within two leases after all members were down', async (cluster) => {
+  const on = await start(cluster, { locks: locks() })
+  const join = (id: number) => {
+    const election = on(id).locks.election('a')
+    void election.run()
+    return election
+  }
+  const ids = [1, 2, 3]
+  for (const id of ids) join(id)
+  await cluster.sleep(5200)
+
+  for (const id of ids) cluster.crash(id)
+  await cluster.sleep(60_000)
+  await Promise.all(ids.map((id) => cluster.start(id)))
+  const elections = ids.map(join)
+  const hasLeader = () => elections.some((election) => election.isLeader())
+  await cluster.leader()
+
+  // The leases of the dead waiters restart once, because the Raft leader has changed.
+  await cluster.sleep(15_000)
+  expect(hasLeader()).toBe(false)
+  await cluster.until(hasLeader, 6000)
+})

@@ -20,6 +20,7 @@ export interface Leadership {
   readonly signal: AbortSignal
   /**
    * The fencing token. No other node ever leads this term, and every later leader has a higher term (§5.2).
+   * Terms start again if members with empty directories create a new cluster.
    */
   readonly term: Term
 }

@@ -1,5 +1,5 @@
 import { describe, expect } from 'vitest'
-import { clusterTest } from '../../support/node-cluster.ts'
+import { clusterTest, ListMachine } from '../../support/node-cluster.ts'
 import { fill, outcomeOf, range, recordMessages, track } from '../helpers.ts'
 
 clusterTest('a read on any node sees every completed write', async (cluster) => {
@@ -128,3 +128,24 @@ describe('leases', () => {
     expect(leader.status()).toMatchObject({ role: 'leader', term })
   })
 })
+
+clusterTest(
+  'barrier waits for a new member to load the data, and waitForLeader does not',
+  async (cluster) => {
+    class SlowRestore extends ListMachine {
+      override async restore(bytes: Uint8Array): Promise<void> {
+        await cluster.sleep(3000)
+        await super.restore(bytes)
+      }
+    }
+    await fill(await cluster.bootstrap(3), 2)
+    cluster.host(4).options = { join: ['host-1'] }
+    const node = await cluster.start(4, { machine: () => new SlowRestore(), timeoutMs: 1000 })
+
+    await node.waitForLeader({ timeoutMs: Infinity })
+    expect(await outcomeOf(node.read(null))).toBe('timeout')
+
+    await node.barrier({ timeoutMs: Infinity })
+    expect(await node.read(null)).toEqual(range(2))
+  },
+)
