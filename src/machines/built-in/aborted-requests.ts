@@ -10,10 +10,13 @@ export class AbortedRequests {
 
   /** @param released - resolves once the claim and the first attempt to release the request have settled */
   add(name: string, released: Promise<void>): void {
-    const settled: Promise<void> = Promise.all([this.#settled.get(name), released]).then(() => {
+    const earlier = this.#settled.get(name)
+    const settled = released.then(() => earlier)
+    this.#settled.set(name, settled)
+
+    void settled.finally(() => {
       if (this.#settled.get(name) === settled) this.#settled.delete(name)
     })
-    this.#settled.set(name, settled)
   }
 
   /**
