@@ -162,6 +162,15 @@ test('does not catch the error of a handler, and keeps delivering and reporting'
   expect(recorders[0]!.snapshots).toEqual([{ peer: 2, outcome: 'finish' }])
 })
 
+test('drops and reports the messages beyond maxQueued', async () => {
+  const { recorders, transports } = await startNodes(2, { maxQueued: 2 })
+  transports[0]!.send([heartbeat(1, 2, 1), heartbeat(1, 2, 2), snap(1, 2, new Uint8Array(5))])
+  await turn()
+  expect(recorders[1]!.received).toHaveLength(2)
+  expect(recorders[0]!.snapshots).toEqual([{ peer: 2, outcome: 'failure' }])
+  expect(recorders[0]!.unreachables).toEqual([2])
+})
+
 const schedulers = [
   ['default scheduler', undefined],
   ['microtask scheduler', (deliver: () => void) => queueMicrotask(deliver)],
@@ -171,11 +180,10 @@ describe.each(schedulers)('Transport contract, %s', (_, schedule) => {
   transportSuite({
     test,
     create: () => {
-      const network = new MemNetwork({ schedule, maxQueued: 200 })
+      const network = new MemNetwork({ schedule })
       return { open: (id) => new MemTransport(network, { address: `node-${id}` }) }
     },
     wait: setTimeout,
     quietMs: 10,
-    overloadBytes: 2 ** 24,
   })
 })

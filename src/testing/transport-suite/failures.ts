@@ -85,6 +85,8 @@ const peerDownCases: readonly TransportCase[] = [
   transportCase('bounds the queue for a peer that is down', async (fixture) => {
     const node1 = await startAlone(fixture)
     const count = overload(fixture, node1)
+    // If the peer started at once, messages that are merely in flight would arrive, and count as queued.
+    await fixture.waitQuiet()
     const node2 = await fixture.start(2)
     // Wait for a later message, to give any queued ones time to arrive.
     await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
