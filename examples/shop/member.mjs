@@ -14,4 +14,4 @@ server.on('error', exit)
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => node.stop())
 await node.stopped.catch(exit) // Rejects after a fatal error.
-server.close().closeAllConnections()
+process.exit() // pm2 would keep the process running.

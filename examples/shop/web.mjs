@@ -26,3 +26,4 @@ function stop() {
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, stop)
 await client.stopped.catch(exit) // Rejects if the cluster was replaced.
+process.exit() // pm2 would keep the process running.
