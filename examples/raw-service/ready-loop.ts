@@ -11,6 +11,8 @@ export interface Application {
 export interface ReadyLoop {
   /** Call this after each input to the RawNode. */
   schedule(): void
+  /** Resolves once the loop has no work left, or has stopped. */
+  idle(): Promise<void>
   /** Resolves once the current Ready has been processed. */
   stop(): Promise<void>
 }
@@ -19,7 +21,7 @@ export interface ReadyLoop {
 export function createReadyLoop(
   raw: RawNode,
   storage: AsyncStorage,
-  transport: Transport,
+  transport: Pick<Transport, 'send'>,
   app: Application,
   onError: (error: unknown) => void,
 ): ReadyLoop {
@@ -49,6 +51,9 @@ export function createReadyLoop(
   return {
     schedule() {
       running ??= run().catch(onError)
+    },
+    async idle() {
+      await running
     },
     async stop() {
       isStopped = true

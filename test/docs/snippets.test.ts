@@ -117,6 +117,11 @@ test.each(['settings.mjs', 'member.mjs', 'web.mjs'])(
   },
 )
 
+test('the RawNode guide lists the Ready loop of the example, which has the property test', () => {
+  const { code } = snippets.find(({ file }) => file === 'docs/guide/ready-loop.ts')!
+  expect(code).toBe(`// ready-loop.ts\n${readSource('examples/raw-service/ready-loop.ts')}`)
+})
+
 test('the rollout property finds the bug that the testing guide plants', () => {
   const { code } = snippets.find(({ file }) => file === 'docs/guide/rollout.test.ts')!
   const planted = code.replace('version < 2 ? euros : 100 * euros', '100 * euros')

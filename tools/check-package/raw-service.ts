@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict'
-import { cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { execFile } from 'node:child_process'
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { repository } from '../../test/docs/repository.ts'
 import { freeBasePort } from '../../test/support/ports.ts'
 import { TestProcess } from '../../test/support/processes.ts'
 import { until } from './until.ts'
@@ -24,4 +27,16 @@ export async function checkRawService(folder: string): Promise<void> {
   } finally {
     assert.equal(await cluster.kill('SIGTERM'), 0, cluster.output)
   }
+
+  await checkPropertyTest(copy)
+}
+
+async function checkPropertyTest(copy: string): Promise<void> {
+  mkdirSync(join(copy, 'node_modules'))
+  symlinkSync(join(repository, 'node_modules/fast-check'), join(copy, 'node_modules/fast-check'), 'junction')
+
+  const args = ['--import', import.meta.resolve('tsx'), '--test-reporter=tap', 'simulation/service.test.ts']
+  const env = { ...process.env, SEED: '1', RUNS: '3' }
+  const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: copy, env })
+  assert.match(stdout, /^# pass 1$/m)
 }

@@ -1,0 +1,21 @@
+import { test } from 'vitest'
+import { useProject } from './project.ts'
+import { expectFailure, expectPass } from './service-simulation.ts'
+import { correct, mistakes, undetected } from './service-variants.ts'
+
+const project = useProject()
+
+test.for(Object.entries(mistakes))('the property test fails for a service that %s', ([, edits]) => {
+  expectFailure(project, edits)
+})
+
+test.for(Object.entries({ ...correct, ...undetected }))(
+  'the property test passes for a service that %s',
+  ([, edits]) => {
+    expectPass(project, edits)
+  },
+)
+
+test('the unchanged example passes 2,000 scenarios', () => {
+  expectPass(project, [], { RUNS: '2000' })
+})
