@@ -31,9 +31,10 @@ jobs:
   check:
     uses: ./.github/workflows/ci.yml
 
-  runtimes:
+  # Packs the tarball that is published, and checks that file in every supported environment.
+  package:
     runs-on: ubuntu-latest
-    timeout-minutes: 15
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@v6
         with:
@@ -44,11 +45,16 @@ jobs:
       # The check installs each supported version of Node.js from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
       - run: npm ci
-      - run: npm run check:package -- --all
+      - run: npm run check:package -- --all --keep-tarball "$RUNNER_TEMP/package.tgz"
+      - uses: actions/upload-artifact@v6
+        with:
+          name: tarball
+          path: ${{ runner.temp }}/package.tgz
+          if-no-files-found: error
 
-  # A separate job, so that the tests and their dependencies run without the permission to publish.
+  # This job installs and builds nothing, so that no dependency runs with the permission to publish.
   publish:
-    needs: [prepared, check, runtimes]
+    needs: [prepared, check, package]
     runs-on: ubuntu-latest
     timeout-minutes: 10
     environment: npm
@@ -56,15 +62,15 @@ jobs:
       contents: read
       id-token: write
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/download-artifact@v7
         with:
-          persist-credentials: false
+          name: tarball
       # Trusted publishing needs npm 11.5.1 or later.
       - uses: actions/setup-node@v6
         with:
           node-version: '24'
-      - run: npm ci --ignore-scripts
+      # Without `./`, npm can read a path as the name of a GitHub repository.
       - name: Publish, under the tag `next` for a prerelease
         run: |
           if [[ "$GITHUB_REF_NAME" == *-* ]]; then tag=next; else tag=latest; fi
-          npm publish --provenance --access public --tag "$tag"
+          npm publish ./package.tgz --provenance --access public --tag "$tag"
