@@ -65,15 +65,21 @@ test('a candidate that lacks a committed entry cannot win (§5.4.1)', () => {
 test('a new leader has all committed entries without fetching any from followers (§5.4.1)', () => {
   const c = new Cluster()
   c.elect(1)
+  c.partition([1, 2], [3])
   c.propose(1, 'a')
   c.stabilize()
   c.crash(1)
+  c.heal()
   c.sent = []
 
+  // Node 3 lacks the entry and campaigns first, so only the election restriction keeps it from leading.
+  c.node(3).campaign()
+  c.stabilize()
+  expect(c.role(3)).not.toBe('leader')
   c.elect(2)
 
   expect(c.sentOf('MsgApp').every((m) => m.from === 2)).toBe(true)
-  expect(c.applied(2)).toEqual(['a'])
+  expect([c.applied(2), c.applied(3)]).toEqual([['a'], ['a']])
 })
 
 const voters = [1, 2, 3]
