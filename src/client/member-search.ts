@@ -2,6 +2,14 @@
  * Finds a member that can serve a client. As in RFC 8305, the attempts start one after the other and run in
  * parallel, and the first attempt that succeeds ends the rest. Each address is then retried independently, so
  * an address that drops packets delays no other address.
+ *
+ * The candidates are the addresses that the search dials. They have three origins, in order of priority:
+ *
+ * 1. Endpoints: what the client's `endpoints` resolve to. An endpoint may be a load balancer.
+ * 2. Member addresses: what the members use among themselves, which may not work from here.
+ * 3. Sources: guesses at where a member is, for when its member address fails (see `MemberSource`).
+ *
+ * The last two come from the previous connection, so a new client has only endpoints.
  */
 
 import { type Deferred, deferred, settlesWithin } from '../common/async.ts'
@@ -19,14 +27,38 @@ export interface SearchOptions {
   readonly log: Log
 }
 
-/** What the latest attempt has found at an address. */
+/**
+ * What the latest attempt has found at an address.
+ * - `pending`: nothing yet.
+ * - `unreachable`: a failure that may pass, with no sign of the client's cluster.
+ * - `rejection`: a permanent error.
+ * - `own-cluster`: a member of the client's cluster that cannot serve the client now.
+ * - `other-cluster`: a ready member of another cluster.
+ */
 type Finding = 'pending' | 'unreachable' | 'rejection' | 'own-cluster' | 'other-cluster'
 
 /** The connection attempt delay of RFC 8305, section 5. */
 const staggerMs = 250
+/** How often the endpoints are resolved, and new candidates are dialed. */
+const refreshMs = 1000
+/** The first rounds log no warning, because a short search is normal during a failover. */
+const quietRounds = 2
+
+/** The wait after an attempt has failed. It doubles with each attempt. */
 export const minBackoffMs = 50
 const maxBackoffMs = 1000
+
+/** The wait for a first response, and its factor per attempt. `#isPreferred` explains the difference. */
+const preferredSilence = { initialMs: 1000, growth: 1.2 }
+const otherSilence = { initialMs: 3000, growth: 2 }
+
+/** The wait for a member behind a balancer to become ready (`#redialMs`). It doubles with each attempt. */
+const urgentRedialMs = 150
+/** Longer than `electionGraceMs`, even if the jitter halves it. */
+const electionRedialMs = 3 * electionGraceMs
 const maxRedialMs = 30_000
+
+const priorities = { endpoint: 0, memberAddress: 1, source: 2 }
 
 export class MemberSearch {
   /** Rejects if the client can never work again, or if every endpoint rejects a new client. */
@@ -37,6 +69,7 @@ export class MemberSearch {
   endpoints: readonly string[]
   readonly #options: SearchOptions
   readonly #previous: MemberConnection | null
+  /** Has an entry for each address for which `#dialRepeatedly` is running. */
   readonly #findings = new Map<string, Finding>()
   readonly #attempts = new Set<MemberConnection>()
   /** Each function ends one wait early, so that no timer keeps the process running after the search. */
@@ -57,15 +90,15 @@ export class MemberSearch {
     // A name server that does not respond must not keep the client from the addresses that it knows.
     await (this.#previous === null ? resolved.promise : this.#wait(staggerMs, resolved.promise))
     for (let round = 1; !this.#isOver; round++) {
-      for (const address of this.#shuffledAddresses()) {
+      for (const address of this.#candidatesInDialOrder()) {
         if (this.#findings.has(address)) continue
         const failed = deferred()
         void this.#dialRepeatedly(address, failed.resolve)
         await this.#wait(staggerMs, failed.promise)
       }
-      if (round > 2 && this.problem !== null)
+      if (round > quietRounds && this.problem !== null)
         this.#options.log('warn', `this client is waiting for a member: ${withoutFix(this.problem)}`)
-      await this.#wait(maxBackoffMs)
+      await this.#wait(refreshMs)
     }
   }
 
@@ -77,13 +110,14 @@ export class MemberSearch {
     for (const endWait of this.#waits) endWait()
   }
 
-  get #addresses(): string[] {
+  /** A source is not needed if the client's cluster responds at the member's recorded address. */
+  get #candidates(): string[] {
     const sources = this.#sources.filter(({ recorded }) => this.#findings.get(recorded) !== 'own-cluster')
-    return [...this.#knownAddresses, ...sources.map(({ address }) => address)]
+    return [...this.endpoints, ...this.#memberAddresses, ...sources.map(({ address }) => address)]
   }
 
-  get #knownAddresses(): string[] {
-    return [...this.endpoints, ...(this.#previous?.status?.addresses ?? [])]
+  get #memberAddresses(): readonly string[] {
+    return this.#previous?.status?.addresses ?? []
   }
 
   /**
@@ -92,21 +126,27 @@ export class MemberSearch {
    */
   get #sources(): MemberSource[] {
     const sources = [this.#previous?.status?.sources ?? [], this.#previous?.source ?? []].flat()
-    return sources.filter(({ address }) => !this.#knownAddresses.includes(address))
+    return sources.filter(({ address }) => this.#originOf(address) === 'source')
+  }
+
+  /** An address with several origins counts as the origin that is dialed first. */
+  #originOf(address: string): keyof typeof priorities {
+    if (this.endpoints.includes(address)) return 'endpoint'
+    return this.#memberAddresses.includes(address) ? 'memberAddress' : 'source'
   }
 
   /**
-   * The endpoints come first, because the addresses that the members use among themselves may not work from
-   * here. Sources come last.
+   * Within one origin, the order is random, so that clients spread over the members. The previous address has
+   * just failed, so it comes last within its origin.
    */
-  #shuffledAddresses(): string[] {
-    const rankOf = (address: string): number =>
-      (this.endpoints.includes(address) ? 0 : 2) +
-      (this.#knownAddresses.includes(address) ? 0 : 2) +
-      (address === this.#previous?.address ? 1 : this.#options.random())
-    return [...new Set(this.#addresses)]
-      .map((address) => ({ address, rank: rankOf(address) }))
-      .sort((a, b) => a.rank - b.rank)
+  #candidatesInDialOrder(): string[] {
+    return [...new Set(this.#candidates)]
+      .map((address) => ({
+        address,
+        priority: priorities[this.#originOf(address)],
+        tieBreaker: address === this.#previous?.address ? Infinity : this.#options.random(),
+      }))
+      .sort((a, b) => a.priority - b.priority || a.tieBreaker - b.tieBreaker)
       .map(({ address }) => address)
   }
 
@@ -114,7 +154,7 @@ export class MemberSearch {
     while (!this.#isOver) {
       this.endpoints = await this.#options.transport.resolve()
       onResolved()
-      await this.#wait(maxBackoffMs)
+      await this.#wait(refreshMs)
     }
   }
 
@@ -124,36 +164,40 @@ export class MemberSearch {
    */
   async #dialRepeatedly(address: string, onFailure: () => void): Promise<void> {
     const { transport, clock, random } = this.#options
+    // Between half and all of `ms`, so that clients that have lost the same member do not dial together.
     const jittered = (ms: number): number => ms * (0.5 + random() / 2)
     // The open connections to members that are not ready, by name. Behind a balancer there may be several.
-    const waiting = new Map<string, MemberConnection>()
+    const notReady = new Map<string, MemberConnection>()
 
     this.#findings.set(address, 'pending')
-    for (let count = 0; !this.#isOver && this.#addresses.includes(address); count++) {
+    for (let retries = 0; !this.#isOver && this.#candidates.includes(address); retries++) {
       const source = this.#sources.find((one) => one.address === address)
       const attempt = new MemberConnection(transport, clock, address, source)
       const responded = deferred()
       attempt.onWaiting = (problem) => {
         const { name } = attempt.status as MemberStatus
-        if (waiting.get(name) !== attempt) waiting.get(name)?.end(problem)
-        waiting.set(name, attempt)
+        if (notReady.get(name) !== attempt) notReady.get(name)?.end(problem)
+        notReady.set(name, attempt)
         this.#record(address, this.#isOwnCluster(attempt) ? 'own-cluster' : 'unreachable', problem)
         responded.resolve()
       }
       const ended = this.#complete(attempt).then(onFailure)
 
       // A balancer may have chosen a silent member, so the next attempt does not wait for a timeout.
-      const silenceMs = this.#isPreferred(address)
-        ? maxBackoffMs * 1.2 ** count
-        : 3 * maxBackoffMs * 2 ** count
+      const { initialMs, growth } = this.#isPreferred(address) ? preferredSilence : otherSilence
+      const silenceMs = initialMs * growth ** retries
       await this.#wait(jittered(silenceMs), Promise.race([ended, responded.promise]))
 
+      // A member address or a source leads to one member, so a parallel attempt would gain nothing. Any other
+      // address may be a balancer, which could choose a ready member next time.
       const { status } = attempt
       const isMemberAddress = (status ?? this.#previous?.status)?.addresses.includes(address) === true
       if (isMemberAddress || source !== undefined) await ended
-      else if (status !== null) await this.#wait(jittered(this.#redialMs(address, status, count)), ended)
+      else if (status !== null) await this.#wait(jittered(this.#redialMs(address, status, retries)), ended)
+
+      // An address that fails at once would otherwise be dialed in a busy loop.
       if (attempt.error !== null)
-        await this.#wait(jittered(Math.min(minBackoffMs * 2 ** count, maxBackoffMs)))
+        await this.#wait(jittered(Math.min(minBackoffMs * 2 ** retries, maxBackoffMs)))
     }
 
     this.#findings.delete(address)
@@ -163,9 +207,9 @@ export class MemberSearch {
    * Returns the time after which a balancer gets to choose again. Another member gets time for an election,
    * but the member that has just failed does not.
    */
-  #redialMs(address: string, { name }: MemberStatus, count: number): number {
+  #redialMs(address: string, { name }: MemberStatus, retries: number): number {
     const isUrgent = name === this.#previous?.status?.name && this.#isPreferred(address)
-    return Math.min((isUrgent ? 3 * minBackoffMs : 3 * electionGraceMs) * 2 ** count, maxRedialMs)
+    return Math.min((isUrgent ? urgentRedialMs : electionRedialMs) * 2 ** retries, maxRedialMs)
   }
 
   /** Only one address is dialed again soon, or else slow handshakes would cause ever more handshakes. */
@@ -173,6 +217,7 @@ export class MemberSearch {
     return this.endpoints.length === 1 || address === this.#previous?.address
   }
 
+  /** A new client accepts any cluster. */
   #isOwnCluster({ status }: MemberConnection): boolean {
     return status !== null && status.clusterId === (this.#previous?.status ?? status).clusterId
   }
@@ -186,6 +231,7 @@ export class MemberSearch {
     // earlier connections in memory.
     attempt.onWaiting = null
     if (this.#isOver) return
+
     const { address, error, status } = attempt
     const isOwn = this.#isOwnCluster(attempt)
     if (error?.isRevocation === true && this.#previous !== null) {
@@ -199,6 +245,7 @@ export class MemberSearch {
       this.found.resolve(attempt)
       return this.end(new RefusedError('aborted', 'Another member serves the client'))
     }
+
     // The locks and the data of another cluster are unrelated to the locks and the data that this client
     // has seen.
     const { name, clusterId: other } = status as MemberStatus
@@ -209,16 +256,19 @@ export class MemberSearch {
   }
 
   #record(address: string, finding: Finding, error: Error): void {
+    // An attempt can outlive its `#dialRepeatedly`. A new entry would make `run` skip the address.
     if (this.#findings.has(address)) this.#findings.set(address, finding)
-    const findings = new Set(this.#addresses.map((one) => this.#findings.get(one) ?? 'pending'))
+    const findings = new Set(this.#candidates.map((one) => this.#findings.get(one) ?? 'pending'))
     const mostInformative = (['other-cluster', 'rejection', 'own-cluster'] as const).find((one) =>
       findings.has(one),
     )
     if (finding === (mostInformative ?? finding)) this.problem = error
+
     // Another cluster may have taken over just one address. The client's cluster counts as replaced only if
     // none of its members responds.
     const isReplaced =
       findings.has('other-cluster') && !findings.has('own-cluster') && !findings.has('pending')
+    // A new client that every endpoint rejects is probably misconfigured, so waiting would not help.
     const isRejected = this.#previous === null && findings.size === 1 && findings.has('rejection')
     if (isReplaced || isRejected) this.end(this.problem as Error)
   }

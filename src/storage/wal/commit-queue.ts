@@ -85,20 +85,20 @@ export class WriteGroup implements PendingRecord {
 
   /** Adds the operations that depend on the moment of writing. */
   seal(hasCompaction: boolean, dropped: readonly Segment[]): void {
-    const { index, compacted } = this.#log
+    const { walIndex, compacted } = this.#log
     this.hasCompaction = hasCompaction
     this.dropped = dropped
     if (hasCompaction) this.#write({ type: 'compact', upTo: compacted })
     for (const { sequence } of dropped) this.#write({ type: 'drop', sequence })
-    if (index.statePlacement?.segment !== index.active) this.prepareForNewSegment()
+    if (walIndex.statePlacement?.segment !== walIndex.active) this.prepareForNewSegment()
   }
 
   /**
    * Adds the state of the log if the record changes it, so that the segment does not depend on earlier ones.
    */
   prepareForNewSegment(): void {
-    const { index, compacted } = this.#log
-    const state = this.#changedState ?? (this.hasCompaction ? index.state : null)
+    const { walIndex, compacted } = this.#log
+    const state = this.#changedState ?? (this.hasCompaction ? walIndex.state : null)
     if (state === null || this.#hasState) return
     this.#hasState = true
     // Include the compactions made since the change was queued. This record may drop the segments that they

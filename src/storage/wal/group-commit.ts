@@ -72,7 +72,7 @@ export class GroupCommitter {
     const operation = { type: 'compact', upTo } as const
     log.apply([operation])
     log.pending.state = stateAfter(log.pending.state, operation)
-    log.index.compact(upTo)
+    log.walIndex.compact(upTo)
     this.#hasCompaction = true
     // An idle node may not write another record for a long time.
     this.flush()
@@ -144,7 +144,7 @@ export class GroupCommitter {
   }
 
   #canDrop(): boolean {
-    return !this.#isDropBlocked && this.#context.log.index.obsoleteSegments().length > 0
+    return !this.#isDropBlocked && this.#context.log.walIndex.obsoleteSegments().length > 0
   }
 
   #hasWork(): boolean {
@@ -173,7 +173,7 @@ export class GroupCommitter {
 
   *#commit(group: WriteGroup): FileSteps<RecordLocation | null> {
     const { log, segments } = this.#context
-    group.seal(this.#hasCompaction, log.index.obsoleteSegments())
+    group.seal(this.#hasCompaction, log.walIndex.obsoleteSegments())
     this.#hasCompaction = false
     if (group.placed.length === 0) return null
     try {
@@ -186,19 +186,19 @@ export class GroupCommitter {
 
   #finish(group: WriteGroup, record: RecordLocation | null): void {
     const { log } = this.#context
-    const { index } = log
-    if (record !== null) for (const placed of group.placed) index.apply(record, placed)
+    const { walIndex } = log
+    if (record !== null) for (const placed of group.placed) walIndex.apply(record, placed)
     // Apply again the compactions that were made while the record was in flight. A `state` operation in the
     // record was encoded before them, so applying it has just moved the compaction point of the index back.
-    if (this.#hasCompaction) index.compact(log.compacted)
+    if (this.#hasCompaction) walIndex.compact(log.compacted)
     for (const segment of group.dropped) {
-      index.removeSegment(segment)
+      walIndex.removeSegment(segment)
       this.#pendingDelete.push(segmentFileName(segment.sequence))
     }
     this.#isDropBlocked = false
     for (const change of group.changes) {
       if (!change.isApplied) this.#complete(change)
-      else if (change.operations.some(({ type }) => type === 'entries')) log.unpin()
+      else if (change.operations.some(({ type }) => type === 'entries')) log.rescheduleEviction()
       log.pending.shift()
     }
     if (this.#failure === null) this.#completeUnsynced()
