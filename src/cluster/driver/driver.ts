@@ -35,6 +35,7 @@ export class Driver {
   /** `null` until the node has loaded its state. */
   #rawNode: RawNode | null = null
   #lastWrite: Promise<void> = Promise.resolve()
+  /** Whether `#announceIfIdle` has scheduled an announcement of the commit index. */
   #isAnnouncing = false
 
   constructor(options: Options, parts: Parts) {
@@ -144,7 +145,7 @@ export class Driver {
     } catch (error) {
       lifecycle.fail(error)
     }
-    ticker.afterTimer(this.#isBusy())
+    ticker.afterTimer(this.#needsEveryTick())
   }
 
   // The pass.
@@ -167,7 +168,7 @@ export class Driver {
       leaderTasks.update()
       snapshots.takeIfDue()
       tasks.evaluate()
-      ticker.afterPass(this.#isBusy())
+      ticker.afterPass(this.#needsEveryTick())
       events.flush()
     } catch (error) {
       lifecycle.fail(error)
@@ -234,16 +235,25 @@ export class Driver {
     const { clock } = this.#options
     const { applier, reads, proposals, writes, tasks, loop } = this.#parts
     if (!applier.hasBacklog && tasks.requests.size === 0) return
+    // The work continues in the next turn of the event loop, so that timers and I/O can run.
     if (!loop.hasBudget) return loop.wake()
+
     const start = clock.now()
     const batch = applier.applyBatch()
     if (batch instanceof Promise) void tasks.spawn(batch.then(this.#pass))
     else if (batch !== null) this.#applied(batch)
     const isWriterWaiting = applier.hasBacklog || writes.snapshotToRestore !== null
-    const hasServedReads = reads.execute(isWriterWaiting)
+    const isReadSliceOver = !reads.execute(isWriterWaiting)
     loop.spend(clock.now() - start)
-    const isUnblocked = batch !== null && (proposals.queued > 0 || isWriterWaiting)
-    if ((applier.isWritable && (applier.hasBacklog || isUnblocked)) || !hasServedReads) loop.wake()
+
+    // Another pass is needed for work that no input would trigger. Proposals and a received snapshot are
+    // handled earlier in the pass, and may have been waiting for this batch to be applied.
+    const mayHaveUnblockedWork = batch !== null && (proposals.queued > 0 || isWriterWaiting)
+    // A backlog remains if the batch ended before the last committed entry. While the state is not writable,
+    // further passes would only spin; a pass follows the operation that is using the state.
+    const canContinue = applier.isWritable && (applier.hasBacklog || mayHaveUnblockedWork)
+    // The reads that did not fit in their time slice can run even if the state is not writable.
+    if (canContinue || isReadSliceOver) loop.wake()
   }
 
   #applied(batch: AppliedBatch): void {
@@ -328,22 +338,37 @@ export class Driver {
   #createCore(): void {
     const { id, raft, storage } = this.#options
     const { applier, core } = this.#parts
-    const raw = new RawNode({ ...raft, id, storage, applied: applier.index, trace: this.#trace })
+    const raw = new RawNode({ ...raft, id, storage, applied: applier.index, trace: this.#onCoreEvent })
     this.#rawNode = raw
     core.attach(raw)
   }
 
-  readonly #trace = (event: TraceEvent): void => {
+  /**
+   * Receives the core's trace events, which report what a Ready does not. Flow control, snapshots and
+   * failover depend on these events, so this callback is needed even if nobody records a trace.
+   */
+  readonly #onCoreEvent = (event: TraceEvent): void => {
     const { core, backlog, appender, proposals, snapshots, monitor, events } = this.#parts
     if (event.type === 'committed') {
+      // Flow control measures how fast entries are committed.
       backlog.committed(event.to)
       appender.commitLatency.committed(event.to)
       proposals.committed(event.to)
       if (core.leader === this.#options.id) this.#announcements.recordCommit()
-    } else if (event.type === 'snapshotWithheld') snapshots.request()
-    else if (event.type === 'electionStarted' && !event.preVote) monitor.electionStarted(event.term)
-    else if (event.type === 'voteGranted' && event.preVote) this.#failover.preVoteGranted()
-    else if (event.type === 'voteCounted' && !event.granted) this.#failover.rejectedBy(event.voter)
+    } else if (event.type === 'snapshotWithheld') {
+      // A follower cannot catch up until this node takes a newer snapshot.
+      snapshots.request()
+    } else if (event.type === 'electionStarted' && !event.preVote) {
+      monitor.electionStarted(event.term)
+    } else if (event.type === 'voteGranted' && event.preVote) {
+      // During a failover, this node yields to the candidate that it supports, to avoid a split vote.
+      this.#failover.preVoteGranted()
+    } else if (event.type === 'voteCounted' && !event.granted) {
+      // A voter that rejects this node may be the better candidate, so its own requests must not be ignored.
+      this.#failover.rejectedBy(event.voter)
+    }
+
+    // The remaining calls are only diagnostic.
     events.enqueueTrace(event, this.#parts.peers)
     this.#options.raft.trace?.(event)
   }
@@ -352,7 +377,7 @@ export class Driver {
    * Returns whether a condition, a retry, a timeout or a delayed message may be due before the next
    * heartbeat.
    */
-  #isBusy(): boolean {
+  #needsEveryTick(): boolean {
     const { tasks, proposals } = this.#parts
     return (
       tasks.needsEveryTick ||

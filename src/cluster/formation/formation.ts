@@ -1,14 +1,21 @@
 /**
  * Takes a node from `opening` to `catching-up`. `runtime/states.ts` describes the protocol.
  *
- * Nodes compare their identities by exchanging hellos, also after the start whenever a peer's identity is in
- * doubt. This file sends the hellos and acts on the result; the rules are in `handshake.ts`.
+ * Nodes compare their identities by exchanging hellos. The class has three sections:
+ *
+ * 1. The start: waits until the hellos identify a cluster, and then loads the state. `bootstrap.ts` writes
+ *    the first snapshot of a new cluster.
+ * 2. Hellos: sends them and acts on the result, also after the start whenever a peer's identity is in doubt.
+ *    The rules are in `handshake.ts`.
+ * 3. Diagnostics: tells the user why the node has not found its cluster.
+ *
+ * An admission is the log entry that binds an added member to its storage id. Whether this node accepts a
+ * particular process of a member is a separate question, which `peers/incarnations.ts` decides.
  */
 
 import { promiseTry } from '../../common/async.ts'
 import { RefusedError, wipedError } from '../../common/errors.ts'
 import { isJoint, isMember, memberIds } from '../../core/conf-state.ts'
-import { RaftError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { assertSupported } from '../api/cluster-version.ts'
 import type { EventQueue } from '../api/events.ts'
@@ -32,6 +39,7 @@ import type { Tasks } from '../runtime/tasks.ts'
 import type { Snapshots } from '../snapshots/snapshots.ts'
 import type { Applier } from '../state/applier.ts'
 import { emptyMembership, initialMembership } from '../state/membership.ts'
+import { bootstrap } from './bootstrap.ts'
 import { completeRecovery } from './complete-recovery.ts'
 import { Handshake } from './handshake.ts'
 import { randomNodeId } from './node-id.ts'
@@ -51,22 +59,38 @@ type Options = Config<
 >
 
 interface Parts {
+  // The node's runtime and state.
   readonly lifecycle: Lifecycle
-  readonly events: EventQueue
   readonly tasks: Tasks
   readonly core: Pick<CoreHandle, 'leader' | 'timing' | 'status'>
   readonly applier: Applier
   readonly identity: Identity
   readonly peers: Peers
+
+  // Loading the state, and adopting its membership.
+  readonly snapshots: Pick<Snapshots, 'saveInitial' | 'load' | 'skipTo'>
   readonly liveness: Liveness
   readonly monitor: Monitor
+
+  // Exchanging hellos, and checking their senders.
   readonly rpc: RpcClient
   readonly strangers: Pick<Strangers, 'accepts'>
   readonly reports: Pick<Reports, 'provide' | 'onReceived'>
   readonly incarnations: Incarnations
+
+  // Proposing an admission.
   readonly proposals: Pick<Proposals, 'propose'>
-  readonly snapshots: Pick<Snapshots, 'saveInitial' | 'load' | 'skipTo'>
+
+  // Reporting a mismatch.
+  readonly events: EventQueue
 }
+
+/** The time for which a node waits for the response to a hello, in election timeouts. */
+const helloTimeouts = 4
+/** The time for which the leader waits until an admission is applied, in election timeouts. */
+const admissionTimeouts = 2
+/** The interval at which `onTimer` greets peers, in election timeouts. */
+const pollIntervalTimeouts = 2
 
 export class Formation {
   /** Makes the transport use the node's new id. */
@@ -90,6 +114,8 @@ export class Formation {
     this.#parts = parts
     this.#handshake = new Handshake(options, parts.identity)
     const { tasks, identity, reports } = parts
+
+    // The members converge on the earliest time that any of them has recorded for the cluster's creation.
     reports.provide('createdAt', () => identity.createdAt ?? 0)
     reports.onReceived((_, { createdAt }) => {
       if (createdAt < (identity.createdAt ?? 0)) void tasks.spawn(identity.adoptCreatedAt(createdAt))
@@ -100,8 +126,10 @@ export class Formation {
     })
   }
 
+  // 1. The start.
+
   /** Whether the node has yet to find its cluster, so that its id may still change. */
-  get #isWaiting(): boolean {
+  get #isSeekingCluster(): boolean {
     const { state } = this.#parts.lifecycle
     return state === 'bootstrapping' || state === 'joining'
   }
@@ -114,9 +142,12 @@ export class Formation {
     const { name, clock, storage, version } = this.#options
     const { lifecycle, applier, identity, peers } = this.#parts
     assertSupported(identity, version)
+
+    // After an interrupted restore, the database's contents are invalid.
     const stored = identity.isRestoring ? null : await applier.database?.load(storage)
     if (stored !== null && stored !== undefined) applier.resume(stored)
     if (identity.cluster !== null) return this.#load(null)
+
     const { initialMembers } = identity
     lifecycle.enter(initialMembers === null ? 'joining' : 'bootstrapping')
     // A named node that joins gets its state from the leader, so its initial state does not matter.
@@ -133,11 +164,14 @@ export class Formation {
    */
   advance(): void {
     const { lifecycle, tasks, incarnations } = this.#parts
-    if (!this.#isWaiting || lifecycle.isRemoved) return
-    // Without this, a new member would accept a copy of its leader whose hello arrives first, and shut out
-    // the original.
-    const admission = this.#handshake.admission()
-    if (admission !== null) incarnations.recordReport(admission.peer, admission.hello.incarnations)
+    if (!this.#isSeekingCluster || lifecycle.isRemoved) return
+
+    // The hello that confirms this node's admission also tells which processes its sender accepts. Without
+    // that report, a new member would accept a copy of its leader whose hello arrives first, and shut out the
+    // original.
+    const confirmation = this.#handshake.confirmationOfAdmission()
+    if (confirmation !== null) incarnations.recordReport(confirmation.peer, confirmation.hello.incarnations)
+
     const cluster = this.#handshake.decide(this.#options.clock.now())
     if (cluster !== null) void tasks.spawn(this.#load(cluster))
     else for (const peer of this.#handshake.contacts()) this.greet(peer)
@@ -150,7 +184,7 @@ export class Formation {
   async takeNewId(reason: string): Promise<void> {
     const { log, random } = this.#options
     const { lifecycle, identity, peers } = this.#parts
-    if (!this.#isWaiting || !lifecycle.isRunning) return
+    if (!this.#isSeekingCluster || !lifecycle.isRunning) return
     const id = randomNodeId(random)
     log('warn', `joining the cluster under a new id: ${reason}`, { id })
     lifecycle.enter('joining')
@@ -171,7 +205,7 @@ export class Formation {
   /** Makes a named node that has no cluster join instead of bootstrapping one, also after a restart. */
   acceptInvitation(inviter: string): void {
     const { lifecycle, tasks } = this.#parts
-    if (this.#options.name === null || !this.#isWaiting || !lifecycle.handlesInput) return
+    if (this.#options.name === null || !this.#isSeekingCluster || !lifecycle.handlesInput) return
     this.#inviter = inviter
     if (lifecycle.state === 'bootstrapping') {
       void tasks.spawn(
@@ -180,12 +214,47 @@ export class Formation {
     }
   }
 
+  /** Carries out `loading`. `cluster` is `null` if the storage has already recorded the cluster. */
+  async #load(cluster: Cluster | null): Promise<void> {
+    const { lifecycle, tasks, core, applier, identity, snapshots } = this.#parts
+    lifecycle.enter('loading')
+    if (cluster !== null) applier.checkRelease(cluster)
+    const peersWithCluster = this.#handshake.peersWithCluster()
+    if (cluster !== null) await this.#handshake.join(cluster)
+    const voters = identity.membersToBootstrap
+    if (voters !== null) await bootstrap(this.#options, this.#parts, this.#handshake, voters)
+    await snapshots.load()
+    await completeRecovery(this.#options, applier, snapshots)
+    if (lifecycle.hasStopped()) return
+
+    // The version of a restored backup is known only from its snapshot.
+    applier.checkRelease(identity)
+    adoptMembership(this.#options, this.#parts)
+    this.#conflict = null
+    lifecycle.enter('catching-up')
+
+    // Only hellos within one cluster record the peers' processes. Until the first report, this node would
+    // otherwise follow any process with the id of its leader, and then report a copy to the original as the
+    // original's successor.
+    for (const peer of peersWithCluster) this.#greetAgain(peer)
+
+    const { confState } = applier.membership
+    // A sole voter has no other candidate to wait for.
+    const isSoleVoter =
+      !isJoint(confState) && confState.voters.length === 1 && confState.voters[0] === this.#options.id
+    if (isSoleVoter && identity.shutOutFor === null) core.timing.campaign()
+    tasks.wake()
+  }
+
+  // 2. Hellos.
+
   /**
    * Greets the members after a restart. The members ignore this process until they have compared it with this
    * node's previous process.
    */
   announce(): void {
     const { applier, identity } = this.#parts
+    // The first process on a storage has no predecessor.
     if ((identity.incarnation?.generation ?? 1) === 1) return
     // The membership comes from the last snapshot, and may therefore lack members.
     for (const peer of memberIds(applier.membership.confState)) this.greet(peer)
@@ -197,6 +266,8 @@ export class Formation {
     const { id, clock } = this.#options
     const { lifecycle, tasks, applier } = this.#parts
     for (const [other, time] of this.#nextHelloAt) if (clock.now() >= time) this.#nextHelloAt.delete(other)
+
+    // A stranger can prompt a hello with each id that it claims, so hellos are limited, except to members.
     const hasRoom =
       this.#nextHelloAt.size < this.#options.limits.maxGreetedPeers ||
       isMember(applier.membership.confState, peer)
@@ -229,6 +300,100 @@ export class Formation {
     )
   }
 
+  /**
+   * Greets all members while the leader is silent. Once the leader has applied a node's removal, the leader
+   * stops sending to that node, which may not have learned of the removal yet. The removed node would wait
+   * for a leader forever, unless a peer tells it of the removal. The copy of a sole voter also greets all
+   * members, because the copy would otherwise keep leading and never learn of the original.
+   *
+   * Otherwise, asks the leader which process of a member the leader accepts, if this node seems to have
+   * accepted a different process.
+   */
+  onTimer(): void {
+    const { clock, electionTimeoutMs } = this.#options
+    const { lifecycle, applier, incarnations } = this.#parts
+    const [now, leader] = [clock.now(), incarnations.leader]
+    if (lifecycle.isRemoved || now < this.#pollPeersAt || (leader !== null && !incarnations.isInDoubt)) return
+    this.#pollPeersAt = now + pollIntervalTimeouts * electionTimeoutMs
+    for (const peer of leader === null ? memberIds(applier.membership.confState) : [leader]) this.greet(peer)
+  }
+
+  /** Exchanges hellos with a peer, even if an exchange with that peer is in flight or has just ended. */
+  #greetAgain(peer: NodeId): void {
+    this.#nextHelloAt.delete(peer)
+    this.greet(peer)
+  }
+
+  #hello(peer: NodeId): Hello {
+    const { applier, incarnations } = this.#parts
+    return this.#handshake.hello(peer, applier.membership, incarnations.reportFor(peer), this.hasRun(peer))
+  }
+
+  async #exchangeHellos(peer: NodeId): Promise<void> {
+    const { id, clock, electionTimeoutMs, heartbeatIntervalMs } = this.#options
+    const { lifecycle, rpc } = this.#parts
+    this.#nextHelloAt.set(peer, Infinity)
+    const request = { type: 'hello', hello: this.#hello(peer) } as const
+    const hello = await rpc.request(peer, request, helloTimeouts * electionTimeoutMs).catch(() => null)
+    this.#nextHelloAt.set(peer, clock.now() + heartbeatIntervalMs)
+    // The response is about an id that this node has given up since.
+    if (id !== this.#options.id) return
+    if (hello !== null) return lifecycle.hasStopped() ? undefined : this.#receiveHello(peer, hello, true)
+    this.#handshake.unreachable(peer)
+  }
+
+  async #receiveHello(peer: NodeId, hello: Hello, isResponse: boolean): Promise<void> {
+    const { id, name } = this.#options
+    const { lifecycle, tasks, core, applier, identity, peers, strangers, incarnations } = this.#parts
+    // A stranger or a copy could otherwise tell this node that it has been removed.
+    if (
+      identity.cluster !== null &&
+      hello.cluster !== null &&
+      isSameCluster(identity.cluster, hello.cluster)
+    ) {
+      if (!strangers.accepts(peer)) return
+      const senderStatus = incarnations.admit(peer, hello.incarnations.lineage, isResponse)
+      // A hello to the previous process may be waiting for its timeout.
+      if (senderStatus === 'challenger') this.#greetAgain(peer)
+      if (senderStatus !== 'accepted') return
+    }
+
+    const verdict = await this.#handshake.receive(peer, hello, applier.membership)
+    switch (verdict.type) {
+      case 'wiped':
+        if (name === null) throw wipedError(id, peer)
+        return this.takeNewId(`node ${peers.nameOf(peer)} knows id ${id} as a current or former member`)
+      case 'compatible':
+        if (hello.cluster !== null && identity.cluster !== null && !applier.membership.removed.has(peer))
+          await incarnations.merge(peer, hello.incarnations)
+        break
+      case 'removed':
+        lifecycle.markRemoved()
+        break
+      case 'mismatch':
+        this.reportMismatch(peer, verdict.message)
+        break
+      case 'peer-needs-admission':
+        if (core.leader === id) await this.#proposeAdmission(peer, hello.storageId)
+    }
+    tasks.wake()
+  }
+
+  /**
+   * On the leader, commits the storage id of a member that is `joining`. After a failure, that member sends
+   * another hello.
+   */
+  async #proposeAdmission(node: NodeId, storageId: number): Promise<void> {
+    const { tasks, liveness, proposals } = this.#parts
+    // The member sends no messages or reports until it is admitted, and the autopilot would evict it as
+    // silent.
+    liveness.recordMessage(node)
+    const context = tasks.context(admissionTimeouts * this.#options.electionTimeoutMs)
+    await promiseTry(() => proposals.propose({ type: 'admit', node, storageId }, context)).catch(() => {})
+  }
+
+  // 3. Diagnostics.
+
   /** Reports a mismatch between an initial member's `members` option and this node's `members` option. */
   compareMembers(peer: NodeId, theirs: readonly InitialMember[]): void {
     const mismatch = this.#handshake.compareMembers(peer, theirs)
@@ -256,167 +421,7 @@ export class Formation {
   /** Returns the likely cause of a timeout, if one is known. */
   readonly explainDelay = (): string | null => {
     if (this.#conflict !== null) return this.#conflict
-    if (this.#isWaiting) return 'this node has not bootstrapped or joined a cluster'
+    if (this.#isSeekingCluster) return 'this node has not bootstrapped or joined a cluster'
     return null
-  }
-
-  /**
-   * Greets all members while the leader is silent. Once the leader has applied a node's removal, the leader
-   * stops sending to that node, which may not have learned of the removal yet. The removed node would wait
-   * for a leader forever, unless a peer tells it of the removal. The copy of a sole voter also greets all
-   * members, because the copy would otherwise keep leading and never learn of the original.
-   *
-   * Otherwise, asks the leader which process of a member the leader accepts, if this node seems to have
-   * accepted a different process.
-   */
-  onTimer(): void {
-    const { clock, electionTimeoutMs } = this.#options
-    const { lifecycle, applier, incarnations } = this.#parts
-    const [now, leader] = [clock.now(), incarnations.leader]
-    if (lifecycle.isRemoved || now < this.#pollPeersAt || (leader !== null && !incarnations.isInDoubt)) return
-    this.#pollPeersAt = now + 2 * electionTimeoutMs
-    for (const peer of leader === null ? memberIds(applier.membership.confState) : [leader]) this.greet(peer)
-  }
-
-  /** Exchanges hellos with a peer, even if an exchange with that peer is in flight or has just ended. */
-  #greetAgain(peer: NodeId): void {
-    this.#nextHelloAt.delete(peer)
-    this.greet(peer)
-  }
-
-  #hello(peer: NodeId): Hello {
-    const { applier, incarnations } = this.#parts
-    return this.#handshake.hello(peer, applier.membership, incarnations.reportFor(peer), this.hasRun(peer))
-  }
-
-  async #exchangeHellos(peer: NodeId): Promise<void> {
-    const { id, clock, electionTimeoutMs, heartbeatIntervalMs } = this.#options
-    const { lifecycle, rpc } = this.#parts
-    this.#nextHelloAt.set(peer, Infinity)
-    const request = { type: 'hello', hello: this.#hello(peer) } as const
-    const hello = await rpc.request(peer, request, 4 * electionTimeoutMs).catch(() => null)
-    this.#nextHelloAt.set(peer, clock.now() + heartbeatIntervalMs)
-    // The response is about an id that this node has given up since.
-    if (id !== this.#options.id) return
-    if (hello !== null) return lifecycle.hasStopped() ? undefined : this.#receiveHello(peer, hello, true)
-    this.#handshake.unreachable(peer)
-  }
-
-  async #receiveHello(peer: NodeId, hello: Hello, isResponse: boolean): Promise<void> {
-    const { id, name } = this.#options
-    const { lifecycle, tasks, core, applier, identity, peers, strangers, incarnations } = this.#parts
-    // A stranger or a copy could otherwise tell this node that it has been removed.
-    if (
-      identity.cluster !== null &&
-      hello.cluster !== null &&
-      isSameCluster(identity.cluster, hello.cluster)
-    ) {
-      if (!strangers.accepts(peer)) return
-      const admission = incarnations.admit(peer, hello.incarnations.lineage, isResponse)
-      // A hello to the previous process may be waiting for its timeout.
-      if (admission === 'challenger') this.#greetAgain(peer)
-      if (admission !== 'accepted') return
-    }
-
-    const verdict = await this.#handshake.receive(peer, hello, applier.membership)
-    switch (verdict.type) {
-      case 'wiped':
-        if (name === null) throw wipedError(id, peer)
-        return this.takeNewId(`node ${peers.nameOf(peer)} knows id ${id} as a current or former member`)
-      case 'compatible':
-        if (hello.cluster !== null && identity.cluster !== null && !applier.membership.removed.has(peer))
-          await incarnations.merge(peer, hello.incarnations)
-        break
-      case 'removed':
-        lifecycle.markRemoved()
-        break
-      case 'mismatch':
-        this.reportMismatch(peer, verdict.message)
-        break
-      case 'peer-needs-admission':
-        if (core.leader === id) await this.#admit(peer, hello.storageId)
-    }
-    tasks.wake()
-  }
-
-  /**
-   * On the leader, commits the storage id of a member that is `joining`. After a failure, that member sends
-   * another hello.
-   */
-  async #admit(node: NodeId, storageId: number): Promise<void> {
-    const { tasks, liveness, proposals } = this.#parts
-    // The member sends no messages or reports until it is admitted, and the autopilot would evict it as
-    // silent.
-    liveness.recordMessage(node)
-    const context = tasks.context(2 * this.#options.electionTimeoutMs)
-    await promiseTry(() => proposals.propose({ type: 'admit', node, storageId }, context)).catch(() => {})
-  }
-
-  /** Carries out `loading`. `cluster` is `null` if the storage has already recorded the cluster. */
-  async #load(cluster: Cluster | null): Promise<void> {
-    const { lifecycle, tasks, core, applier, identity, snapshots } = this.#parts
-    lifecycle.enter('loading')
-    if (cluster !== null) applier.checkRelease(cluster)
-    const members = this.#handshake.peersWithCluster()
-    if (cluster !== null) await this.#handshake.join(cluster)
-    const voters = identity.membersToBootstrap
-    if (voters !== null) await this.#bootstrap(voters)
-    await snapshots.load()
-    await completeRecovery(this.#options, applier, snapshots)
-    if (lifecycle.hasStopped()) return
-    // The version of a restored backup is known only from its snapshot.
-    applier.checkRelease(identity)
-    adoptMembership(this.#options, this.#parts)
-    this.#conflict = null
-    lifecycle.enter('catching-up')
-    // Only hellos within one cluster record the peers' processes. Until the first report, this node would
-    // otherwise follow any process with the id of its leader, and then report a copy to the original as the
-    // original's successor.
-    for (const peer of members) this.#greetAgain(peer)
-    const { confState } = applier.membership
-    // A sole voter has no other candidate to wait for.
-    const isSoleVoter =
-      !isJoint(confState) && confState.voters.length === 1 && confState.voters[0] === this.#options.id
-    if (isSoleVoter && identity.shutOutFor === null) core.timing.campaign()
-    tasks.wake()
-  }
-
-  /**
-   * Starts the log with a snapshot at index 1, which holds the initial voters and the state machine's current
-   * state.
-   */
-  async #bootstrap(voters: readonly InitialMember[]): Promise<void> {
-    const { log, storage } = this.#options
-    const { applier, identity, snapshots } = this.#parts
-    await this.#verifyInitialState()
-    log('info', 'bootstrapping a new cluster', { clusterId: identity.clusterId })
-    const { voterCount } = identity.cluster as Cluster
-    await applier.initialize(initialMembership(voters, voterCount))
-    const snapshot = await snapshots.saveInitial()
-    await storage.write({
-      hardState: { term: 1, vote: null, commit: 1 },
-      entries: [],
-      snapshot,
-      mustSync: true,
-    })
-  }
-
-  /**
-   * The initial members compared their states before they recorded the cluster. This node may have crashed
-   * since, and restarted with another state. The node would store that state at index 1, and differ from its
-   * peers although the logs are equal.
-   */
-  async #verifyInitialState(): Promise<void> {
-    const { applier, identity } = this.#parts
-    const expected = identity.cluster?.initialState ?? null
-    if (expected === null || applier.database?.isInitialized === true) return
-    const actual = this.#handshake.initialState ?? (await applier.checksum())
-    if (actual !== expected) {
-      throw new RaftError(
-        'ERR_INITIAL_STATE',
-        `The initial state of this node (checksum ${actual}) differs from the one that the initial members agreed on (${expected})`,
-        'Start the node with its earlier state, or delete its data and let it rejoin',
-      )
-    }
   }
 }

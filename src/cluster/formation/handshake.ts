@@ -154,7 +154,7 @@ export class Handshake {
   }
 
   /** Returns a hello that shows that its sender's cluster has admitted this storage, if there is one. */
-  admission(): { readonly peer: NodeId; readonly hello: Hello } | null {
+  confirmationOfAdmission(): { readonly peer: NodeId; readonly hello: Hello } | null {
     for (const [peer, hello] of this.#hellos)
       if (hello.cluster !== null && hello.recipient.storageId === this.#identity.storageId)
         return { peer, hello }
@@ -163,8 +163,8 @@ export class Handshake {
 
   /** Returns the cluster that this new node may bootstrap or join now, or `null` if it must keep waiting. */
   decide(now: number): Cluster | null {
-    const admission = this.admission()
-    if (admission !== null) return admission.hello.cluster
+    const confirmation = this.confirmationOfAdmission()
+    if (confirmation !== null) return confirmation.hello.cluster
     const { name, electionTimeoutMs } = this.#options
     const { initialMembers } = this.#identity
     if (initialMembers === null || this.awaited().length > 0) {

@@ -9,6 +9,46 @@
  * An entry cannot be withdrawn, and reads wait for the entry. A node therefore submits only a window of
  * proposals. The other proposals wait in the node's queue, where a proposal can still be refused or expire
  * without any effect (docs/internals/overload.md).
+ *
+ * A proposal begins as `queued`, and is pending until it is `settled`. No field names the state:
+ *
+ * - `queued`: The proposal is in `#queue`, and waits for a leader and for room in the window.
+ * - `submitted`: `proposal.submission` is set. The leader has appended the proposal, or may have.
+ * - `awaiting-migration`: The proposal is in `#migrationWaiters`.
+ * - `settled`: The caller has a result or an error, and the proposal has left `#pending`.
+ *
+ * ```text
+ * State               Event                                               Next state
+ * ──────────────────  ──────────────────────────────────────────────────  ─────────────────────────────
+ * queued              `submit` takes it into a batch                      submitted
+ *                     `submit` finds that it would miss its deadline,     settled (failed)
+ *                       or has reached `maxSlowEvaluations`
+ * submitted           the leader appends it                               submitted
+ *                     the leader leaves it out, finds it `too-slow`,      queued
+ *                       or refuses the batch with a retryable error
+ *                     the leader refuses it with `migrating`, and         awaiting-migration
+ *                       `failsIfMigrating` is not set
+ *                     the leader refuses it otherwise                     settled (failed)
+ *                     its entry is applied, but the effect is stale       queued
+ *                     an entry of a later term is applied                 queued
+ *                     the response is lost, or the leader changes to      idempotent: queued, in doubt
+ *                       one of a later term                               otherwise: submitted
+ *                     a restored snapshot may include its entry (*)       idempotent: queued, in doubt
+ *                                                                         otherwise: settled (unknown)
+ * awaiting-migration  the migration has ended, as far as this node knows  queued
+ * any pending state   its entry from any submission is applied, and is    settled (the entry's outcome)
+ *                       not stale
+ *                     it is cancelled, for example by its timeout         submitted: settled (unknown)
+ *                                                                         otherwise: settled (failed)
+ * ```
+ *
+ * (*) If the entry's index is not known yet, this transition waits for the leader's response or for an entry
+ * of a later term, and then takes precedence over the rows for those events.
+ *
+ * "Failed" tells the caller that the command had no effect, and "unknown" is an `OutcomeUnknownError`. A
+ * proposal that is in doubt (`isInDoubt`) stays in doubt, and ends as unknown wherever it would have failed.
+ *
+ * Sections 1 to 6 of the class make these transitions. Sections 7 and 8 do the accounting for overload.
  */
 
 import { timeSliceMs } from '../../common/clock.ts'
@@ -66,10 +106,11 @@ interface Submission extends Amount {
   readonly submittedAt: number
   /** The index of the first entry, or `null` until the leader has reported the index. */
   index: LogIndex | null
-  isCommitted: boolean
+  /** Whether `committed` has measured the time until the first entry was committed. */
+  isRoundTripMeasured: boolean
   /**
    * The index of a snapshot that was restored while `index` was unknown. That snapshot may
-   * include the entries.
+   * include the entries. 0 if there is no such snapshot.
    */
   snapshotIndex: LogIndex
   /** The place of this submission in the list of submissions that occupy the window. */
@@ -129,7 +170,7 @@ interface Parts {
  */
 const maxSlowEvaluations = 2
 /** The memory that a pending proposal needs besides its data. */
-const proposalOverhead = 256
+const proposalOverheadBytes = 256
 /**
  * Work is measured in small commands. A larger command counts as one unit of work per this many bytes, since
  * it takes longer to write and to send.
@@ -141,6 +182,10 @@ const bytesPerWork = 2048
  * queue to half of the command's timeout.
  */
 const priorityMargin = 4
+/** A follower waits at least this many election timeouts for the response to a forwarded batch. */
+const minForwardTimeouts = 4
+/** The node is making progress if it has applied one of its proposals within this many `maxBacklogMs`. */
+const progressBacklogs = 2
 
 export class Proposals {
   readonly #options: Options
@@ -149,24 +194,28 @@ export class Proposals {
   readonly #pending = new IdTable<Proposal>()
   /** The pending proposals that are waiting to be submitted. */
   readonly #queue = new ProposalQueue<Proposal>()
+  readonly #migrationWaiters: MigrationWaiters<Proposal>
+  #appliedTerm: Term = 0
+  /** Delays the next submission after a submission has failed. */
+  #submitAt = -Infinity
+
+  // The remaining fields account for overload.
+
   /**
    * The submissions that occupy the window until they are applied, even if their callers have stopped
    * waiting.
    */
-  readonly #submitted = new LinkedList<Submission>()
+  readonly #windowSubmissions = new LinkedList<Submission>()
   readonly #window: ProposalWindow
   readonly #loadShedder: LoadShedder
   readonly #delayedRejections: DelayedRejections
-  readonly #migrationWaiters: MigrationWaiters<Proposal>
+  /** The size of the data of the pending proposals in the sheddable lanes. */
   #pendingBytes = 0
   /** Set from a refusal for lack of memory until a proposal releases memory. */
   #memoryError: RefusedError | null = null
-  #appliedTerm: Term = 0
   #overloaded = 0
   /** The time at which a proposal of this node was last applied. */
   #progressAt = -Infinity
-  /** Delays the next submission after a refusal. */
-  #submitAt = -Infinity
 
   constructor(options: Options, incarnation: number, parts: Parts) {
     this.#options = options
@@ -207,34 +256,7 @@ export class Proposals {
     return this.#overloaded
   }
 
-  // 1. Queueing or refusing a call.
-
-  /**
-   * Returns a promise that rejects with `overloaded` if a new request cannot complete in time or the pending
-   * proposals have used up their memory, or else `null`. Callers check this before they encode a command, so
-   * that a refusal is cheap.
-   */
-  rejectIfOverloaded(context: RequestContext): Promise<never> | null {
-    const error = this.#errorAtArrival(context)
-    return error === null ? null : this.#rejectAtArrival(error)
-  }
-
-  #errorAtArrival(context: RequestContext): RefusedError | null {
-    const lane = this.#laneOf(context, 1)
-    const queued = this.#queue.workAhead(lane)
-    // High-priority commands are refused early, by `priorityMargin`. Otherwise, under sustained overload, the
-    // node would submit each of them just before its deadline, and none would succeed.
-    if (lane === 'high') return this.#loadShedder.errorIfLate(context, priorityMargin * queued)
-
-    const ahead = this.#window.unappliedWork + queued
-    return this.#loadShedder.errorAtArrival(context, ahead, queued) ?? this.#memoryError
-  }
-
-  /** Counts a call that is refused before it becomes a proposal, and returns the promise for its caller. */
-  #rejectAtArrival(error: RefusedError): Promise<never> {
-    this.#overloaded++
-    return this.#delayedRejections.reject(error)
-  }
+  // 1. Queueing a call.
 
   /**
    * Queues an operation for the next pass, and resolves when this node has applied it.
@@ -250,7 +272,7 @@ export class Proposals {
     const lane = isInternal(operation) ? 'internal' : this.#laneOf(context, work)
     tasks.wake()
 
-    if (isOrdinary(lane)) {
+    if (isSheddable(lane)) {
       if (!this.#hasMemoryFor(data.length)) return this.#rejectForMemory()
       this.#pendingBytes += data.length
     }
@@ -283,23 +305,16 @@ export class Proposals {
     })
   }
 
+  /**
+   * Chooses a command's lane in the queue. A command of high priority loses its priority if the `high` lane
+   * is full. A command whose timeout is longer than the default is `patient`: it can wait behind a long
+   * queue, as in a large import. In a shared lane, that queue would cause every `normal` command to be
+   * refused, so the two lanes take turns.
+   */
   #laneOf({ timeoutMs, isHighPriority }: RequestContext, work: number): Lane {
     if (isHighPriority && this.#queue.workAhead('high') + work <= this.#options.limits.maxPriorityQueue)
       return 'high'
     return timeoutMs > this.#options.timeoutMs ? 'patient' : 'normal'
-  }
-
-  /** A single proposal is accepted whatever its size. */
-  #hasMemoryFor(bytes: number): boolean {
-    const overhead = (this.#pending.size + 1) * proposalOverhead
-    return this.#pendingBytes === 0 || this.#pendingBytes + bytes + overhead <= this.#options.maxPendingBytes
-  }
-
-  #rejectForMemory(): Promise<never> {
-    this.#memoryError = overloadedError(
-      `Cannot accept the proposal: ${this.#pending.size} proposals of ${this.#pendingBytes} bytes are pending`,
-    )
-    return this.#rejectAtArrival(this.#memoryError)
   }
 
   // 2. Submitting a batch to the leader.
@@ -313,8 +328,10 @@ export class Proposals {
     if (leader === null) return
     const isReady = leader !== id || intake.prepareLocal(term)
     if (!isReady) return
+
     const proposals = this.#takeBatch(leader !== id)
     if (proposals.length === 0) return
+
     const entries = this.#toEntries(proposals)
     const submission = this.#startSubmission(proposals, leader, term)
     if (leader !== id) {
@@ -364,7 +381,7 @@ export class Proposals {
         return false
       }
 
-      const error = isOrdinary(lane) ? this.#errorIfLate(proposal, room, work) : null
+      const error = isSheddable(lane) ? this.#errorIfLate(proposal, room, work) : null
       if (error !== null) {
         this.#settleAsFailed(proposal, error)
         return true
@@ -378,15 +395,6 @@ export class Proposals {
       return true
     })
     return proposals
-  }
-
-  /** Returns the refusal for a proposal that would miss its deadline behind `work` in the same batch. */
-  #errorIfLate({ context }: Proposal, room: Amount, work: number): RefusedError | null {
-    // The applier reports results in batches, so a command may also wait for the commands that are submitted
-    // behind it.
-    const batchWork = Math.min(room.work, room.commands, work + this.#queue.size)
-    const ahead = this.#window.unappliedWork + work
-    return this.#loadShedder.errorAtStart(context, ahead, Math.max(0, batchWork - work))
   }
 
   /**
@@ -420,12 +428,12 @@ export class Proposals {
       windowUsed: this.#window.work + work,
       submittedAt: this.#options.clock.now(),
       index: null,
-      isCommitted: false,
+      isRoundTripMeasured: false,
       snapshotIndex: 0,
       link: null,
     }
     for (const proposal of proposals) proposal.submission = submission
-    submission.link = this.#submitted.add(submission)
+    submission.link = this.#windowSubmissions.add(submission)
     this.#window.add(submission)
     return submission
   }
@@ -437,7 +445,7 @@ export class Proposals {
     // Only the leader can tell whether it has appended a command, so this node keeps asking the leader for as
     // long as a caller waits.
     const deadline = proposals.reduce((latest, { context }) => Math.max(latest, context.deadline), 0)
-    const timeoutMs = Math.max(4 * electionTimeoutMs, deadline - clock.now())
+    const timeoutMs = Math.max(minForwardTimeouts * electionTimeoutMs, deadline - clock.now())
     const priority = submission.priorityWork > 0 ? 'high' : undefined
     try {
       const response = await rpc.request(leader, { type: 'propose', term, priority }, timeoutMs, entries)
@@ -467,10 +475,13 @@ export class Proposals {
     const count = entrySizes.reduce((sum, size) => sum + size, 0)
     this.#window.evaluationMs = evaluationMs
     submission.entrySizes = entrySizes
+
     if (count < proposals.length) {
       const refused = new Set(refusals.flatMap(([, , positions]) => positions))
       const accepted = proposals.filter((_, position) => !refused.has(position))
       submission.proposals = accepted.slice(0, count)
+      // The leader has neither refused nor appended these proposals. A proposal that no longer has this
+      // submission was settled or queued again while the response was in flight.
       for (const proposal of accepted.slice(count))
         if (proposal.submission === submission) this.#requeue(proposal)
       for (const refusal of refusals) {
@@ -480,6 +491,7 @@ export class Proposals {
       }
       this.#parts.tasks.wake()
     }
+
     if (count > 0) this.#appended(submission, index)
     else this.#leaveWindow(submission)
   }
@@ -522,6 +534,7 @@ export class Proposals {
     let delayMs = tickMs
     this.#leaveWindow(submission)
     this.#window.reset()
+
     if (!(error instanceof RefusedError)) {
       // The leader may have appended the batch, and only the response may be lost, so submitting it again
       // could apply a command twice. A proposal that is not idempotent waits until this node applies the
@@ -537,22 +550,12 @@ export class Proposals {
       for (const proposal of proposals) this.#settleAsFailed(proposal, error)
       return
     }
+
+    // An immediate retry would probably fail in the same way, unless the leader has changed.
     if (submission.leader === this.#parts.core.leader) this.#submitAt = clock.now() + delayMs
   }
 
-  // 4. Committed and applied entries.
-
-  /** Measures the round trip of the oldest submission, once the commit index has reached it. */
-  committed(index: LogIndex): void {
-    const [oldest] = this.#submitted
-    if (oldest === undefined || oldest.isCommitted || (oldest.index ?? Infinity) > index) return
-    oldest.isCommitted = true
-    this.#window.recordRoundTrip(
-      oldest.work,
-      oldest.windowUsed,
-      this.#options.clock.now() - oldest.submittedAt,
-    )
-  }
+  // 4. Applied entries.
 
   /** Settles the proposals in a batch of applied entries, the last of which has `term`. */
   applied(completions: readonly Completion[], term: Term): void {
@@ -566,11 +569,8 @@ export class Proposals {
       else if (outcome !== 'stale') this.#settle(proposal, outcome)
       else if (proposal.submission !== null) this.#requeue(proposal)
     }
-    const work = this.#window.recordApplied(completions.length)
-    if (work > 0) {
-      this.#progressAt = this.#options.clock.now()
-      this.#loadShedder.completed(work)
-    }
+
+    this.#recordThroughput(completions.length)
     this.#advanceWindow()
     if (term > this.#appliedTerm) this.#termApplied(term)
   }
@@ -586,30 +586,6 @@ export class Proposals {
     }
   }
 
-  /** Measures the submissions that have been applied, and makes room for further submissions. */
-  #advanceWindow(): void {
-    const { applier, tasks } = this.#parts
-    for (const submission of this.#submitted) {
-      const { index, entrySizes, term, windowUsed, submittedAt } = submission
-      // A submission of an earlier term has been applied, or never will be.
-      const mayBePending = term >= applier.term
-      if (mayBePending && index === null) continue
-      if (mayBePending && index !== null && index + entrySizes.length - 1 > applier.index) return
-
-      this.#window.recordLatency(windowUsed, this.#options.clock.now() - submittedAt)
-      this.#leaveWindow(submission)
-      if (this.#queue.size > 0) tasks.wake()
-    }
-  }
-
-  #leaveWindow(submission: Submission): void {
-    const wasInWindow = this.#submitted.delete(submission.link)
-    if (!wasInWindow) return
-    this.#window.remove(submission)
-    // Work that stayed in the window would reduce the room for good, until the node submits nothing.
-    invariant(this.#submitted.size > 0 || this.#window.work === 0, 'only submissions occupy the window')
-  }
-
   // 5. Leader changes, snapshots and removal, which interrupt a submission.
 
   /**
@@ -619,11 +595,8 @@ export class Proposals {
   leaderChanged(): void {
     const { leader, leaderTerm: term } = this.#parts.core
     this.#submitAt = -Infinity
-    // The next leader appends nothing until it has applied the earlier entries, and that leader may have a
-    // different capacity.
-    for (const submission of this.#submitted) this.#leaveWindow(submission)
-    this.#window.reset()
-    this.#loadShedder.reset()
+    this.#resetCapacity()
+
     if (leader === null) return
     for (const proposal of this.#pending.values())
       if (proposal.isIdempotent && (proposal.submission?.term ?? term) < term) this.#requeueInDoubt(proposal)
@@ -701,26 +674,10 @@ export class Proposals {
     const { submission, isInDoubt } = proposal
     const lastLeaderError = cancellation.reason === 'timeout' ? proposal.lastLeaderError : null
     if (submission === null && !isInDoubt)
-      return this.#settle(proposal, lastLeaderError ?? this.#expiredInQueue(cancellation))
+      return this.#settle(proposal, lastLeaderError ?? this.#cancellationError(cancellation))
     const recipient =
       submission === null ? 'an earlier leader' : `node ${this.#parts.peers.nameOf(submission.leader)}`
     this.#settle(proposal, unknownOutcomeError(`The command was submitted to ${recipient}`, cancellation))
-  }
-
-  /**
-   * Returns the error for a proposal that is cancelled while it has no submission. If the proposal timed out
-   * while earlier proposals were still being applied, the cause is overload rather than a lost quorum.
-   */
-  #expiredInQueue(cancellation: Cancellation): Error {
-    const { clock, limits } = this.#options
-    const isBusy = this.#window.work > 0
-    const what = isBusy
-      ? 'The request was waiting for earlier ones to be applied'
-      : 'No leader has accepted the request'
-    const isProgressing = isBusy && clock.now() - this.#progressAt < 2 * limits.maxBacklogMs
-    return cancellation.reason === 'timeout' && isProgressing
-      ? overloadedError(`${what}: ${cancellation.message}`, limits.maxBacklogMs)
-      : refusalError(what, cancellation)
   }
 
   #settle(proposal: Proposal, outcome: Applied<unknown> | Error): void {
@@ -728,26 +685,161 @@ export class Proposals {
     invariant(this.#pending.get(proposal.id) === proposal, 'a proposal is settled once')
     proposal.submission = null
     this.#pending.delete(proposal.id)
-    if (isOrdinary(proposal.lane)) {
-      this.#pendingBytes -= proposal.data.length
-      this.#memoryError = null
-    }
+    this.#releaseMemory(proposal)
     this.#migrationWaiters.delete(proposal)
     this.#queue.delete(proposal)
     this.#parts.tasks.requests.delete(proposal)
     invariant(this.#queue.size <= this.#pending.size, 'only pending proposals are queued')
     invariant(this.#pending.size > 0 || this.#pendingBytes === 0, 'only pending proposals reserve memory')
+
     if (!(outcome instanceof Error)) return proposal.resolve(outcome)
-    if (outcome instanceof RefusedError && outcome.reason === 'overloaded') {
+    this.#countIfOverloaded(outcome)
+    proposal.reject(outcome)
+  }
+
+  // 7. Overload: refusing commands for lack of time or memory.
+
+  /**
+   * Returns a promise that rejects with `overloaded` if a new request cannot complete in time or the pending
+   * proposals have used up their memory, or else `null`. Callers check this before they encode a command, so
+   * that a refusal is cheap.
+   */
+  rejectIfOverloaded(context: RequestContext): Promise<never> | null {
+    const error = this.#errorAtArrival(context)
+    return error === null ? null : this.#rejectAtArrival(error)
+  }
+
+  #errorAtArrival(context: RequestContext): RefusedError | null {
+    // The command is not encoded yet, so it counts as the least possible work.
+    const lane = this.#laneOf(context, 1)
+    const queued = this.#queue.workAhead(lane)
+    // High-priority commands are refused early, by `priorityMargin`. Otherwise, under sustained overload, the
+    // node would submit each of them just before its deadline, and none would succeed.
+    if (lane === 'high') return this.#loadShedder.errorIfLate(context, priorityMargin * queued)
+
+    const ahead = this.#window.unappliedWork + queued
+    return this.#loadShedder.errorAtArrival(context, ahead, queued) ?? this.#memoryError
+  }
+
+  /** Counts a call that is refused before it becomes a proposal, and returns the promise for its caller. */
+  #rejectAtArrival(error: RefusedError): Promise<never> {
+    this.#overloaded++
+    return this.#delayedRejections.reject(error)
+  }
+
+  /** A single proposal is accepted whatever its size. */
+  #hasMemoryFor(bytes: number): boolean {
+    const overhead = (this.#pending.size + 1) * proposalOverheadBytes
+    return this.#pendingBytes === 0 || this.#pendingBytes + bytes + overhead <= this.#options.maxPendingBytes
+  }
+
+  #rejectForMemory(): Promise<never> {
+    this.#memoryError = overloadedError(
+      `Cannot accept the proposal: ${this.#pending.size} proposals of ${this.#pendingBytes} bytes are pending`,
+    )
+    return this.#rejectAtArrival(this.#memoryError)
+  }
+
+  #releaseMemory(proposal: Proposal): void {
+    if (isSheddable(proposal.lane)) {
+      this.#pendingBytes -= proposal.data.length
+      this.#memoryError = null
+    }
+  }
+
+  /** Returns the refusal for a proposal that would miss its deadline behind `work` in the same batch. */
+  #errorIfLate({ context }: Proposal, room: Amount, work: number): RefusedError | null {
+    // The applier reports results in batches, so a command may also wait for the commands that are submitted
+    // behind it.
+    const batchWork = Math.min(room.work, room.commands, work + this.#queue.size)
+    const ahead = this.#window.unappliedWork + work
+    return this.#loadShedder.errorAtStart(context, ahead, Math.max(0, batchWork - work))
+  }
+
+  /**
+   * Returns the error for a proposal that is cancelled while it has no submission. If the proposal timed out
+   * while earlier proposals were still being applied, the cause is overload rather than a lost quorum.
+   */
+  #cancellationError(cancellation: Cancellation): Error {
+    const { clock, limits } = this.#options
+    const isBusy = this.#window.work > 0
+    const what = isBusy
+      ? 'The request was waiting for earlier ones to be applied'
+      : 'No leader has accepted the request'
+    const isProgressing = isBusy && clock.now() - this.#progressAt < progressBacklogs * limits.maxBacklogMs
+    return cancellation.reason === 'timeout' && isProgressing
+      ? overloadedError(`${what}: ${cancellation.message}`, limits.maxBacklogMs)
+      : refusalError(what, cancellation)
+  }
+
+  #countIfOverloaded(error: Error): void {
+    if (error instanceof RefusedError && error.reason === 'overloaded') {
       this.#overloaded++
       this.#parts.health.recordOverload()
     }
-    proposal.reject(outcome)
+  }
+
+  // 8. Overload: measuring the capacity, and making room in the window.
+
+  /** Measures the round trip of the oldest submission, once the commit index has reached it. */
+  committed(index: LogIndex): void {
+    const [oldest] = this.#windowSubmissions
+    if (oldest === undefined || oldest.isRoundTripMeasured || (oldest.index ?? Infinity) > index) return
+    oldest.isRoundTripMeasured = true
+    this.#window.recordRoundTrip(
+      oldest.work,
+      oldest.windowUsed,
+      this.#options.clock.now() - oldest.submittedAt,
+    )
+  }
+
+  #recordThroughput(commands: number): void {
+    const work = this.#window.recordApplied(commands)
+    if (work > 0) {
+      this.#progressAt = this.#options.clock.now()
+      this.#loadShedder.completed(work)
+    }
+  }
+
+  /** Measures the submissions that have been applied, and makes room for further submissions. */
+  #advanceWindow(): void {
+    const { applier, tasks } = this.#parts
+    for (const submission of this.#windowSubmissions) {
+      const { index, entrySizes, term, windowUsed, submittedAt } = submission
+      // A submission of an earlier term has been applied, or never will be.
+      const mayBePending = term >= applier.term
+      if (mayBePending && index === null) continue
+      if (mayBePending && index !== null && index + entrySizes.length - 1 > applier.index) return
+
+      this.#window.recordLatency(windowUsed, this.#options.clock.now() - submittedAt)
+      this.#leaveWindow(submission)
+      if (this.#queue.size > 0) tasks.wake()
+    }
+  }
+
+  #leaveWindow(submission: Submission): void {
+    const wasInWindow = this.#windowSubmissions.delete(submission.link)
+    if (!wasInWindow) return
+    this.#window.remove(submission)
+    // Work that stayed in the window would reduce the room for good, until the node submits nothing.
+    invariant(
+      this.#windowSubmissions.size > 0 || this.#window.work === 0,
+      'only submissions occupy the window',
+    )
+  }
+
+  /** Empties the window and forgets the estimates, after the leader has changed. */
+  #resetCapacity(): void {
+    // The next leader appends nothing until it has applied the earlier entries, and that leader may have a
+    // different capacity.
+    for (const submission of this.#windowSubmissions) this.#leaveWindow(submission)
+    this.#window.reset()
+    this.#loadShedder.reset()
   }
 }
 
 /** Returns whether load shedding and `maxPendingBytes` apply to a lane. */
-function isOrdinary(lane: Lane): boolean {
+function isSheddable(lane: Lane): boolean {
   return lane === 'normal' || lane === 'patient'
 }
 

@@ -1,17 +1,7 @@
 /**
  * Applies committed entries in batches. The applier is the only owner of replicated state: the state machine
  * and the system state. It decides when that state may be changed, read or captured, and passes each command
- * to `command-executor.ts`.
- *
- * The applier deals with four versions of the application (docs/internals/adr/0024-application-versions.md):
- *
- * - The version in effect (`version`) is replicated state. Commands and queries run under this version.
- * - The required version (`requiredVersion`) is the earliest version whose code can run on the state. It
- *   equals the version in effect, unless the state machine has effects. With effects, it rises only when a
- *   migration completes, and until then the version in effect can be reverted.
- * - The stored version (`#identity.version`) is this node's durable record of the required version. It is
- *   kept outside the log, so that earlier code refuses to start without having to replay the log.
- * - The supported version (`#supportedVersion`) is the version of the code that this process runs.
+ * to `command-executor.ts` and each change of version to `version-changes.ts`.
  */
 
 import { crc32 } from '../../codec/crc32.ts'
@@ -37,7 +27,7 @@ import {
 } from '../../core/errors.ts'
 import type { ConfChangeEntry, Entry, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import { isBytes, isObject } from '../../core/validate.ts'
-import { assertSupported, type ClusterVersion, exceeds, highestOf } from '../api/cluster-version.ts'
+import { assertSupported, exceeds } from '../api/cluster-version.ts'
 import type { Limits, StateObserver } from '../api/internals.ts'
 import type { Config } from '../runtime/config.ts'
 import { CommandExecutor, type Completion } from './command-executor.ts'
@@ -57,6 +47,7 @@ import { applyAdmission, applyConfChange, type Membership } from './membership.t
 import { withSnapshotChunks } from './snapshot-chunks.ts'
 import { encodeHeader, readHeader } from './snapshot-format.ts'
 import { SystemState } from './system-state.ts'
+import { type StoredVersion, VersionChanges } from './version-changes.ts'
 
 /** The time of the last applied command. */
 export interface AppliedTime extends ClusterTime {
@@ -84,18 +75,13 @@ export interface AppliedBatch {
 }
 
 /** What the node has stored outside its log. */
-interface StoredIdentity {
+interface StoredIdentity extends StoredVersion {
   readonly stateId: number
-  /**
-   * The stored version: the version that the cluster is known to require, or the version with which the
-   * initial members have agreed to start.
-   */
-  readonly version: number
-  readonly formatLevel: number
   /** Whether the state machine's own contents are invalid until the next restore. */
   readonly isRestoring: boolean
-  setVersion(version: ClusterVersion): Promise<void>
 }
+
+const maxChecksumLength = 256
 
 export class Applier {
   /** `null` if the state machine is in memory. */
@@ -107,7 +93,7 @@ export class Applier {
   readonly #clock: Clock
   readonly #incarnation: number
   readonly #identity: StoredIdentity
-  readonly #supportedVersion: number
+  readonly #versionChanges: VersionChanges
   readonly #limits: Limits
   readonly #observer: StateObserver<SystemState, Envelope> | undefined
   #state: SystemState
@@ -124,6 +110,11 @@ export class Applier {
   #offset = 0
   #queuedEntries = 0
   #queuedOperations = 0
+  /**
+   * What is using the state. Every other mode begins and ends in `idle`. `applying` lasts until `applyBatch`
+   * returns the batch. `capturing` keeps the state unchanged for a snapshot, a checksum or a sync, so queries
+   * may still run. `restoring` lasts until a restore succeeds.
+   */
   #mode: 'idle' | 'applying' | 'capturing' | 'restoring' = 'idle'
   /** An asynchronous batch that has completed, but has not been returned. */
   #completed: AppliedBatch | null = null
@@ -148,7 +139,7 @@ export class Applier {
     this.#clock = clock
     this.#incarnation = incarnation
     this.#identity = identity
-    this.#supportedVersion = config.version
+    this.#versionChanges = new VersionChanges(config, identity, this.upgrade)
     this.#limits = limits
     this.#observer = config.observe?.(config)
     this.#state = SystemState.empty(false, limits)
@@ -181,7 +172,7 @@ export class Applier {
 
   /** The earliest version of the application that can run on the state. */
   get requiredVersion(): number {
-    return this.upgrade?.requiredVersion ?? this.#state.version
+    return this.#versionChanges.requiredVersion(this.#state)
   }
 
   /** The format level in effect. */
@@ -276,6 +267,16 @@ export class Applier {
     return this.#runningQueries > 0
   }
 
+  /**
+   * Checks that this release can run in a cluster with the given version and format level. Call this method
+   * before the member reports its own version to that cluster.
+   * @throws the errors of {@link assertSupported} and {@link Upgrade.start}
+   */
+  checkRelease(cluster: Parameters<typeof assertSupported>[0]): void {
+    assertSupported(cluster, this.#versionChanges.supportedVersion)
+    this.upgrade?.start(cluster.version ?? 1)
+  }
+
   // Applying entries.
 
   enqueue(entries: readonly Entry[]): void {
@@ -364,10 +365,12 @@ export class Applier {
         }
       }
 
-      const stored = this.#storeVersionAfterMigration()
+      const stored = this.#versionChanges.storeAfterMigration()
       if (stored !== undefined) yield stored
       this.#observer?.applied(entry, state)
 
+      // A configuration change and a checksum are handled after the batch, and need the state as of their own
+      // entry.
       const isLast = batch.confChange !== null || batch.needsChecksum || this.#queue.length === 0
       const isFull = batch.operations >= maxApplyBatchOperations
       if (isLast || isFull || now - batch.startedAt >= (isAsync ? maxAsyncBatchMs : timeSliceMs)) return batch
@@ -454,14 +457,11 @@ export class Applier {
         // The activation is skipped if the membership has changed since the members confirmed the version,
         // because a member that was added meanwhile may not support that version.
         if ((operation.confIndex ?? Infinity) >= state.membership.confIndex)
-          pending = this.#activateVersion(operation, operation.confIndex === null)
+          pending = this.#versionChanges.activate(state, operation, operation.confIndex === null)
         break
-      case 'revertVersion': {
-        // The last step of a migration may have been in flight when the leader appended this entry.
-        const version = Math.max(operation.version, this.requiredVersion)
-        if (version < state.version) pending = this.#enterVersion(version)
+      case 'revertVersion':
+        pending = this.#versionChanges.revert(state, operation.version)
         break
-      }
     }
 
     if (proposal !== null)
@@ -469,6 +469,7 @@ export class Applier {
     return pending
   }
 
+  /** Ends a batch or a replacement of the state, and makes the result visible through the getters. */
   #publish(state: SystemState): void {
     const { index, term, revision, membership, version, formatLevel } = state
     const { timestamp, elapsed } = state
@@ -479,69 +480,6 @@ export class Applier {
     this.#state = state
     this.#published = { index, term, revision, membership, version, formatLevel }
     this.#mode = 'idle'
-  }
-
-  // Versions.
-
-  /**
-   * Checks that this release can run in a cluster with the given version and format level. Call this method
-   * before the member reports its own version to that cluster.
-   * @throws the errors of {@link assertSupported} and {@link Upgrade.start}
-   */
-  checkRelease(cluster: Parameters<typeof assertSupported>[0]): void {
-    assertSupported(cluster, this.#supportedVersion)
-    this.upgrade?.start(cluster.version ?? 1)
-  }
-
-  /**
-   * Raises the format level and the version in effect to `target`, passing through each version in between.
-   * @param isInitial - whether `target` is the version with which the cluster starts
-   */
-  async #activateVersion(target: ClusterVersion, isInitial: boolean): Promise<void> {
-    await this.#storeAndCheckVersion(target)
-    const state = this.#state
-    state.formatLevel = Math.max(state.formatLevel, target.formatLevel)
-    while (state.version < target.version) await this.#enterVersion(state.version + 1)
-    if (isInitial) this.upgrade?.require(target.version)
-  }
-
-  /** Makes `version` the version in effect, and calls `migrate`. The change takes one revision. */
-  async #enterVersion(version: number): Promise<void> {
-    const state = this.#state
-    const { term, timestamp, elapsed } = state
-    const revision = ++state.revision
-    state.version = version
-    await callStateMachine('migrate', () =>
-      this.#machine.migrate?.({ revision, term, timestamp, elapsed, version }),
-    )
-  }
-
-  /**
-   * Raises the stored version and format level before the state reaches the given values, and then checks
-   * that this release supports them. With effects, only the format level is stored and checked here, and
-   * `#storeVersionAfterMigration` raises the stored version.
-   * @throws the errors of {@link assertSupported}
-   */
-  async #storeAndCheckVersion({ version, formatLevel }: ClusterVersion): Promise<void> {
-    const required = { version: this.upgrade === undefined ? version : 1, formatLevel }
-    const identity = this.#identity
-    if (exceeds(required, identity)) await identity.setVersion(highestOf(required, identity))
-    assertSupported(required, this.#supportedVersion)
-  }
-
-  /**
-   * With effects, raises the stored version to the required version. Returns `undefined` if there is nothing
-   * to store.
-   *
-   * Only a completed migration therefore makes earlier code refuse its next start. Until that start, a
-   * member whose release lacks the migration keeps running, because applying effects needs none of the
-   * application's code.
-   */
-  #storeVersionAfterMigration(): Promise<void> | undefined {
-    const identity = this.#identity
-    const version = this.upgrade?.requiredVersion ?? 1
-    if (version <= identity.version) return undefined
-    return identity.setVersion({ version, formatLevel: identity.formatLevel })
   }
 
   // Reading and capturing the state.
@@ -577,8 +515,10 @@ export class Applier {
     return this.#paused(() =>
       callStateMachine('checksum', async () => {
         const checksum: unknown = await this.#machine.checksum?.({ version: this.version })
-        if (typeof checksum === 'string' && checksum.length <= 256) return checksum
-        throw new TypeError(`expected a string of at most 256 characters, got ${describeValue(checksum)}`)
+        if (typeof checksum === 'string' && checksum.length <= maxChecksumLength) return checksum
+        throw new TypeError(
+          `expected a string of at most ${maxChecksumLength} characters, got ${describeValue(checksum)}`,
+        )
       }),
     )
   }
@@ -669,7 +609,7 @@ export class Applier {
 
   /** Continues from the system state that an on-disk state machine has stored. */
   resume(state: SystemState): void {
-    assertSupported(state, this.#supportedVersion)
+    assertSupported(state, this.#versionChanges.supportedVersion)
     this.#publish(state)
   }
 
@@ -715,7 +655,7 @@ export class Applier {
         this.#limits,
         timeSlices(this.#clock),
       )
-      await this.#storeAndCheckVersion(state)
+      await this.#versionChanges.storeAndCheck(state)
       await this.#restoreMachine(reader, state.version)
       return state
     }
@@ -729,7 +669,7 @@ export class Applier {
     while (chunk.done !== true) chunk = await source.next()
     if (loaded.status === 'rejected') throw loaded.reason
 
-    await this.#storeVersionAfterMigration()
+    await this.#versionChanges.storeAfterMigration()
     await this.database?.replaceRecords(loaded.value)
     this.#publish(loaded.value)
   }

@@ -1,0 +1,121 @@
+/**
+ * Changes the version of the replicated state on behalf of the applier, and keeps the stored version current.
+ *
+ * A node deals with four versions of the application (docs/internals/adr/0024-application-versions.md):
+ *
+ * - The version in effect (`state.version`) is replicated state. Commands and queries run under it.
+ * - The required version (`requiredVersion`) is the earliest version whose code can run on the state. It
+ *   equals the version in effect, unless the state machine has effects. With effects, it rises only when a
+ *   migration completes, and until then the version in effect can be reverted.
+ * - The stored version (`#identity.version`) is this node's durable record of the required version. It is
+ *   kept outside the log, so that earlier code refuses to start without having to replay the log.
+ * - The supported version (`supportedVersion`) is the version of the code that this process runs.
+ *
+ * The format level is a separate number, which describes quorate's own entries and snapshots. It also has a
+ * value in effect, a stored value and a supported value, but it is never reverted.
+ */
+
+import { callStateMachine } from '../../common/errors.ts'
+import type { AnyStateMachine } from '../../common/state-machine.ts'
+import {
+  assertSupported,
+  type ClusterVersion,
+  exceeds,
+  firstClusterVersion,
+  highestOf,
+} from '../api/cluster-version.ts'
+import type { Config } from '../runtime/config.ts'
+import type { Upgrade } from './effects.ts'
+import type { SystemState } from './system-state.ts'
+
+export interface StoredVersion {
+  /**
+   * The stored version: the version that the cluster is known to require, or the version with which the
+   * initial members have agreed to start.
+   */
+  readonly version: number
+  readonly formatLevel: number
+  setVersion(version: ClusterVersion): Promise<void>
+}
+
+export class VersionChanges {
+  readonly supportedVersion: number
+  readonly #machine: AnyStateMachine
+  readonly #identity: StoredVersion
+  /** `undefined` unless the state machine has effects. */
+  readonly #upgrade: Upgrade | undefined
+
+  constructor(
+    config: Config<'stateMachine' | 'version'>,
+    identity: StoredVersion,
+    upgrade: Upgrade | undefined,
+  ) {
+    this.supportedVersion = config.version
+    this.#machine = config.stateMachine
+    this.#identity = identity
+    this.#upgrade = upgrade
+  }
+
+  requiredVersion(state: SystemState): number {
+    return this.#upgrade?.requiredVersion ?? state.version
+  }
+
+  /**
+   * Raises the format level and the version in effect to `target`, passing through each version in between.
+   * @param isInitial - whether `target` is the version with which the cluster starts
+   */
+  async activate(state: SystemState, target: ClusterVersion, isInitial: boolean): Promise<void> {
+    await this.storeAndCheck(target)
+    state.formatLevel = Math.max(state.formatLevel, target.formatLevel)
+    while (state.version < target.version) await this.#enter(state, state.version + 1)
+    if (isInitial) this.#upgrade?.require(target.version)
+  }
+
+  /** Lowers the version in effect toward `target`. Returns `undefined` if the version does not change. */
+  revert(state: SystemState, target: number): Promise<void> | undefined {
+    // The last step of a migration may have been in flight when the leader appended this entry.
+    const version = Math.max(target, this.requiredVersion(state))
+    return version < state.version ? this.#enter(state, version) : undefined
+  }
+
+  /** Makes `version` the version in effect, and calls `migrate`. The change takes one revision. */
+  async #enter(state: SystemState, version: number): Promise<void> {
+    const { term, timestamp, elapsed } = state
+    const revision = ++state.revision
+    state.version = version
+    await callStateMachine('migrate', () =>
+      this.#machine.migrate?.({ revision, term, timestamp, elapsed, version }),
+    )
+  }
+
+  /**
+   * Raises the stored version and format level before the state reaches the given values, and then checks
+   * that this release supports them. With effects, only the format level is stored and checked here, and
+   * `storeAfterMigration` raises the stored version.
+   * @throws the errors of {@link assertSupported}
+   */
+  async storeAndCheck({ version, formatLevel }: ClusterVersion): Promise<void> {
+    const required = {
+      version: this.#upgrade === undefined ? version : firstClusterVersion.version,
+      formatLevel,
+    }
+    const identity = this.#identity
+    if (exceeds(required, identity)) await identity.setVersion(highestOf(required, identity))
+    assertSupported(required, this.supportedVersion)
+  }
+
+  /**
+   * With effects, raises the stored version to the required version. Returns `undefined` if there is nothing
+   * to store.
+   *
+   * Only a completed migration therefore makes earlier code refuse its next start. Until that start, a
+   * member whose release lacks the migration keeps running, because applying effects needs none of the
+   * application's code.
+   */
+  storeAfterMigration(): Promise<void> | undefined {
+    const identity = this.#identity
+    const version = this.#upgrade?.requiredVersion ?? firstClusterVersion.version
+    if (version <= identity.version) return undefined
+    return identity.setVersion({ version, formatLevel: identity.formatLevel })
+  }
+}
