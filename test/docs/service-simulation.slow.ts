@@ -16,6 +16,6 @@ test.for(Object.entries({ ...correct, ...undetected }))(
   },
 )
 
-test('the unchanged example passes 2,000 scenarios', () => {
-  expectPass(project, [], { RUNS: '2000' })
+test.each(['1', '2', '3', '4'])('the unchanged example passes 500 scenarios with seed %s', (SEED) => {
+  expectPass(project, [], { SEED, RUNS: '500' })
 })

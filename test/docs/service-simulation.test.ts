@@ -7,7 +7,7 @@ import { correct, mistakes } from './service-variants.ts'
 
 const project = useProject()
 
-test.each(['does not await the write', 'applies entries twice', 'serves a dropped read'])(
+test.each(['does not await the write', 'applies entries twice', 'merges a snapshot into its state'])(
   'the property test fails for a service that %s',
   (title) => {
     expectFailure(project, mistakes[title]!)

@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { repository } from '../../test/docs/repository.ts'
 import { freeBasePort } from '../../test/support/ports.ts'
 import { TestProcess } from '../../test/support/processes.ts'
+import { repository } from './project.ts'
 import { until } from './until.ts'
 
 /** Follows the README of the example in the project at `folder`, on free ports. */
