@@ -18,6 +18,8 @@ import { limitMs, type World } from './world.ts'
 const maxComputers = 20
 /** The grace period in election timeouts, which is the ratio of the defaults of Kubernetes and of a node. */
 const graceTimeouts = 30
+/** A replication window of this size holds only one or two entries of machines. */
+const smallWindowBytes = 400
 
 export class Orchestrator {
   readonly #deployment: Deployment
@@ -394,7 +396,12 @@ export class Orchestrator {
   }
 
   async #leave(process: RunningProcess): Promise<void> {
-    if (this.#settings.graceMs > graceTimeouts * this.#world.config.node.electionTimeoutMs)
+    // A single voter commits without waiting for a learner. With the many replicas of the fault phase,
+    // machines can write as much as a small window carries, and then no grace period suffices for a catch-up.
+    const { config } = this.#world
+    this.#assume(config.machine !== 'machines' || windowBytesOf(config.node) > smallWindowBytes)
+
+    if (this.#settings.graceMs > graceTimeouts * config.node.electionTimeoutMs)
       this.#world.exempt('orchestrator: grace period extended')
     if (await this.#operator.attempt(this.#operator.voters.leave(process, 0.9 * this.#settings.graceMs)))
       return
@@ -441,17 +448,23 @@ export class Orchestrator {
  * `leave()` requires the duration of several catch-ups, so a run in which those are slow gets longer.
  */
 function gracePeriodMs({ machine, node }: Config): number {
+  const windowBytes = windowBytesOf(node)
+  const hasSlowSnapshots = node.snapshots !== false && node.snapshots?.maxRate === 10_000
+  // Machines have more data. At the lowest rate, their snapshot alone takes six seconds.
+  const isSlow =
+    machine === 'machines' ? windowBytes <= smallWindowBytes || hasSlowSnapshots : windowBytes <= 200
+  // The smallest window carries 3 kB/s between regions, which is about what machines write. A learner then
+  // needs more than 30 election timeouts to catch up with a single voter.
+  const slowFactor = machine === 'machines' && windowBytes <= 200 ? 4 : 2
+  return (isSlow ? slowFactor : 1) * graceTimeouts * node.electionTimeoutMs
+}
+
+/** Returns the bytes that a leader may have in flight to one follower. */
+function windowBytesOf(node: Config['node']): number {
   const {
     maxInflightBytes = Infinity,
     maxInflightMsgs = Infinity,
     maxSizePerMsg = Infinity,
   } = node.raft ?? {}
-  const windowBytes = Math.min(maxInflightBytes, maxInflightMsgs * maxSizePerMsg)
-  const hasSlowSnapshots = node.snapshots !== false && node.snapshots?.maxRate === 10_000
-  // Machines have more data. At the lowest rate, their snapshot alone takes six seconds.
-  const isSlow = machine === 'machines' ? windowBytes <= 400 || hasSlowSnapshots : windowBytes <= 200
-  // The smallest window carries 3 kB/s between regions, which is about what machines write. A learner then
-  // needs more than 30 election timeouts to catch up with a single voter.
-  const slowFactor = machine === 'machines' && windowBytes <= 200 ? 4 : 2
-  return (isSlow ? slowFactor : 1) * graceTimeouts * node.electionTimeoutMs
+  return Math.min(maxInflightBytes, maxInflightMsgs * maxSizePerMsg)
 }
