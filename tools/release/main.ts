@@ -31,4 +31,4 @@ try {
 
 console.log(`Prepared ${version}. Review the changes, and then publish it:
 
-  git commit -am "Release ${version}" && git tag v${version} && git push --atomic origin HEAD v${version}`)
+  git add -A && git commit -m "Release ${version}" && git tag v${version} && git push --atomic origin HEAD v${version}`)

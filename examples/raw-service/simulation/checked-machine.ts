@@ -31,7 +31,8 @@ export class CheckedMachine extends Machine {
     if (!isDeepStrictEqual(result, first)) {
       assert.fail(
         `${JSON.stringify({ ...command, id: undefined })} returned ${inspect(first)}, and later ` +
-          `${inspect(result)}. It was applied twice or to different states, or is not deterministic`,
+          `${inspect(result)}. It was applied twice or to different states, or is not deterministic. ` +
+          'The states differ, for example, if `snapshot` or `restore` omits a field',
       )
     }
     return outcome

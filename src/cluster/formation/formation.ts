@@ -3,8 +3,8 @@
  *
  * Nodes compare their identities by exchanging hellos. The class has three sections:
  *
- * 1. The start: waits until the hellos identify a cluster, and then loads the state. `bootstrap.ts` writes
- *    the first snapshot of a new cluster.
+ * 1. The start: finds the cluster, in the storage or through hellos, and then loads the state. `bootstrap.ts`
+ *    writes the first snapshot of a new cluster.
  * 2. Hellos: sends them and acts on the result, also after the start whenever a peer's identity is in doubt.
  *    The rules are in `handshake.ts`.
  * 3. Diagnostics: tells the user why the node has not found its cluster.
@@ -352,7 +352,7 @@ export class Formation {
       isSameCluster(identity.cluster, hello.cluster)
     ) {
       if (!strangers.accepts(peer)) return
-      const senderStatus = incarnations.admit(peer, hello.incarnations.lineage, isResponse)
+      const senderStatus = incarnations.observe(peer, hello.incarnations.lineage, isResponse)
       // A hello to the previous process may be waiting for its timeout.
       if (senderStatus === 'challenger') this.#greetAgain(peer)
       if (senderStatus !== 'accepted') return

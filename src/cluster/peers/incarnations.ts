@@ -176,7 +176,7 @@ export class Incarnations {
    * @param isResponse - whether the hello answers a hello that this node has sent to the member
    * @returns `challenger` for the first hello of a possible successor. The caller must then greet the member
    */
-  admit(peer: NodeId, lineage: Lineage, isResponse: boolean): 'accepted' | 'challenger' | 'ignored' {
+  observe(peer: NodeId, lineage: Lineage, isResponse: boolean): 'accepted' | 'challenger' | 'ignored' {
     const [incarnation, ...ancestors] = lineage
     const known = this.#accepted.get(peer)
     if (incarnation === undefined || known === undefined || this.accepts(peer, incarnation.token))

@@ -42,8 +42,11 @@
  *                                                                         otherwise: settled (failed)
  * ```
  *
- * (*) If the entry's index is not known yet, this transition waits for the leader's response or for an entry
- * of a later term, and then takes precedence over the rows for those events.
+ * (*) If the entry's index is not known yet, this transition waits until the leader reports an index within
+ * the snapshot, or until an entry of a later term is applied. It then replaces the row for that event.
+ *
+ * The leader leaves a proposal out if it accepts only a part of the batch. An effect is stale if the leader
+ * computed it from another state than the state at its entry. Every node skips such an effect.
  *
  * "Failed" tells the caller that the command had no effect, and "unknown" is an `OutcomeUnknownError`. A
  * proposal that is in doubt (`isInDoubt`) stays in doubt, and ends as unknown wherever it would have failed.

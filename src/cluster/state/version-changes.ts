@@ -5,8 +5,9 @@
  *
  * - The version in effect (`state.version`) is replicated state. Commands and queries run under it.
  * - The required version (`requiredVersion`) is the earliest version whose code can run on the state. It
- *   equals the version in effect, unless the state machine has effects. With effects, it rises only when a
- *   migration completes, and until then the version in effect can be reverted.
+ *   equals the version in effect, unless the state machine logs the effects of its commands, as machines do
+ *   (`effects.ts`). Then it rises only when a migration completes, and until then the version in effect can
+ *   be reverted.
  * - The stored version (`#identity.version`) is this node's durable record of the required version. It is
  *   kept outside the log, so that earlier code refuses to start without having to replay the log.
  * - The supported version (`supportedVersion`) is the version of the code that this process runs.
