@@ -84,9 +84,6 @@ export const nodeExemptions = [
   // Only a member that has heard of the original can recognize a copy
   // (reference/cluster.md#undetectable-copies).
   'copies: no other member is left',
-  // Such a copy is a quorum by itself, and can overwrite committed entries
-  // (reference/cluster.md#undetectable-copies).
-  'copies: copy of the only voter not started',
 
   // A transport does not report which message was lost (reference/transport.md).
   'load: backlog resent after a reported loss',

@@ -139,7 +139,6 @@ export class Copies {
     )
       computer.kill('crash')
     const files = computer.disk.files.durableCopy()
-    const voters = computer.history?.confState.voters ?? []
     const copied = computer.disk.metadata
     if (copied?.incarnation === undefined) return
     world.note(`the disk of node ${computer.number} is copied`)
@@ -155,8 +154,6 @@ export class Copies {
     const mayStart = (): boolean => kind === 'a current clone' || isOutranked(next)
     await world.waitFor(() => isOver() || mayStart(), 20 * electionTimeoutMs)
     if (isOver() || !mayStart() || computer.disk.metadata?.storageId !== copied.storageId) return
-    const isOnlyVoter = voters.length === 1 && voters[0] === copied.node
-    if (isOnlyVoter && !isHealed) return world.exempt('copies: copy of the only voter not started')
     world.note(`${kind} of node ${computer.number} starts`)
     const peers = this.#peersOf(computer)
     const isAlone = peers.length > 0 && peers.every((peer) => peer === null)
