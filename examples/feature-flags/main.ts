@@ -56,8 +56,12 @@ const server = createServer((request, response) => {
     (error: unknown) =>
       response.headersSent ? response.destroy() : response.writeHead(503).end(JSON.stringify(String(error))),
   )
-}).listen(Number(PORT), '127.0.0.1')
-server.on('error', exit)
+})
+try {
+  server.on('error', exit).listen(Number(PORT), '127.0.0.1')
+} catch (error) {
+  exit(error)
+}
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => void node.stop())
 await node.stopped.catch(exit) // Rejects after a fatal error.
 server.close().closeAllConnections()

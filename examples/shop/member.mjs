@@ -9,8 +9,12 @@ const node = await openNode(options).catch(exit)
 const server = createServer((request, response) => {
   const isOk = request.url === '/live' ? node.health() !== 'stopped' : node.health() === 'ready'
   response.writeHead(isOk ? 200 : 503).end(`${node.health()}\n`)
-}).listen(PORT)
-server.on('error', exit)
+})
+try {
+  server.on('error', exit).listen(PORT)
+} catch (error) {
+  exit(error)
+}
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => node.stop())
 await node.stopped.catch(exit) // Rejects after a fatal error.

@@ -14,8 +14,12 @@ const server = createServer(async (request, response) => {
   } catch (error) {
     response.writeHead(503).end(`${error.message}\n`)
   }
-}).listen(process.env.PORT)
-server.on('error', exit)
+})
+try {
+  server.on('error', exit).listen(process.env.PORT)
+} catch (error) {
+  exit(error)
+}
 
 // Closing a kept-alive connection at once could fail a request that is on its way.
 function stop() {

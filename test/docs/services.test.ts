@@ -122,6 +122,9 @@ test('the client of the recommended deployment outlasts the members, and all exi
   )
   expect(await runInHost('member.mjs', [], variablesOf(0))).toMatchObject(failure('ERR_WAL_LOCKED'))
   expect(await runInHost('web.mjs', [], variablesOf(3))).toMatchObject(failure('EADDRINUSE'))
+  expect(await runInHost('web.mjs', [], { ...variablesOf(3), PORT: '81030' })).toMatchObject(
+    failure('ERR_SOCKET_BAD_PORT'),
+  )
   await members.kill(0)
   expect(await post(3, '/')).toBe('200 true')
   await members.kill(1, 2)

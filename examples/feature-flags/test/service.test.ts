@@ -20,7 +20,7 @@ async function readEvents({ url }: Member, text: string, after?: string) {
 
 test('streams every change across one rollout, which adds a machine', async () => {
   const source = readFileSync(entryPoint, 'utf8')
-  expect(source.trimEnd().split('\n').length).toBeLessThanOrEqual(70)
+  expect(source.trimEnd().split('\n').length).toBeLessThanOrEqual(75)
   const service = await Service.start(entryPoint, {
     source: source.replaceAll(/^.*\/\/ Second release\.\n/gm, ''),
   })
