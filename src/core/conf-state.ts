@@ -21,6 +21,11 @@ export function isVoter(config: ConfState, id: NodeId): boolean {
   return config.voters.includes(id) || config.votersOutgoing.includes(id)
 }
 
+/** Returns whether `id` is the only voter, and therefore a quorum by itself. */
+export function isSoleVoter(config: ConfState, id: NodeId): boolean {
+  return !isJoint(config) && config.voters.length === 1 && config.voters[0] === id
+}
+
 /** Returns whether `id` is a voter or a learner. */
 export function isMember(config: ConfState, id: NodeId): boolean {
   return isVoter(config, id) || config.learners.includes(id)

@@ -15,7 +15,7 @@
 
 import { promiseTry } from '../../common/async.ts'
 import { RefusedError, wipedError } from '../../common/errors.ts'
-import { isJoint, isMember, memberIds } from '../../core/conf-state.ts'
+import { isMember, isSoleVoter, memberIds } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import { assertSupported } from '../api/cluster-version.ts'
 import type { EventQueue } from '../api/events.ts'
@@ -240,9 +240,7 @@ export class Formation {
 
     const { confState } = applier.membership
     // A sole voter has no other candidate to wait for.
-    const isSoleVoter =
-      !isJoint(confState) && confState.voters.length === 1 && confState.voters[0] === this.#options.id
-    if (isSoleVoter && identity.shutOutFor === null) core.timing.campaign()
+    if (isSoleVoter(confState, this.#options.id) && identity.shutOutFor === null) core.timing.campaign()
     tasks.wake()
   }
 

@@ -12,7 +12,7 @@
  */
 
 import { ShutOutError } from '../../common/errors.ts'
-import { isMember, memberIds } from '../../core/conf-state.ts'
+import { isMember, isSoleVoter, memberIds } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
@@ -212,7 +212,7 @@ export class Incarnations {
 
   /** Handles the hello of an accepted process of this cluster. */
   async merge(peer: NodeId, report: IncarnationReport): Promise<void> {
-    const { lifecycle, identity, peers } = this.#parts
+    const { lifecycle, applier, identity, peers } = this.#parts
     const { accepted, hasLeader, challenger } = report
     const own = identity.incarnation
     const seen = accepted.find(([id]) => id === this.#options.id)?.[1]
@@ -228,6 +228,10 @@ export class Incarnations {
     for (const [id, theirs] of accepted) {
       const ours = this.#accepted.get(id)
       if (ours === undefined || includes([ours.incarnation, ...ours.ancestors], theirs)) continue
+      // Each copy of a sole voter is a quorum by itself, so the peer's choice proves nothing. This node may
+      // have committed entries that the other copy lacks, and a snapshot of that copy would erase them. A
+      // restart of the sole voter is still accepted, through `observe`.
+      if (isSoleVoter(applier.membership.confState, id)) continue
       if (prevails(theirs, ours.incarnation)) this.#accept(id, theirs)
     }
 

@@ -7,6 +7,7 @@
  * that no later leader had been elected when the read began.
  */
 
+import { isSoleVoter } from '../conf-state.ts'
 import type { MsgHeartbeatResp, MsgReadIndexResp } from '../messages.ts'
 import type { LogIndex, NodeId } from '../types.ts'
 import { hasCommittedInTerm } from './commit.ts'
@@ -68,7 +69,8 @@ export function handleReadIndexResponse(raft: Raft, m: MsgReadIndexResp): void {
 
 function confirmLeadership(raft: Raft, leader: Leader, request: ReadRequest): void {
   const { committed } = raft.log
-  const hasQuorum = isSoleVoter(raft) || isQuorumWithReader(raft, leader, request.from)
+  // If this node is the only voter, no other leader can exist.
+  const hasQuorum = isSoleVoter(raft.config, raft.id) || isQuorumWithReader(raft, leader, request.from)
   if (hasQuorum || (request.requireQuorum !== true && hasLease(raft, leader)))
     return respond(raft, request, committed)
   leader.reads.add(request, committed)
@@ -88,12 +90,6 @@ function confirmLeadership(raft: Raft, leader: Leader, request: ReadRequest): vo
 function isQuorumWithReader(raft: Raft, leader: Leader, reader: NodeId): boolean {
   if (reader === raft.id || !raft.options.deviations.readerCompletesQuorum) return false
   return leader.progress.majorityOf(({ id }) => Number(id === raft.id || id === reader)) === 1
-}
-
-/** Returns whether this node is the only voter, in which case no other leader can exist. */
-function isSoleVoter(raft: Raft): boolean {
-  const { voters, votersOutgoing } = raft.config
-  return votersOutgoing.length === 0 && voters.length === 1 && voters[0] === raft.id
 }
 
 /**

@@ -331,3 +331,32 @@ clusterTest(
     await cluster.converged([1, 2, 3])
   },
 )
+
+// With many writes, the copy outranks the original, and has only a snapshot to send.
+for (const timeouts of [1, 12])
+  clusterTest(
+    `a learner keeps its newer data if another learner follows an old copy of the sole voter for ${timeouts * timeoutMs} ms`,
+    async (cluster) => {
+      const snapshots = { everyEntries: 25, minRatio: 0, trailingEntries: 0 }
+      const original = await cluster.bootstrap(1, { snapshots })
+      for (const id of [2, 3]) await cluster.join(id, 'learner')
+      await cluster.sleep(4 * timeoutMs)
+      const old = cluster.host(1).disk.durableCopy(() => true)
+
+      // Only node 2 hears of the later writes.
+      cluster.crash(3)
+      await original.propose('later')
+      await writeFor(cluster, 4)
+      for (const id of [1, 2]) cluster.crash(id)
+
+      // To node 3, the copy looks like a restart.
+      cluster.host(1).disk = old
+      await Promise.all([cluster.start(1), cluster.start(3)])
+      await writeFor(cluster, timeouts, 3)
+
+      const learner = await cluster.start(2)
+      await cluster.sleep(20 * timeoutMs)
+      expect(await learner.read(null, { consistency: 'local' })).toContain('later')
+      expect(learner.health()).toBe('no-quorum')
+    },
+  )
