@@ -84,6 +84,7 @@ export const nodeExemptions = [
   // Only a member that has heard of the original can recognize a copy
   // (reference/cluster.md#undetectable-copies).
   'copies: no other member is left',
+  'copies: node could not have recognized the copy of a sole voter',
 
   // A transport does not report which message was lost (reference/transport.md).
   'load: backlog resent after a reported loss',

@@ -12,6 +12,7 @@ import type { RaftNodeOptions } from '../../../src/cluster/api/options.ts'
 import { isSameCluster } from '../../../src/cluster/peers/cluster-record.ts'
 import { type Incarnation, outranks } from '../../../src/cluster/peers/incarnation.ts'
 import { RaftNode } from '../../../src/cluster/raft-node.ts'
+import { voterIds } from '../../../src/core/conf-state.ts'
 import { InvariantError } from '../../../src/core/errors.ts'
 import type { SimulatedFileSystem } from '../common/env/file-system.ts'
 import type { Rng } from '../common/env/rng.ts'
@@ -37,6 +38,13 @@ type Kind =
   | 'a current clone'
   | 'a rolled-back disk'
   | 'a superseded original'
+
+/** The place of a copy in the network. */
+interface Place {
+  readonly address: string
+  readonly join: readonly string[]
+  readonly isCutOffFrom?: (computer: number) => boolean
+}
 
 /** No other computer has this number, or one of those that a drill uses below it. */
 const cloneNumber = 99
@@ -141,15 +149,15 @@ export class Copies {
     const files = computer.disk.files.durableCopy()
     const copied = computer.disk.metadata
     if (copied?.incarnation === undefined) return
+    const confState = computer.history?.confState
+    const isOwnQuorum = confState !== undefined && voterIds(confState).every((id) => id === copied.node)
     world.note(`the disk of node ${computer.number} is copied`)
     // A member that has not heard of a later incarnation cannot tell the copy from a restart. That is a
     // documented limit.
     const next = { ...copied.incarnation, generation: copied.incarnation.generation + 1, startedAt: Infinity }
     const isOutranked = (incarnation: Incarnation): boolean => {
-      const seen = this.#peersOf(computer).map((peer) =>
-        peer?.peerIncarnations?.find(([id]) => id === copied.node),
-      )
-      return seen.length > 0 && seen.every((entry) => entry !== undefined && outranks(entry[1], incarnation))
+      const members = this.#peersOf(computer)
+      return members.length > 0 && members.every((peer) => knowsLater(peer, copied.node, incarnation))
     }
     const mayStart = (): boolean => kind === 'a current clone' || isOutranked(next)
     await world.waitFor(() => isOver() || mayStart(), 20 * electionTimeoutMs)
@@ -161,7 +169,16 @@ export class Copies {
     // must lose anyway.
     const isClockBehind = isOutranked({ ...next, startedAt: 0 }) && rng.below(2) === 0
     const join = this.#deployment.all.filter((one) => one !== computer).map((one) => one.address)
-    const start = this.#starter(computer, files, { address, join }, isClockBehind, rng)
+    // The same limit applies to a node that was evicted, or that joins later. The copy of a sole voter needs no
+    // other member to replicate its entries to such a node.
+    const isCutOffFrom = (number: number): boolean => {
+      const other = this.#deployment.all.find((one) => one.number === number && one !== computer)
+      if (!isInPlace || !isOwnQuorum || other === undefined) return false
+      if (knowsLater(other.disk.metadata, copied.node, next)) return false
+      world.exempt('copies: node could not have recognized the copy of a sole voter')
+      return true
+    }
+    const start = this.#starter(computer, files, { address, join, isCutOffFrom }, isClockBehind, rng)
     if (isInPlace) {
       computer.isOff = true
       computer.kill('crash')
@@ -217,7 +234,7 @@ export class Copies {
   #starter(
     computer: Computer,
     files: SimulatedFileSystem,
-    { address, join }: { readonly address: string; readonly join: readonly string[] },
+    { address, join, isCutOffFrom = () => false }: Place,
     isClockBehind: boolean,
     rng: Rng,
   ) {
@@ -236,7 +253,8 @@ export class Copies {
       clock.wallOffsetMs = isClockBehind
         ? -3_600_000
         : Math.max(0, incarnation.startedAt + 1 - clock.wallTime())
-      const transport = new SimulatedTransport(world, wire, { number, address, name, clock, rng, observer })
+      const endpoint = { number, address, name, clock, rng, observer, isCutOffFrom }
+      const transport = new SimulatedTransport(world, wire, endpoint)
       const options = {
         ...world.config.node,
         ...(name === undefined ? { id } : { name, join }),
@@ -273,4 +291,10 @@ export class Copies {
       return process
     }
   }
+}
+
+/** Returns whether a node has stored an incarnation of `member` that outranks `incarnation`. */
+function knowsLater(metadata: Disk['metadata'], member: number, incarnation: Incarnation): boolean {
+  const seen = metadata?.peerIncarnations?.find(([id]) => id === member)
+  return seen !== undefined && outranks(seen[1], incarnation)
 }

@@ -98,6 +98,8 @@ interface Endpoint {
   readonly clock: VirtualClock
   readonly rng: Rng
   readonly observer: MessageObserver | null
+  /** Returns whether connections to and from a computer fail. */
+  readonly isCutOffFrom?: (computer: number) => boolean
 }
 
 /** Checks the Raft messages of a node. */
@@ -235,14 +237,16 @@ export class SimulatedTransport implements ClusterTransport {
 
   /**
    * Returns the transport at an address, provided that it runs as node `id` or `id` is `null`, and neither
-   * side has revoked the other.
+   * side has revoked the other or is cut off from the other.
    */
   #listener(address: string, id: NodeId | null): SimulatedTransport | undefined {
     const peer = this.#wire.listeners.get(address)
     if (peer === undefined || peer.#id !== (id ?? peer.#id)) return undefined
     const isRevoked =
       peer.revoked.includes(this.#endpoint.name ?? '') || this.revoked.includes(peer.#endpoint.name ?? '')
-    return isRevoked ? undefined : peer
+    const [own, theirs] = [this.#endpoint, peer.#endpoint]
+    const isCutOff = own.isCutOffFrom?.(theirs.number) === true || theirs.isCutOffFrom?.(own.number) === true
+    return isRevoked || isCutOff ? undefined : peer
   }
 
   #exchange(
