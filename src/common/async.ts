@@ -30,7 +30,8 @@ export function promiseTry<T>(operation: () => T | PromiseLike<T>): Promise<T> {
  */
 export function settlesWithin(clock: Clock, ms: number, promise: Promise<unknown>): Promise<boolean> {
   return new Promise((resolve) => {
-    const cancel = clock.setTimer(ms, () => resolve(false))
+    // `ms` is negative if the caller's deadline has passed, and `setTimeout` warns about a negative delay.
+    const cancel = clock.setTimer(Math.max(0, ms), () => resolve(false))
     const settled = (): void => {
       cancel()
       resolve(true)
