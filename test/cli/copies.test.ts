@@ -77,7 +77,9 @@ test('a member that was reverted rejoins by the advice of its log and the status
       'Next: Stop it. If the original directory exists, start c on that. Otherwise, once the other members have a leader, start it ' +
         'with an empty directory, and with a running member in `join`, after which it rejoins.',
     )
-  expect(c.logs.error.join()).toContain('empty its directory and start it with a running member in `join`')
+  expect(c.logs.error.join()).toContain(
+    'If the other members have a leader and this member is not running elsewhere, empty its directory and start it with a running member in `join`',
+  )
   await reverted.stop()
   for (const entry of readdirSync(c.directory)) rmSync(join(c.directory, entry), { recursive: true })
   expect(await (await c.open({ join: [a.address] })).read(null)).toBe(3)
