@@ -13,7 +13,7 @@
 
 import { ShutOutError } from '../../common/errors.ts'
 import { isMember, isSoleVoter, memberIds } from '../../core/conf-state.ts'
-import type { NodeId } from '../../core/types.ts'
+import type { LogIndex, NodeId } from '../../core/types.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'
@@ -32,13 +32,13 @@ import type { Liveness } from './liveness.ts'
 import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
-type Options = Config<'id' | 'name' | 'clock' | 'log' | 'electionTimeoutMs'>
+type Options = Config<'id' | 'name' | 'clock' | 'log' | 'storage' | 'electionTimeoutMs'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
   readonly tasks: Pick<Tasks, 'spawn'>
   readonly writes: Pick<WriteQueue, 'dataWrites'>
-  readonly applier: Pick<Applier, 'membership'>
+  readonly applier: Pick<Applier, 'index' | 'membership'>
   readonly identity: Pick<
     Identity,
     'incarnation' | 'lineage' | 'peerIncarnations' | 'shutOutFor' | 'setIncarnations'
@@ -70,6 +70,7 @@ export class Incarnations {
   readonly #options: Options
   readonly #token: number
   readonly #parts: Parts
+  readonly #commitAtStart: LogIndex
   readonly #accepted = new Map<NodeId, Accepted>()
   #hasUnsaved = false
   /** The value of `writes.dataWrites` that the stored progress accounts for. */
@@ -88,6 +89,7 @@ export class Incarnations {
     this.#options = options
     this.#token = token
     this.#parts = parts
+    this.#commitAtStart = options.storage.hardState()?.commit ?? 0
     for (const [id, incarnation] of identity.peerIncarnations)
       this.#accepted.set(id, { incarnation, ancestors: [], challenger: null })
     reports.provide('incarnation', () => identity.incarnation as Incarnation)
@@ -230,8 +232,9 @@ export class Incarnations {
       if (ours === undefined || includes([ours.incarnation, ...ours.ancestors], theirs)) continue
       // Each copy of a sole voter is a quorum by itself, so the peer's choice proves nothing. This node may
       // have committed entries that the other copy lacks, and a snapshot of that copy would erase them. A
-      // restart of the sole voter is still accepted, through `observe`.
-      if (isSoleVoter(applier.membership.confState, id)) continue
+      // restart of the sole voter is still accepted, through `observe`. Until this node has replayed its log,
+      // the membership may be outdated, so any member may be the sole voter.
+      if (applier.index < this.#commitAtStart || isSoleVoter(applier.membership.confState, id)) continue
       if (prevails(theirs, ours.incarnation)) this.#accept(id, theirs)
     }
 

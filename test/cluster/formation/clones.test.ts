@@ -3,7 +3,7 @@ import { recoverCluster } from '../../../src/cluster/operations/recover.ts'
 import { readMetadata } from '../../../src/cluster/peers/metadata.ts'
 import { encodeRequest } from '../../../src/cluster/peers/request-envelope.ts'
 import { concatChunks } from '../../../src/common/chunks.ts'
-import { clusterTest, type NodeCluster } from '../../support/node-cluster.ts'
+import { clusterTest, ListMachine, type NodeCluster } from '../../support/node-cluster.ts'
 import { outcomeOf, recordMessages } from '../helpers.ts'
 
 /** The machine of the clone. */
@@ -360,3 +360,32 @@ for (const timeouts of [1, 12])
       expect(learner.health()).toBe('no-quorum')
     },
   )
+
+clusterTest(
+  'a learner that replays a change to one voter does not accept an old copy of that voter',
+  async (cluster) => {
+    const original = await cluster.bootstrap(3)
+    for (let i = 0; i < 100; i++) await original.propose('x')
+    await original.changeMembership({ voterCount: 1 })
+    await cluster.sleep(20 * timeoutMs)
+    const old = cluster.host(1).disk.durableCopy(() => true)
+
+    cluster.crash(3)
+    await writeFor(cluster, 4)
+    for (const id of [1, 2]) cluster.crash(id)
+    cluster.host(1).disk = old
+    await Promise.all([cluster.start(1), cluster.start(3)])
+    await writeFor(cluster, 2, 3)
+
+    // The first hellos arrive while node 2 has the three voters of its snapshot.
+    class SlowMachine extends ListMachine {
+      override apply(command: unknown): unknown {
+        cluster.host(2).clock.advance(1)
+        return super.apply(command)
+      }
+    }
+    const learner = await cluster.start(2, { machine: () => new SlowMachine() })
+    await cluster.sleep(20 * timeoutMs)
+    expect(learner.health()).toBe('no-quorum')
+  },
+)
