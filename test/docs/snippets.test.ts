@@ -75,6 +75,20 @@ test('tsx runs a TypeScript snippet, as the docs say', () => {
   expect(runNode(['--import', 'tsx', file], project)).toEqual({ status: 0, stdout: output, stderr: '' })
 })
 
+test.each([
+  ['succeeds', ['sh', '-c', 'printf all'], 'all'],
+  ['fails halfway', ['sh', '-c', 'printf half; exit 3'], 'sh exited with 3'],
+  ['cannot start', ['no-such-command'], 'spawn no-such-command ENOENT'],
+])('the recipe for snapshots handles a child process that %s', (_, command, expected) => {
+  const program = `
+    import { text } from 'node:stream/consumers'
+    import { outputOf } from ${JSON.stringify(runnable(project, 'docs/guide/child-output.ts'))}
+    const [command, ...args] = ${JSON.stringify(command)}
+    console.log(await text(outputOf(command, args)).catch((error) => error.message))`
+  const result = runNode(['--input-type=module', '--eval', program], project)
+  expect(result).toEqual({ status: 0, stdout: `${expected}\n`, stderr: '' })
+})
+
 // The storage of the guide rewrites and syncs its whole file for each of the suite's thousands of writes.
 const suiteTimeoutMs = 600_000
 

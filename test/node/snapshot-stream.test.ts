@@ -2,7 +2,8 @@
 
 import { createReadStream, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { Readable } from 'node:stream'
+import { PassThrough, Readable } from 'node:stream'
+import { buffer as readAll } from 'node:stream/consumers'
 import type { Logger, SnapshotBytes } from 'quorate-raft/cluster'
 import { openNode } from 'quorate-raft/node'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -51,6 +52,18 @@ describe.for(['snapshot', 'serialize'])('chunks from %s()', (method) => {
     for (let i = 0; i < 10; i++) await node.propose(i)
     await taken
     expect(logger.warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining('ENOENT'))
+  })
+
+  test('a flowing stream fails a snapshot and a backup, and the node keeps its log', async () => {
+    const { node, open, source, restored } = await setUp()
+    source.mockImplementation(() => new PassThrough().end('lost').resume())
+    await expect(node.snapshot()).rejects.toThrow('async generator')
+    await expect(readAll(node.backup())).rejects.toThrow('async generator')
+    await node.propose(2)
+    await node.stop()
+
+    await open()
+    expect(restored.at(-1)).toBe('state')
   })
 
   test.for(['Node.js', 'web'])('a %s stream is closed if the node cannot open its own file', async (kind) => {
