@@ -38,6 +38,33 @@ describe('after an abort, a request with ifAvailable', () => {
     expect(await client.acquire('a', { ifAvailable: true })).not.toBeNull()
   })
 
+  callerTest('is answered in time again once the network is fast', async (cluster, start) => {
+    const client = (await start(machines))[0].machines.locks
+    await client.request('a', () => {})
+    cluster.latencyMs = 20
+    const startedAt = cluster.time.now
+    const claimMs = await client.request('a', () => cluster.time.now - startedAt)
+
+    // The signal allows for a claim, but not for a claim and the release of an earlier request.
+    async function tryLocks(count: number): Promise<string[]> {
+      const outcomes = []
+      for (let i = 0; i < count; i++) {
+        const signal = timeout(cluster, 1.6 * claimMs)
+        outcomes.push(client.request('a', { ifAvailable: true, signal }, () => 'ok').catch(String))
+        await cluster.sleep(0.65 * claimMs)
+      }
+      return Promise.all(outcomes)
+    }
+    const outcomes = tryLocks(100)
+    cluster.latencyMs = 70
+    await cluster.sleep(4 * claimMs)
+    cluster.latencyMs = 20
+
+    expect(await outcomes).toContain('gave up')
+    expect((await outcomes).slice(-20)).not.toContain('gave up')
+    expect(await client.query()).toMatchObject({ held: [], pending: [] })
+  })
+
   callerTest('fails without a quorum, and respects its signal', async (cluster, start) => {
     const client = (await start(machines))[0].machines.locks
     await client.request('a', () => {})
