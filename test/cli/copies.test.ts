@@ -102,3 +102,31 @@ test('a member that was reverted to before its replacement is not reported as do
     expect(out).not.toContain('has been down')
   }, 30_000)
 })
+
+test('a member that was reverted to its time alone is reported as split, and rejoins by the advice', async () => {
+  const a = await Member.create('a')
+  await (await a.open()).stop()
+  const copy = temporaryDirectory()
+  cpSync(a.directory, copy, { recursive: true })
+
+  const original = await a.open()
+  const b = await Member.create('b', { join: [a.address] })
+  const c = await Member.create('c', { join: [a.address] })
+  await Promise.all([b.open(), c.open()])
+  await untilStatus(a.address, 'HEALTHY: The cluster tolerates the failure of 1 voter')
+  await original.propose(3)
+  await original.stop()
+
+  const reverted = await a.open({ directory: copy })
+  await untilStatus(b.address, 'SPLIT:')
+  await untilStatus(b.address, 'start a with an empty directory, and with a running member in `join`')
+  for (const { address } of [a, b])
+    expect(await run(address, 'backup', join(temporaryDirectory(), 'b'), '--local')).toMatchObject({
+      code: 0,
+    })
+
+  await reverted.stop()
+  const rejoined = await a.open({ directory: temporaryDirectory(), join: [b.address] })
+  expect(await rejoined.read(null)).toBe(3)
+  await untilStatus(a.address, 'HEALTHY')
+})

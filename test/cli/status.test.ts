@@ -199,3 +199,28 @@ test.each([
     expect(out).not.toMatch(/newest|latest log|nothing is lost/)
   }
 })
+
+/** Returns the view of a leader. Each letter in `voters` and `learners` is the name of a member. */
+function leading(name: string, { voters = name, learners = '', term = 2, confIndex = 1 }): Reached {
+  const members = Array.from(voters + learners, (member): MemberStatus => ({
+    ...voter,
+    id: member.charCodeAt(0),
+    name: member,
+    role: voters.includes(member) ? 'voter' : 'learner',
+  }))
+  return { ...leader, name, leader: name, members, term, confIndex }
+}
+
+test.each([
+  ['was reverted, and has an earlier term', true, leading('a', { term: 2 })],
+  ['was reverted, and has a later term', true, leading('a', { term: 9 })],
+  ['was reverted, and has added a learner', true, leading('a', { learners: 'd', confIndex: 90 })],
+  ['was deposed', false, leading('a', { voters: 'abc', confIndex: 50 })],
+  ['was deposed before its successor joined', false, leading('a', { voters: 'acd' })],
+  ['responded just before it handed over the only vote', false, leading('a', { learners: 'bc' })],
+  ['has removed all other members', false, leading('a', { term: 6, confIndex: 60 })],
+])('a second leader that %s (split: %s)', (_, isSplit, a) => {
+  const b = leading('b', { voters: 'abc', term: 5, confIndex: 50 })
+  expect(diagnose({ views: [a, b], failures: [] }, []).verdict === 'split').toBe(isSplit)
+  expect(diagnose({ views: [b, a], failures: [] }, []).verdict === 'split').toBe(isSplit)
+})
