@@ -184,7 +184,7 @@ describe('stop', () => {
     track(node.propose('a'))
     await cluster.sleep(5)
     expect(await outcomeOf(node.stop({ timeoutMs: 0, writeTimeoutMs: 100 }))).toBe('ShutdownTimeoutError')
-    await node.stopped
+    expect(await outcomeOf(node.stopped)).toBe('ShutdownTimeoutError')
     const stopping = track(node.stop({ writeTimeoutMs: Infinity }))
     await cluster.sleep(60_000)
     expect(stopping.outcome).toBe('pending')
@@ -209,7 +209,7 @@ describe('stop', () => {
     const node = await cluster.bootstrap(1)
     cluster.host(1).transport.stop = () => Promise.reject(new Error('socket error'))
     await expect(node.stop()).rejects.toThrow('socket error')
-    await node.stopped
+    await expect(node.stopped).rejects.toThrow('socket error')
     expect(node.status().state).toBe('stopped')
   })
 })
