@@ -1,6 +1,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { afterAll, expect } from 'vitest'
+import { locks } from 'quorate-raft/machines'
+import { startTestCluster } from 'quorate-raft/testing'
+import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { range } from '../cluster/helpers.ts'
+import { countRetained } from '../support/gc.ts'
 import { clusterTest, ListMachine } from '../support/node-cluster.ts'
 
 const requests = new AsyncLocalStorage<string>()
@@ -64,4 +67,22 @@ clusterTest('no callback of a node runs in the context of a caller or of the tra
   expect(seen).toEqual(
     withoutContext('apply', 'query', 'snapshot', 'log', 'listener', 'task', 'abort', 'onStopped'),
   )
+})
+
+test('locks do not keep the context of a finished request', async () => {
+  const context = new AsyncLocalStorage<object>()
+  const cluster = await startTestCluster({ machines: { locks: locks() }, logger: false })
+  onTestFinished(() => cluster.stop().finally(() => context.disable()))
+  const { machines } = await cluster.leader()
+
+  // The first request starts the watcher, and the second request receives an event from it.
+  const stores: WeakRef<object>[] = []
+  const request = () =>
+    new Promise((resolve, reject) => {
+      const store = {}
+      stores.push(new WeakRef(store))
+      context.run(store, () => machines.locks.request('a', () => {})).then(resolve, reject)
+    })
+  await Promise.all([request(), request()])
+  await expect.poll(() => countRetained(stores), { timeout: 30_000 }).toBe(0)
 })

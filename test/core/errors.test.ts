@@ -120,6 +120,9 @@ test('isRaftError recognizes only RaftErrors', () => {
 test.each([
   [new Error('boom'), 'boom'],
   [{ message: 'of another realm' }, 'of another realm'],
+  [Object.assign(new AggregateError([]), { code: 'ECONNREFUSED' }), 'ECONNREFUSED'],
+  [new DOMException('', 'AbortError'), 'AbortError'],
+  [{ code: 'E_QUOTA' }, 'E_QUOTA'],
   [{ message: 5 }, 'an object'],
   [undefined, 'undefined'],
   [null, 'null'],

@@ -4,6 +4,7 @@ import { locks, type MachineNode, scheduler } from 'quorate-raft/machines'
 import { describe, expect } from 'vitest'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
+import { callerTest } from './callers.ts'
 import { aborted, start } from './cluster.ts'
 
 const machines = { jobs: scheduler(), locks: locks() }
@@ -117,4 +118,15 @@ describe('close', () => {
     expect(await durationOf(cluster, () => client.close({ timeoutMs: 300 }))).toBeLessThanOrEqual(300)
     await Promise.all([first, client.stopped])
   })
+})
+
+callerTest('a job that begins by stopping its process has time to finish', async (cluster, startCallers) => {
+  const [worker, observer] = await startCallers(machines)
+  worker.machines.jobs.schedule('a', { everyMs: 10_000 }, async ({ signal }) => {
+    void worker.stop()
+    await cluster.sleep(3000)
+    signal.throwIfAborted()
+  })
+  await cluster.sleep(20_000)
+  expect(await observer.machines.jobs.list()).toMatchObject([{ completed: 1 }])
 })
