@@ -28,6 +28,6 @@ test('a failure has few steps and a symptom, and its seed repeats it', () => {
   const [report, SEED = '', RUNS = ''] = /SEED=(\d+) RUNS=(\d+)[^]*?Symptom: .*/.exec(stdout)!
 
   expect(report.match(/^ +\d+\. /gm)!.length).toBeLessThan(6)
-  expect(report).toContain('which was overwritten before the request began')
+  expect(report).toMatch(/which was overwritten before the request began\. Expected ('|undefined)/)
   expect(runVariant(project, edits, { SEED, RUNS }).stdout).toContain(report)
 })

@@ -16,6 +16,7 @@ const editable = [
   'requests.ts',
   'machine.ts',
   'simulation/actions.ts',
+  'simulation/scenario.ts',
   testFile,
 ]
 

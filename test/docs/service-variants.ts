@@ -34,6 +34,24 @@ const ownMembers: Edit[] = [
   ['  machine: Machine,\n', '$& confState: any,\n'],
   ['{ applied, confState } = raw', '{ applied } = raw'],
 ]
+const newCommand: Edit[] = [
+  ['  #bytes = 0', '$&; list = []'],
+  ["      case 'member':", "case 'push': this.list.push(command.key); return this.list\n$&"],
+  ['bytes: this.#bytes', '$&, list: this.list'],
+  ['this.#bytes = saved.bytes', '$&; this.list = saved.list'],
+  [
+    '  restore({ data }',
+    "push(key) { return this.#request((id) => this.raw.propose(encode({ id, type: 'push', key }))) }\n$&",
+  ],
+  [
+    'const requests: Action[] = [',
+    "$& { title: 'push', weight: 6, run: ({ cluster, id, key }) => cluster.track(cluster.replica(id).push(key)) },",
+  ],
+  [
+    /await expectSuccess\(cluster, 'Writing'.*/,
+    "$&; await expectSuccess(cluster, 'Pushing', ids, (replica) => replica.push('a'))",
+  ],
+]
 
 export const mistakes: Record<string, Edit[]> = {
   // The steps of the loop.
@@ -146,6 +164,12 @@ export const mistakes: Record<string, Edit[]> = {
   'does not give the transport the addresses in a snapshot': [
     ['restore(data)\n    this.#updatePeers()', 'restore(data)'],
   ],
+  'takes an empty value for a deletion': [['if (value === null) this.values', 'if (!value) this.values']],
+  'decodes text as Latin-1': [['new TextDecoder().decode(data)', "Buffer.from(data).toString('latin1')"]],
+  'always rejects a new command': [
+    ...newCommand,
+    ["case 'push':", "$& return new RequestError(507, 'The list is full');"],
+  ],
   'serves a dropped read': [
     [
       "decode(context) as string, new RequestError(503, 'The leader has stepped down')",
@@ -238,20 +262,7 @@ export const correct: Record<string, Edit[]> = {
     ['{ setImmediate }', '{ setTimeout }'],
     ['await setImmediate()', 'await setTimeout(10)'],
   ],
-  'has a new command that returns a part of its state': [
-    ['  #bytes = 0', '$&; list = []'],
-    ["      case 'member':", "case 'push': this.list.push(command.key); return this.list\n$&"],
-    ['bytes: this.#bytes', '$&, list: this.list'],
-    ['this.#bytes = saved.bytes', '$&; this.list = saved.list'],
-    [
-      '  restore({ data }',
-      "push(key) { return this.#request((id) => this.raw.propose(encode({ id, type: 'push', key }))) }\n$&",
-    ],
-    [
-      'const requests: Action[] = [',
-      "$& { title: 'push', weight: 6, run: ({ cluster, id, key }) => cluster.track(cluster.replica(id).push(key)) },",
-    ],
-  ],
+  'has a new command that returns a part of its state': newCommand,
   'uses lease reads': [option("readOnly: 'lease-based'")],
   'disables preVote and checkQuorum': [option('preVote: false, checkQuorum: false')],
   'limits each Ready and message to one entry': [option('maxCommittedSizePerReady: 1, maxSizePerMsg: 1')],

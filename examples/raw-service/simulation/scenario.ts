@@ -95,7 +95,7 @@ async function expectSuccess(
   cluster: Cluster,
   operation: string,
   targets: NodeId[],
-  request: (replica: Replica) => Promise<void>,
+  request: (replica: Replica) => Promise<unknown>,
 ): Promise<void> {
   const succeeded = new Set<NodeId>()
   for (let elapsed = 0; succeeded.size === 0; elapsed += retryMs) {
