@@ -25,7 +25,7 @@ jobs:
           - differential -- --seed "$SEED"
           - kv -- chaos --minutes 5
           - kv -- chaos --minutes 5 --leases
-          - check:package -- bun deno
+          - check:package -- bun deno latest
     steps:
       - uses: actions/checkout@v6
         with:
@@ -39,6 +39,9 @@ jobs:
         with:
           go-version-file: tools/etcd/differential/reference/go.mod
           cache-dependency-path: tools/etcd/differential/reference/go.sum
+      # The step `latest` installs a current Node.js from conda-forge.
+      - if: startsWith(matrix.script, 'check:package')
+        uses: mamba-org/setup-micromamba@v2
       - name: Choose seeds that no earlier run has used
         run: echo "SEED=$((10000000 + GITHUB_RUN_NUMBER * 1000))" >>"$GITHUB_ENV"
       - run: npm ci
