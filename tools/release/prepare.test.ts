@@ -35,6 +35,13 @@ test.each(pages)('%s installs a candidate from `next`, and the following release
   expect(second[page]).not.toMatch(/@next|release candidate/i)
 })
 
+test('the README states whether the version is a candidate or stable', () => {
+  const readme = readSource('README.md')
+  expect(readme.includes('This is an unreleased version.')).toBe(readme.includes('Not published yet'))
+  expect(prepare()['README.md']).toContain('This is a release candidate.')
+  expect(prepare({ version: '9.0.0' }, prepare())['README.md']).toContain('This is a stable release.')
+})
+
 test('a second run changes nothing, also on a later day', () => {
   const files = prepare()
   expect(prepare({ date: '2030-01-03' }, files)).toEqual(files)

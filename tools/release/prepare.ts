@@ -78,8 +78,8 @@ function setInstallInstructions(text: string, release: Release): string {
 }
 
 function setStatus(text: string, release: Release): string {
-  const status = isPrerelease(release) ? 'release candidate' : 'stable release'
-  return replace(text, /release candidate|stable release/, status)
+  const status = isPrerelease(release) ? 'a release candidate' : 'a stable release'
+  return replace(text, /an unreleased version|a release candidate|a stable release/, status)
 }
 
 function setSiteLink(text: string, release: Release): string {
