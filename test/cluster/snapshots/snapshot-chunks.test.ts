@@ -13,6 +13,7 @@ import type { SnapshotBytes } from '../../../src/common/state-machine.ts'
 // These packages have no type declarations.
 const require = createRequire(import.meta.url)
 const legacy = require('readable-stream3') as { PassThrough: typeof PassThrough }
+const streamx = require('streamx') as { Readable: typeof Readable }
 const tar = require('tar-stream2') as {
   pack(): Readable & { entry(header: object, content: string): void; finalize(): void }
 }
@@ -32,7 +33,12 @@ function save(source: SnapshotBytes, meanwhile: () => unknown = ignore): Promise
 const streams: Record<string, () => Readable> = {
   'Node.js': () => new PassThrough().end('state'),
   'readable-stream 3': () => new legacy.PassThrough().end('state'),
-  minipass: () => new Minipass().end('state') as unknown as Readable,
+  streamx: () => streamx.Readable.from([Buffer.from('state'), Buffer.from('more')]),
+  minipass: () => {
+    const stream = new Minipass()
+    stream.write('state')
+    return stream.end('more') as unknown as Readable
+  },
   'tar-stream 2': () => {
     const pack = tar.pack()
     pack.entry({ name: 'file' }, 'state')
@@ -45,6 +51,8 @@ const faults: Record<string, (stream: Readable) => unknown> = {
   fails: (stream) => stream.on('error', ignore).destroy(new Error('ENOENT')),
   'is destroyed': (stream) => stream.destroy(),
   flows: (stream) => stream.resume(),
+  'is piped to a full stream': (stream) =>
+    stream.pipe(new PassThrough({ highWaterMark: 1 }).on('error', ignore)),
   'is read': (stream) => buffer(stream),
   'flows until it is paused': (stream) => stream.on('data', () => stream.pause()),
 }
@@ -71,6 +79,12 @@ test('a stream that was partly read is refused', async () => {
   const stream = new PassThrough().end('state')
   stream.read(1)
   await expect(save(stream)).rejects.toThrow('async generator')
+})
+
+test('a flowing stream from streamx is refused before it has ended', async () => {
+  const stream = new streamx.Readable()
+  stream.push(Buffer.from('lost'))
+  await expect(save(stream.resume())).rejects.toThrow('async generator')
 })
 
 test('an error that the stream does not repeat is reported', async () => {
