@@ -186,6 +186,10 @@ export const mistakes: Record<string, Edit[]> = {
 
 /** The guide lists these as not detected. */
 export const undetected: Record<string, Edit[]> = {
+  'gives the transport the addresses in a snapshot only at the start': [
+    ['restore(data)\n    this.#updatePeers()', 'restore(data)'],
+    [create, '$&; this.#updatePeers()'],
+  ],
   'applies before the write': [
     [write, ''],
     [sendPersisted, ''],
