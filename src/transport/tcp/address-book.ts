@@ -31,8 +31,12 @@ export class AddressBook {
   readonly #names = new Map<NodeId, string>()
   /** The peers that have left the cluster. Their addresses and names still apply. */
   readonly #released = new Set<NodeId>()
-  /** Failed dials per peer since its membership address last changed or worked. */
-  readonly #dialFailures = new Map<NodeId, number>()
+  /**
+   * For each peer, the index in `#candidates` of the address to dial next. The index is reduced modulo the
+   * number of candidates only when it is read, because candidates may be added or removed between dials. A
+   * peer has no entry until a dial of its membership address fails.
+   */
+  readonly #candidateIndexes = new Map<NodeId, number>()
 
   constructor(peers: Peers) {
     this.#configured = new Map(typeof peers === 'function' ? [] : peers)
@@ -52,10 +56,10 @@ export class AddressBook {
   find(id: NodeId): PeerAddress | Source | undefined {
     const fromMembership = this.#fromMembership.get(id)
     if (fromMembership === undefined) return this.#findConfigured(id) ?? this.#advertised.get(id)
-    const failures = this.#dialFailures.get(id) ?? 0
-    if (failures === 0) return fromMembership
+    const index = this.#candidateIndexes.get(id) ?? 0
+    if (index === 0) return fromMembership
     const candidates = this.#candidates(id)
-    return candidates[failures % candidates.length]
+    return candidates[index % candidates.length]
   }
 
   /**
@@ -113,28 +117,28 @@ export class AddressBook {
     this.#released.delete(id)
     if (isSame(this.#fromMembership.get(id), address)) return
     this.#fromMembership.set(id, address)
-    this.#dialFailures.delete(id)
+    this.#candidateIndexes.delete(id)
   }
 
   /** Moves on to the next address. Concurrent failures at the same address count once. */
   reportDialFailure(id: NodeId, address: PeerAddress): void {
     if (!this.#fromMembership.has(id) || !isSame(this.find(id), address)) return
-    this.#dialFailures.set(id, (this.#dialFailures.get(id) ?? 0) + 1)
+    this.#candidateIndexes.set(id, (this.#candidateIndexes.get(id) ?? 0) + 1)
   }
 
   /** Makes the membership address the first choice again if it works. */
   reportDialSuccess(id: NodeId, address: PeerAddress): void {
-    if (isSame(this.#fromMembership.get(id), address)) this.#dialFailures.delete(id)
+    if (isSame(this.#fromMembership.get(id), address)) this.#candidateIndexes.delete(id)
   }
 
   /** Returns whether the peer is dialed at another address than its first choice. */
   isOnFallback(id: NodeId): boolean {
-    return this.#dialFailures.has(id) || !this.isKnown(id)
+    return this.#candidateIndexes.has(id) || !this.isKnown(id)
   }
 
   /** Makes the next dial try the first choice. */
   forgetFailures(id: NodeId): void {
-    this.#dialFailures.delete(id)
+    this.#candidateIndexes.delete(id)
   }
 
   /** Records the address in a peer's handshake, if it is valid. */
@@ -180,8 +184,10 @@ export class AddressBook {
   /** Makes the next dial go to the source, if the recorded address has failed. */
   #prefer(source: Source): void {
     const index = this.#candidates(source.id).indexOf(source)
-    if (index === -1 || !this.#dialFailures.has(source.id)) return
-    this.#dialFailures.set(source.id, index)
+    const hasRecordedAddressFailed = this.#candidateIndexes.has(source.id)
+    if (index === -1 || !hasRecordedAddressFailed) return
+
+    this.#candidateIndexes.set(source.id, index)
     this.onMoved(source.id)
   }
 
@@ -194,7 +200,7 @@ export class AddressBook {
       this.#reported,
       this.#names,
       this.#released,
-      this.#dialFailures,
+      this.#candidateIndexes,
     ])
       map.delete(id)
   }
