@@ -1,4 +1,24 @@
-/** The types that check the handlers of a machine, and connect them to their schemas. They have no code. */
+/**
+ * The types that check the handlers of a machine, and connect them to their schemas. They have no code.
+ *
+ * The examples refer to this definition, where the schema `toNumber` converts a string to a number:
+ *
+ * ```ts
+ * defineMachine({
+ *   state: () => ({ total: 0 }),
+ *   schemas: { add: [toNumber] },
+ *   commands: { add: ({ state }, amount, note: string) => (state.total += amount) },
+ *   queries: { total: ({ state }) => state.total },
+ * })
+ * ```
+ *
+ * Two techniques recur:
+ *
+ * - `Item[] extends T` holds for an array, but not for a tuple such as `[string, number]`. A tuple is mapped
+ *   by index, so that each element keeps its own type.
+ * - `Extract<List, unknown[]>` leaves a list unchanged, but proves to the compiler that the list is an array,
+ *   which `...` requires.
+ */
 
 import type { ReadonlyTable, Table } from '../data/table.ts'
 import type { StandardSchema } from './schema.ts'
@@ -45,8 +65,13 @@ export type DeepWritable<T> = T extends Leaf
           : T
 
 /**
- * Requires each list of schemas to belong to a handler. The compiler also checks the schemas before it has
- * inferred the handlers.
+ * Requires each list of schemas to belong to a handler. For example, the misspelled `schemas: { ad: [...] }`
+ * does not compile, because `ad` must have the type `never`.
+ *
+ * The compiler also checks the schemas before it has inferred the handlers, while their types are still
+ * `unknown`. `unknown extends Commands | Queries` detects that pass and accepts every name. Otherwise, the
+ * correct name `add` would be refused too. In a definition without queries, `Queries` stays `unknown`, so a
+ * misspelled name is refused only at run time.
  */
 export type SchemasFor<Schemas, Commands, Queries> = {
   readonly [Name in keyof Schemas]: Name extends (
@@ -56,13 +81,18 @@ export type SchemasFor<Schemas, Commands, Queries> = {
     : never
 }
 
+/** The types that a handler receives: `[number]` for `[toNumber]`, and `never` where a schema is absent. */
 type OutputsOf<List> = {
   -readonly [Index in keyof List]: List[Index] extends StandardSchema<infer Output, unknown> ? Output : never
 }
 
 /**
  * Requires an argument to accept the output of its schema, and gives the argument that type unless the
- * argument has an annotation.
+ * argument has an annotation. For example, `amount` is inferred as `number`, and `amount: string` does not
+ * compile.
+ *
+ * `never` is assignable to every type, so `...never[]` allows further arguments without a schema, such as
+ * `note: string`.
  */
 export type HandlersFor<Schemas, Context> = {
   readonly [Name in keyof Schemas]?: (
@@ -73,11 +103,15 @@ export type HandlersFor<Schemas, Context> = {
 
 type InputOf<Schema, Fallback> = Schema extends StandardSchema<unknown, infer Input> ? Input : Fallback
 
+/** The types that a caller passes. For `add`, the handler's `[number, string]` becomes `[string, string]`. */
 type InputsOf<Args, List> = {
   [Index in keyof Args]: Index extends keyof List ? InputOf<List[Index], Args[Index]> : Args[Index]
 }
 
-/** A caller may omit the last arguments if their schemas accept `undefined`. */
+/**
+ * A caller may omit the last arguments if their schemas accept `undefined`. For example,
+ * `[string, number | undefined]` becomes `[string, (number | undefined)?]`.
+ */
 type WithOptionalEnd<Args> = Args extends [...infer First, infer Last]
   ? undefined extends Last
     ? [...Extract<WithOptionalEnd<First>, unknown[]>, Last?]
