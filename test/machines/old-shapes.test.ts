@@ -18,8 +18,14 @@ import { accessOf, running, start, take } from './cluster.ts'
 
 const amountOf = (euros: number, version: number) => (version < 2 ? { euros } : { cents: 100 * euros })
 
-/** @param step - the migration to version 2 */
-function release(step?: () => void, minVersion?: number) {
+interface ReleaseOptions {
+  /** The step of the migration to version 2, which changes the amounts from euros to cents. */
+  readonly migrateToCents?: () => void
+  /** The earliest version whose results the release accepts. The default is the release's own version. */
+  readonly minVersion?: number
+}
+
+function release({ migrateToCents, minVersion }: ReleaseOptions = {}) {
   const bank = defineMachine({
     state: () => ({}),
     commands: {
@@ -34,15 +40,18 @@ function release(step?: () => void, minVersion?: number) {
     },
     onTimer: ({ emit, version }) => emit(amountOf(1, version)),
     minVersion,
-    migrations: step === undefined ? {} : { 2: { name: 'cents', step } },
+    migrations: migrateToCents === undefined ? {} : { 2: { name: 'cents', step: migrateToCents } },
   })
   const other = defineMachine({ state: () => ({}), commands: { ping: ({ emit }) => emit('ping') } })
   return { bank, other }
 }
 
-const first = release()
-const second = release(() => {})
-const tolerant = release(() => {}, 1)
+/** The bank's state is empty, so its migration only has to raise the version. */
+function convertNothing(): void {}
+
+const eurosOnly = release()
+const centsOnly = release({ migrateToCents: convertNothing })
+const centsOrEuros = release({ migrateToCents: convertNothing, minVersion: 1 })
 const before = { idempotencyKey: 'before' }
 const after = { idempotencyKey: 'after' }
 const rejected = { idempotencyKey: 'rejected' }
@@ -66,17 +75,17 @@ function history(machine: { watch(options: object): AsyncIterator<Watched<unknow
 const sources: Record<string, (cluster: NodeCluster) => Promise<number>> = {
   'the rollout': () => Promise.resolve(2),
   async 'a replay of the log'(cluster) {
-    await deploy(cluster, second, [2])
+    await deploy(cluster, centsOnly, [2])
     return 2
   },
   async 'a restart from a snapshot'(cluster) {
     await cluster.node(2).snapshot()
-    await deploy(cluster, second, [2])
+    await deploy(cluster, centsOnly, [2])
     return 2
   },
   async 'a snapshot from the leader'(cluster) {
     for (const id of cluster.ids) await cluster.node(id).snapshot()
-    cluster.options = running(second, cluster.options)
+    cluster.options = running(centsOnly, cluster.options)
     await cluster.join(4, 'learner')
     return 4
   },
@@ -88,22 +97,22 @@ const sources: Record<string, (cluster: NodeCluster) => Promise<number>> = {
     const storage = await cluster.openStorage(4)
     await restoreBackup(storage, { name: 'n4', backup, clock })
     await storage.close()
-    await cluster.start(4, running(second))
+    await cluster.start(4, running(centsOnly))
     return 4
   },
 }
 
 for (const [source, obtainState] of Object.entries(sources))
   clusterTest(`members and clients recognize old events and results after ${source}`, async (cluster) => {
-    const on = await start(cluster, first, { snapshots: { trailingEntries: 0 } })
+    const on = await start(cluster, eurosOnly, { snapshots: { trailingEntries: 0 } })
     await on(1).bank.with(before).deposit(5)
     await expect(on(1).bank.with(rejected).deposit(-1)).rejects.toThrow(CommandRejectedError)
-    await deploy(cluster, second)
+    await deploy(cluster, centsOnly)
     await migrated(cluster)
     await on(2).bank.with(after).deposit(7)
 
     const id = await obtainState(cluster)
-    const { machines } = await connectTo(cluster, second, [id])
+    const { machines } = await connectTo(cluster, centsOnly, [id])
     for (const { bank } of [on(id), machines]) {
       const retry = bank.with(before).deposit(5)
       await expect(retry).rejects.toThrow(ResultOutdatedError)
@@ -118,32 +127,32 @@ for (const [source, obtainState] of Object.entries(sources))
   })
 
 clusterTest('the first upgraded member recognizes what the earlier release produces', async (cluster) => {
-  const on = await start(cluster, first)
+  const on = await start(cluster, eurosOnly)
   await on(1).bank.quote(1)
-  await deploy(cluster, second, [2])
-  const { machines } = await connectTo(cluster, second, [2])
+  await deploy(cluster, centsOnly, [2])
+  const { machines } = await connectTo(cluster, centsOnly, [2])
   const watched = [on(2), machines].map(({ bank }) => history(bank, 2))
   await on(1).bank.with(before).deposit(5)
   await expect(on(2).bank.with(before).deposit(5)).rejects.toMatchObject(outdated)
   expect(await on(3).bank.with(before).deposit(5)).toEqual({ euros: 5 })
-  await deploy(cluster, second, [3, 1])
+  await deploy(cluster, centsOnly, [3, 1])
   await migrated(cluster)
   await on(2).bank.deposit(7)
   for (const items of watched) expect(await items).toMatchObject([oldItem, newItem])
 })
 
 clusterTest("neither a failed migration nor another machine's raises the version", async (cluster) => {
-  const on = await start(cluster, first)
+  const on = await start(cluster, eurosOnly)
   await on(1).bank.quote(1)
   let hasFailed = false
   const fail = (): never => {
     hasFailed = true
     throw new Error('bad row')
   }
-  await deploy(cluster, release(fail, 1))
+  await deploy(cluster, release({ migrateToCents: fail, minVersion: 1 }))
   await cluster.until(() => hasFailed)
   await on(1).bank.with(before).deposit(5)
-  await deploy(cluster, second)
+  await deploy(cluster, centsOnly)
   await migrated(cluster)
   await on(1).other.ping()
   await expect(on(1).bank.with(before).deposit(5)).rejects.toMatchObject(outdated)
@@ -152,51 +161,51 @@ clusterTest("neither a failed migration nor another machine's raises the version
 })
 
 clusterTest('a new machine has its version at once, also on a member that lacks it', async (cluster) => {
-  const on = await start(cluster, { other: first.other } as typeof first)
-  await deploy(cluster, second, [1])
+  const on = await start(cluster, { other: eurosOnly.other } as typeof eurosOnly)
+  await deploy(cluster, centsOnly, [1])
   await cluster.elect(1)
   await on(1).bank.deposit(7)
   await on(1).bank.with(after).quote(7)
   await cluster.node(2).barrier()
   await cluster.node(2).snapshot()
-  await deploy(cluster, second, [2])
+  await deploy(cluster, centsOnly, [2])
   expect(await on(2).bank.with(after).quote(7)).toEqual({ cents: 700 })
   expect(await history(on(2).bank, 1)).toMatchObject([newItem])
 })
 
 clusterTest("a client's own `minVersion` decides, also after it has lost a response", async (cluster) => {
-  const on = await start(cluster, first)
+  const on = await start(cluster, eurosOnly)
   await on(1).bank.with(before).deposit(5)
-  await deploy(cluster, tolerant)
+  await deploy(cluster, centsOrEuros)
   await migrated(cluster)
-  const { machines, network } = await connectTo(cluster, second)
+  const { machines, network } = await connectTo(cluster, centsOnly)
   network.route = (message) => {
     if (!message.includes(outdated.code)) return 1
     network.route = () => 1
     return 'cut'
   }
   await expect(machines.bank.with(before).deposit(5)).rejects.toMatchObject(outdated)
-  await deploy(cluster, second)
-  const { bank } = (await connectTo(cluster, tolerant)).machines
+  await deploy(cluster, centsOnly)
+  const { bank } = (await connectTo(cluster, centsOrEuros)).machines
   expect(await bank.with(before).deposit(5)).toEqual({ euros: 5 })
 })
 
 clusterTest('the results in a session keep their versions in a snapshot', async (cluster) => {
-  await start(cluster, first)
+  await start(cluster, eurosOnly)
   const session = await cluster.node(2).sessions.open()
-  const deposit = (sequence: number, { bank }: typeof first) => {
+  const deposit = (sequence: number, { bank }: typeof eurosOnly) => {
     const details = { ...sessionCommand(session, sequence, 0), caller: bank.resolved }
     return accessOf(cluster, 2).call('commands', ['bank', 'deposit', 5], {}, details)
   }
-  await deposit(1, first)
-  await deploy(cluster, second)
+  await deposit(1, eurosOnly)
+  await deploy(cluster, centsOnly)
   await migrated(cluster)
-  await deposit(2, second)
+  await deposit(2, centsOnly)
   await cluster.node(2).snapshot()
-  await deploy(cluster, second, [2])
-  await expect(deposit(1, second)).rejects.toMatchObject(outdated)
-  expect(await deposit(1, tolerant)).toEqual({ euros: 5 })
-  expect(await deposit(2, second)).toEqual({ cents: 500 })
+  await deploy(cluster, centsOnly, [2])
+  await expect(deposit(1, centsOnly)).rejects.toMatchObject(outdated)
+  expect(await deposit(1, centsOrEuros)).toEqual({ euros: 5 })
+  expect(await deposit(2, centsOnly)).toEqual({ cents: 500 })
 })
 
 test.each([1, 32, 33, 10_000])('a cached result keeps the version %i', (version) => {
