@@ -91,6 +91,7 @@ class ReaderProject {
 const checks: Record<string, (project: ReaderProject) => unknown> = {
   'README.md': (project) => project.checkOutput('raft.mts'),
   [setUpPage](project) {
+    // The page installs only tsx, which every other check runs, and the packages for the type check.
     project.save('member.ts')
     project.save('app.ts')
   },

@@ -4,6 +4,10 @@
  * The examples refer to this definition, where the schema `toNumber` converts a string to a number:
  *
  * ```ts
+ * import { defineMachine } from 'quorate-raft/machines'
+ * import { z } from 'zod'
+ *
+ * const toNumber = z.string().transform(Number)
  * defineMachine({
  *   state: () => ({ total: 0 }),
  *   schemas: { add: [toNumber] },

@@ -8,7 +8,7 @@ x-node: &node
   pull_policy: never
   restart: unless-stopped
   # Time to transfer leadership and complete pending requests.
-  stop_grace_period: 15s
+  stop_grace_period: 20s
   read_only: true
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
