@@ -172,7 +172,7 @@ test.each([
     .replace('numRuns:', 'seed: 1, endOnFailure: true, $&')
   writeFileSync(join(project, `${name}-cluster.ts`), codeOf('raw-cluster.ts').replace(from, to))
   writeFileSync(join(project, `${name}.ts`), property)
-  const { status, stdout } = runNode(['--test-reporter=tap', runnable(project, `${name}.ts`)], project)
+  const { status, stdout } = runNode(['--test-reporter=spec', runnable(project, `${name}.ts`)], project)
   expect(stdout).toContain('Counterexample')
   expect(stdout).toContain(error)
   expect(status).toBe(1)
