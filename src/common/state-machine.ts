@@ -48,8 +48,8 @@ export interface ApplyContext extends ClusterTime, VersionContext {
 
 /**
  * Serialized state: a single buffer, or chunks of any size. Each is copied before the next is read, so a
- * buffer may be reused. A stream must be new, and have no other consumer. The snapshot fails if the node finds
- * that the stream is flowing, or has been read or closed.
+ * buffer may be reused. A stream must be new, and have no other consumer. The snapshot fails if the node
+ * finds that the stream is flowing, or has been read or closed.
  */
 export type SnapshotBytes = Uint8Array | Iterable<Uint8Array> | AsyncIterable<Uint8Array>
 

@@ -53,6 +53,10 @@ const faults: Record<string, (stream: Readable) => unknown> = {
   flows: (stream) => stream.resume(),
   'is piped to a full stream': (stream) =>
     stream.pipe(new PassThrough({ highWaterMark: 1 }).on('error', ignore)),
+  'is partly read by a listener': (stream) => {
+    let chunk: unknown
+    stream.on('readable', () => void (chunk ??= stream.read(1)))
+  },
   'is read': (stream) => buffer(stream),
   'flows until it is paused': (stream) => stream.on('data', () => stream.pause()),
 }
@@ -60,6 +64,14 @@ const faults: Record<string, (stream: Readable) => unknown> = {
 describe.for(Object.entries(streams))('a stream from %s', ([, create]) => {
   test('is read completely', async () => {
     expect(String(await save(create()))).toContain('state')
+  })
+
+  test('is refused if it is partly read after it is returned', async () => {
+    const stream = create()
+    const readOnce = async () => {
+      while (stream.read(1) === null) await setImmediate()
+    }
+    await expect(save(stream, readOnce)).rejects.toThrow('async generator')
   })
 
   test.for(Object.entries(faults))('is refused if it %s before it is returned', async ([, fault]) => {
