@@ -1,3 +1,5 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
 import { setTimeout } from 'node:timers/promises'
 import { MemStorage, type NodeId, type TransportMessage } from 'quorate-raft'
 import { RaftNode } from 'quorate-raft/cluster'
@@ -77,10 +79,33 @@ describe('HttpTransport', () => {
       const { transport } = await startTransport(2, { peers: new Map([[1, address]]), onRejected })
       const message = `${address} has a different secret or cluster name`
       await expect(transport.discover(address)).rejects.toMatchObject({ message, isPermanent: true })
-      await expect(transport.request(1, Uint8Array.of(1))).rejects.toMatchObject({ mayHaveArrived: false })
+      await expect(transport.request(1, Uint8Array.of(1))).rejects.toThrow(message)
       expect(onRejected).toHaveBeenCalledOnce()
     },
   )
+
+  test.each([204, 302, 403, 404, 413, 421, 429, 500, 502, 503, 504, 'malformed'])(
+    'reports that a request may have arrived if a proxy reads it and responds with the status %s',
+    async (status) => {
+      const [port] = await freePorts(1)
+      const proxy = createServer((request) => {
+        const response = status === 'malformed' ? 'not HTTP' : `HTTP/1.1 ${status} Failed\r\n\r\n`
+        request.resume().on('end', () => request.socket.end(response))
+      })
+      onTestFinished(() => proxy.close().closeAllConnections())
+      await once(proxy.listen(port, '127.0.0.1'), 'listening')
+
+      const peers = new Map([[1, `127.0.0.1:${port}`]])
+      const { transport } = await startTransport(2, { peers, onRejected: () => {} })
+      await expect(transport.request(1, Uint8Array.of(1))).rejects.toMatchObject({ mayHaveArrived: true })
+    },
+  )
+
+  test('reports that a request has not arrived if the connection is refused', async () => {
+    const [address = ''] = await freeAddresses(1)
+    const { transport } = await startTransport(2, { peers: new Map([[1, address]]) })
+    await expect(transport.request(1, Uint8Array.of(1))).rejects.toMatchObject({ mayHaveArrived: false })
+  })
 
   test('learns the address of a peer from its requests', async () => {
     const follower = await startTransport(1)
