@@ -11,7 +11,8 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { openNode } from 'quorate-raft/node'
-import { type Application, SqliteStateMachine } from '../../examples/sqlite/sqlite-state-machine.ts'
+import type { Application } from '../../examples/sqlite/schema.ts'
+import { SqliteStateMachine } from '../../examples/sqlite/sqlite-state-machine.ts'
 import { serve, settings } from './serve.ts'
 
 const application: Application = {

@@ -1,16 +1,17 @@
-import { rmSync } from 'node:fs'
+import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import { expect, test } from 'vitest'
 import { quorate } from '../../../test/support/command.ts'
 import { temporaryDirectory } from '../../../test/support/temporary.ts'
-import { type Member, Service } from '../../test/service.ts'
+import { type Member, pollOptions, Service } from '../../test/service.ts'
 
 function dump({ directory }: Member) {
   const db = new Database(join(directory, 'bank.db'))
   const all = (table: string) => db.prepare(`SELECT * FROM ${table} ORDER BY 1`).all()
   const contents = {
     check: db.pragma('integrity_check'),
+    schema: db.prepare('SELECT sql FROM sqlite_schema ORDER BY name').pluck().all(),
     accounts: all('accounts'),
     transfers: all('transfers'),
   }
@@ -23,6 +24,16 @@ async function stopAndDump({ members }: Service, accounts: object[]) {
   for (const member of members) expect((await member.request('/queries/accounts')).body).toEqual(accounts)
   expect(await Promise.all(members.map((member) => member.kill('SIGTERM')))).toEqual([0, 0, 0])
   return members.map(dump)
+}
+
+const read = (file: string): string => readFileSync(join('examples/sqlite', file), 'utf8')
+
+/** Returns the source of the service, with the README's change to bank.ts. */
+function secondRelease(): string {
+  const [, diff = ''] = /```diff\n(.*?)```/s.exec(read('README.md')) ?? []
+  const before = diff.replaceAll(/^\+.*\n|^ /gm, '')
+  const after = diff.replaceAll(/^[+ ]/gm, '')
+  return read('main.ts').replace("import { bank } from './bank.ts'", read('bank.ts').replace(before, after))
 }
 
 test('applies each transfer once while every member is killed in turn', async () => {
@@ -66,7 +77,7 @@ test('applies each transfer once while every member is killed in turn', async ()
   expect(dumps).toEqual([dumps[0], dumps[0], dumps[0]])
 })
 
-test('restores a backup on one member, which sends the database to the others', async () => {
+test('restores a backup of the previous release on one member, which sends the database to the others', async () => {
   const service = await Service.start('examples/sqlite/main.ts')
   const [a, b, c] = service.members
   const ann = { name: 'ann', balance: 100 }
@@ -79,9 +90,56 @@ test('restores a backup on one member, which sends the database to the others', 
   }
 
   expect(await quorate('restore', file, a.directory, '--name', a.name, '--yes')).toMatchObject({ code: 0 })
+  await service.build(secondRelease())
   await a.start()
   await Promise.all([b.start(), c.start()])
   const bob = { name: 'bob', balance: 0 }
   await service.request('/commands/open', bob)
-  await stopAndDump(service, [ann, bob])
+  await service.request('/commands/setEmail', { name: 'bob', email: 'bob@example.com' })
+  await stopAndDump(service, [
+    { ...ann, email: null },
+    { ...bob, email: 'bob@example.com' },
+  ])
+})
+
+test("rolls the README's migration back, and then out under writes", async () => {
+  const service = await Service.start('examples/sqlite/main.ts')
+  const [a, b, c] = service.members
+  await service.request('/commands/open', { name: 'ann', balance: 1e6 })
+  await service.request('/commands/open', { name: 'bob', balance: 0 })
+  const email = { name: 'ann', email: 'ann@example.com' }
+  const restart = async (member: Member): Promise<void> => {
+    await member.kill('SIGTERM')
+    await member.start()
+  }
+
+  await service.build(secondRelease())
+  await restart(a)
+  await expect
+    .poll(() => a.request('/commands/setEmail', email), pollOptions)
+    .toMatchObject({ status: 503, body: { reason: 'version-not-active' } })
+  await service.build(read('main.ts'))
+  await restart(a)
+
+  await service.build(secondRelease())
+  let count = 0
+  await service.killEachUnderLoad(async () => {
+    const headers = { 'idempotency-key': `key-${count++}` }
+    const reply = await service.request('/commands/transfer', { from: 'ann', to: 'bob', amount: 1 }, headers)
+    expect(reply).toMatchObject({ status: 200 })
+  })
+  expect(await service.request('/commands/setEmail', email)).toMatchObject({ status: 200 })
+
+  // One member resumes from its migrated file, and another joins without data.
+  await restart(b)
+  await c.kill()
+  rmSync(c.directory, { recursive: true })
+  await c.start()
+
+  const dumps = await stopAndDump(service, [
+    { ...email, balance: 1e6 - count },
+    { name: 'bob', email: null, balance: count },
+  ])
+  expect(dumps[0]?.schema).toContainEqual(expect.stringContaining('accounts_by_email'))
+  expect(dumps).toEqual([dumps[0], dumps[0], dumps[0]])
 })

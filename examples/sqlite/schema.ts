@@ -1,0 +1,128 @@
+import Database from 'better-sqlite3'
+
+/** All the SQL of an application. It must be deterministic, and the same on every node. */
+export interface Application {
+  /** The schema of version 1, with any initial rows. It runs once, and must not be edited afterwards. */
+  readonly schema: string
+  /** The changes for version 2, 3 and so on. Each runs once, as soon as all members have it. */
+  readonly migrations?: readonly string[]
+  /** The statements of each command, which run atomically. `@now` is the replicated time in milliseconds. */
+  readonly commands: Readonly<Record<string, readonly string[]>>
+  readonly queries: Readonly<Record<string, string>>
+}
+
+/**
+ * The versions of an application's schema. Each version has a script: `schema` for version 1, and a migration
+ * for each later version. The table `raft_scripts` records the scripts that have run on a database, so that
+ * snapshots and backups include that record.
+ */
+export class Schema {
+  readonly latestVersion: number
+  readonly #scripts: readonly string[]
+  /** For the SQL of each statement, the version from which the statement is valid. */
+  readonly #requiredVersions: Map<string, number>
+
+  /**
+   * Runs all scripts on an empty database, and prepares all statements there. A release with a mistake
+   * therefore fails at its start, and not once a command or a migration is in the log.
+   */
+  constructor({ schema, migrations = [], commands, queries }: Application) {
+    this.#scripts = [schema, ...migrations]
+    this.latestVersion = this.#scripts.length
+    const statements = [...Object.values(commands).flat(), ...Object.values(queries)]
+    this.#requiredVersions = new Map(statements.map((sql) => [sql, 1]))
+    migrations.forEach(assertKeepsForeignKeys)
+
+    const db = new Database(':memory:')
+    try {
+      for (let version = 1; version < this.latestVersion; version++) {
+        this.migrate(db, version)
+        for (const sql of statements) if (!isValid(db, sql)) this.#requiredVersions.set(sql, version + 1)
+      }
+
+      this.migrate(db, this.latestVersion)
+      this.check(db)
+      for (const sql of Object.values(queries))
+        if (!db.prepare(sql).readonly) throw new Error(`A query must not write: ${sql}`)
+    } finally {
+      db.close()
+    }
+  }
+
+  /** Returns the version from which all these statements are valid. */
+  requiredVersion(statements: readonly string[]): number {
+    return Math.max(1, ...statements.map((sql) => this.#requiredVersions.get(sql) ?? 1))
+  }
+
+  /** Runs the script of `version` atomically, unless the script has already run on this database. */
+  migrate(db: Database.Database, version: number): void {
+    const script = this.#scripts[version - 1]
+    if (script === undefined) throw new Error(`The application has no migration for version ${version}`)
+
+    db.exec('CREATE TABLE IF NOT EXISTS raft_scripts (version INTEGER PRIMARY KEY, sql TEXT NOT NULL)')
+    if (appliedScripts(db).length >= version) return
+
+    try {
+      db.transaction(() => {
+        db.exec(script)
+        db.prepare('INSERT INTO raft_scripts VALUES (?, ?)').run(version, script)
+      })()
+    } catch (cause) {
+      throw new Error(`Cannot run ${scriptName(version)} on ${db.name}: ${String(cause)}`, { cause })
+    }
+  }
+
+  /** Throws if a script was edited after it ran on this database, or if a statement does not fit it. */
+  check(db: Database.Database): void {
+    const applied = appliedScripts(db)
+    // The node refuses a release that is older than its data, with a more helpful error.
+    if (applied.length > this.latestVersion) return
+
+    const editedIndex = applied.findIndex((script, index) => script !== this.#scripts[index])
+    if (editedIndex !== -1) {
+      throw new Error(
+        `Cannot open ${db.name}: ${scriptName(editedIndex + 1)} was edited after it ran. ` +
+          'Undo the edit, and append the change to `migrations`. The table raft_scripts has the text that ran. ' +
+          "If the other members ran the new text, replace this member's data instead",
+      )
+    }
+
+    for (const [sql, requiredVersion] of this.#requiredVersions) {
+      try {
+        if (requiredVersion <= applied.length) db.prepare(sql)
+      } catch (cause) {
+        throw new Error(`Cannot prepare "${sql}" in version ${applied.length}: ${String(cause)}`, { cause })
+      }
+    }
+  }
+}
+
+function appliedScripts(db: Database.Database): string[] {
+  return db.prepare<[], string>('SELECT sql FROM raft_scripts ORDER BY version').pluck().all()
+}
+
+function scriptName(version: number): string {
+  return version === 1 ? '`schema`' : `\`migrations[${version - 2}]\``
+}
+
+function isValid(db: Database.Database, sql: string): boolean {
+  try {
+    db.prepare(sql)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/**
+ * The usual way to rebuild a table turns foreign keys off, and then drops the old table. SQLite ignores that
+ * pragma in a transaction, so `ON DELETE CASCADE` would silently delete the rows of other tables.
+ */
+function assertKeepsForeignKeys(migration: string): void {
+  if (/\bPRAGMA\s+foreign_keys\b/i.test(migration)) {
+    throw new Error(
+      'A migration must not use PRAGMA foreign_keys, which has no effect in a transaction. ' +
+        'Foreign keys stay on, so do not drop a table while another table refers to it',
+    )
+  }
+}
