@@ -10,7 +10,11 @@ import { defineMachine, type Table, table } from 'quorate-raft/machines'
 const leaseMs = 30_000
 const firstBackoffMs = 1000
 const maxAttempts = 5
-/** Keeps a backlog from using up `maxDataBytes`, which all machines share. */
+/**
+ * Limits the number of jobs, but not their size. The queue stays below the quota `maxDataBytes`, which all
+ * machines share, only with small payloads and short error messages. At the quota, long error messages can
+ * make `claim` fail until dead letters are deleted.
+ */
 const maxJobs = 100_000
 
 interface Job {
