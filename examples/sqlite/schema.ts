@@ -23,7 +23,7 @@ export class Schema {
   readonly #requiredVersions: Map<string, number>
 
   /**
-   * Runs all scripts on an empty database, and prepares all statements there. A release with a mistake
+   * Runs all scripts on an empty database, and prepares all statements there. A release with invalid SQL
    * therefore fails at its start, and not once a command or a migration is in the log.
    */
   constructor({ schema, migrations = [], commands, queries }: Application) {
