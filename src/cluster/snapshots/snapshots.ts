@@ -127,7 +127,7 @@ export class Snapshots {
     if (snapshot !== null) {
       // A node that has just bootstrapped a cluster in memory restores its own snapshot, so that a faulty
       // `restore` is noticed at once rather than at the first restart.
-      if (applier.database !== null && applier.index > 0) this.#snapshotter.adopt(snapshot)
+      if (applier.database !== null && applier.index > 0) this.#snapshotter.resume(snapshot)
       else await this.#restore(snapshot)
     }
     await this.#snapshotter.prune()

@@ -1,7 +1,10 @@
-import { describe, expect } from 'vitest'
+import { describe, expect, onTestFinished, vi } from 'vitest'
+import type { SnapshotPolicy } from '../../../src/cluster/api/options.ts'
 import { recoverCluster } from '../../../src/cluster/operations/recover.ts'
 import { deferred } from '../../../src/common/async.ts'
 import { concatChunks } from '../../../src/common/chunks.ts'
+import type { Entry } from '../../../src/core/types.ts'
+import { WalStorage } from '../../../src/storage/wal/wal-storage.ts'
 import { type Contents, DiskMachine } from '../../support/disk-machine.ts'
 import { callsOf } from '../../support/node-calls.ts'
 import { clusterTest, type Host, type NodeCluster } from '../../support/node-cluster.ts'
@@ -47,6 +50,51 @@ clusterTest('the log is compacted up to the synced index, without snapshots', as
   }
   await Promise.all(cluster.ids.map((id) => cluster.restart(id)))
   expect(await cluster.converged()).toEqual(range(35))
+})
+
+describe('compaction across restarts', () => {
+  /** Restarts node 1 without losing a commit of its database. */
+  async function restart(cluster: NodeCluster, snapshots: SnapshotPolicy | false) {
+    await cluster.stop(1)
+    const machine = cluster.host(1).machine as DiskMachine
+    machine.sync()
+    return cluster.start(1, { snapshots })
+  }
+
+  for (const threshold of [{ everyEntries: 20 }, { everyBytes: 20_000 }]) {
+    clusterTest(`no single process needs to reach ${JSON.stringify(threshold)}`, async (cluster) => {
+      const { machine } = await bootstrapOnDisk(cluster, 1)
+      for (const _ of range(10)) {
+        const node = await restart(cluster, { ...threshold, trailingEntries: 0 })
+        for (let i = 0; i < 8; i++) await fill(node, 1, 1000)
+        expect(machine(1).calls.filter((call) => call === 'apply')).toHaveLength(8)
+        expect(node.status().lastIndex - node.status().firstIndex).toBeLessThan(30)
+      }
+    })
+  }
+
+  for (const [snapshots, maxRead] of [
+    [{ everyEntries: 10 }, 10],
+    [{ everyBytes: 10_000 }, 12],
+    [false, 0],
+  ] as const) {
+    const title = `the policy ${JSON.stringify(snapshots)} adds at most ${maxRead} entries to what a start reads`
+    clusterTest(title, async (cluster) => {
+      const { leader } = await bootstrapOnDisk(cluster, 1)
+      for (const _ of range(50)) await fill(leader, 1, 1000)
+      const { applied, firstIndex } = leader.status()
+      // The core searches the applied entries for configuration changes, and reads the last entry twice more.
+      const readByCore = applied - firstIndex + 1 + 2
+      const entries = vi.spyOn(WalStorage.prototype, 'entries')
+      onTestFinished(() => entries.mockRestore())
+
+      await restart(cluster, snapshots)
+      await cluster.sleep(100)
+      const read = entries.mock.results.flatMap(({ value }) => value as Entry[])
+      expect(read.filter(({ index }) => index <= applied).length).toBeLessThanOrEqual(readByCore + maxRead)
+      expect(cluster.host(1).eventsOf('snapshotTaken')).toHaveLength(snapshots === false ? 0 : 1)
+    })
+  }
 })
 
 clusterTest('commands that commit during a slow transaction share the next one', async (cluster) => {
