@@ -156,6 +156,7 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    *
    * The chunks are not those that `snapshot` produced: one can end inside a record or a character. Carry an
    * incomplete record over to the next chunk, and decode text with one `TextDecoder` and `{ stream: true }`.
+   * As the source of a stream pipeline, use `Readable.from(snapshot, { objectMode: false })`.
    */
   restoreFrom?(snapshot: AsyncIterable<Uint8Array>, context: VersionContext): PromiseLike<void>
   /**

@@ -89,6 +89,39 @@ test.each([
   expect(result).toEqual({ status: 0, stdout: `${expected}\n`, stderr: '' })
 })
 
+test.each([
+  ['ends', "new Minipass().end('all')", '3 bytes'],
+  ['is empty, and ends by itself', 'new Minipass().end()', '0 bytes'],
+  ['closes halfway without an error', 'truncatedArchive()', 'Premature close'],
+])('the recipe for snapshots handles a stream that %s', (_, stream, expected) => {
+  const program = `
+    import { Minipass } from 'minipass'
+    import { Writable } from 'streamx'
+    import tar from 'tar-stream2'
+    import { chunksOf, writeChunks } from ${JSON.stringify(runnable(project, 'docs/guide/snapshot-streams.ts'))}
+
+    // This is what tar-fs 2 does if a file vanishes.
+    function truncatedArchive() {
+      const pack = tar.pack()
+      pack.entry({ name: 'file' }, 'half', () => setImmediate(() => pack.destroy()))
+      return pack
+    }
+
+    // Like tar.x, this destination needs Buffers, whereas a node passes plain arrays of bytes.
+    let size = 0
+    const write = (chunk, done) => {
+      size += chunk.length
+      done(Buffer.isBuffer(chunk) ? null : new Error('not a Buffer'))
+    }
+    async function* received() {
+      for await (const chunk of chunksOf(() => ${stream})) yield new Uint8Array(chunk)
+    }
+    const written = writeChunks(received(), new Writable({ write }))
+    console.log(await written.then(() => size + ' bytes', (error) => error.message))`
+  const result = runNode(['--input-type=module', '--eval', program], repository)
+  expect(result).toEqual({ status: 0, stdout: `${expected}\n`, stderr: '' })
+})
+
 // The storage of the guide rewrites and syncs its whole file for each of the suite's thousands of writes.
 const suiteTimeoutMs = 600_000
 

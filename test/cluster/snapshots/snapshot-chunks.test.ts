@@ -90,7 +90,7 @@ describe.for(Object.entries(streams))('a stream from %s', ([, create]) => {
 test('a stream that was partly read is refused', async () => {
   const stream = new PassThrough().end('state')
   stream.read(1)
-  await expect(save(stream)).rejects.toThrow('async generator')
+  await expect(save(stream)).rejects.toThrow('yield* pipeline(stream, new PassThrough(), () => {})')
 })
 
 test('a flowing stream from streamx is refused before it has ended', async () => {
@@ -102,6 +102,18 @@ test('a flowing stream from streamx is refused before it has ended', async () =>
 test('an error that the stream does not repeat is reported', async () => {
   const stream = new legacy.PassThrough()
   await expect(save(stream, () => stream.emit('error', new Error('ENOENT')))).rejects.toThrow('ENOENT')
+})
+
+test('a stream that emits an error between two reads fails, even if it then ends', async () => {
+  const stream = new Minipass()
+  stream.write('half')
+  const saved = withSnapshotChunks([], stream, ignore, async (chunks) => {
+    for await (const _ of chunks) {
+      stream.emit('error', new Error('EBADSIZE'))
+      stream.end()
+    }
+  })
+  await expect(saved).rejects.toThrow('EBADSIZE')
 })
 
 test('a stream that is destroyed between two reads fails', async () => {
