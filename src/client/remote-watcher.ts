@@ -15,7 +15,7 @@ import type { Subscriber, Subscription } from './subscription.ts'
 
 const stalenessCheckMs = 500
 /** A whole window may arrive before even a fast consumer runs. */
-const maxQueueLength = 2 * eventWindow
+const maxQueuedCharacters = 2 * eventWindow
 
 export interface RemoteSource {
   readonly clock: Clock
@@ -34,7 +34,7 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
   readonly #subscriber: Subscriber
   readonly #failsIfStale: boolean
   readonly #queue: PushedEvent[] = []
-  #queueLength = 0
+  #queuedCharacters = 0
   #isPaused = false
   /** Ends the stream after the queued events. */
   #failure: Error | null = null
@@ -71,10 +71,9 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
       abort()
     } else if (withoutBarrier in options) {
       subscription.add(this.#subscriber, after)
-    }
-    // The barrier of this request is also needed for `after`, which may come from a member that is ahead of
-    // the client's.
-    else {
+    } else {
+      // The member catches up before it responds with its position. That barrier is needed even with `after`,
+      // which may come from a member that is ahead of the client's member.
       calls
         .call({ type: 'position', ...versions }, [machine], { signal: this.ended, timeoutMs: Infinity })
         .then((present) => this.#subscribe(after === undefined ? (present as string) : after))
@@ -88,7 +87,7 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
       if (item === undefined) await this.#wait()
       else {
         const [position, data, version] = item
-        this.#queueLength -= position.length + data.length
+        this.#queuedCharacters -= position.length + data.length
         if (this.#isPaused && this.#queue.length === 0) this.#subscribe(position)
         return { done: false, value: { event: parseValue(data), position, version } }
       }
@@ -104,10 +103,10 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
   #enqueue(event: PushedEvent): void {
     const [position, data] = event
     // One large event is no sign of a slow consumer.
-    this.#isPaused = this.#queueLength > maxQueueLength
+    this.#isPaused = this.#queuedCharacters > maxQueuedCharacters
     if (this.#isPaused) this.#source.subscription.delete(this.#subscriber)
     this.#queue.push(event)
-    this.#queueLength += position.length + data.length
+    this.#queuedCharacters += position.length + data.length
     this.notify()
   }
 

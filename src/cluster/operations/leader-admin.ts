@@ -134,11 +134,11 @@ export class LeaderAdmin {
     const namesake = findMember(applier.membership, name)
     if (namesake !== undefined && namesake.id !== id) {
       const verdict = liveness.watch(namesake.id)
-      const isDecided = (): boolean => {
+      const checkVerdict = (): boolean => {
         this.#assertLeader()
         return verdict() !== 'undecided'
       }
-      await this.#until(isDecided, context, `Node ${name} may still be running`)
+      await this.#until(checkVerdict, context, `Node ${name} may still be running`)
       if (verdict() === 'running')
         throw this.#refusal('name-in-use', `A member named ${name} is running at ${namesake.address}`)
       this.#options.log(
@@ -225,12 +225,12 @@ export class LeaderAdmin {
   }
 
   #awaitOtherChange(hasEnded: () => boolean, context: RequestContext): Promise<void> {
-    const condition = (): boolean => {
+    const checkChangeEnded = (): boolean => {
       this.#assertLeader()
       return hasEnded()
     }
     const what = 'Another membership change is in progress'
-    return this.#parts.tasks.waitAsRequest(condition, context, (cancellation) =>
+    return this.#parts.tasks.waitAsRequest(checkChangeEnded, context, (cancellation) =>
       cancellation.reason === 'timeout'
         ? this.#refusal('conf-change-in-progress', `${what}: ${cancellation.message}`)
         : refusalError(what, cancellation),
@@ -438,7 +438,8 @@ export class LeaderAdmin {
     if (voters.size === 0) throw this.#refusal('no-voters-left', 'The change removes every voter')
     // The leader may not have heard from every voter since its last quorum check.
     const deadline = clock.now() + 2 * electionTimeoutMs
-    const hasQuorum = (): boolean => {
+    // Returns whether the wait is over. Throws a refusal at the deadline, or if leadership is lost.
+    const checkActiveQuorum = (): boolean => {
       this.#assertLeader()
       const inactive = [...voters].filter((voter) => !liveness.countsTowardQuorum(voter))
       if (voters.size - inactive.length >= majoritySize(voters.size)) return true
@@ -446,17 +447,17 @@ export class LeaderAdmin {
       const problem = `The new configuration would have no quorum, because these voters are inactive: ${inactive.map((id) => this.#nameOf(id)).join(', ')}`
       throw this.#refusal('quorum-at-risk', problem)
     }
-    return this.#until(hasQuorum, context, 'The new configuration has no active quorum')
+    return this.#until(checkActiveQuorum, context, 'The new configuration has no active quorum')
   }
 
   /** Waits until the leader has left a joint configuration, which completes a change (thesis §4.3). */
   #awaitEndOfJointConfig(context: RequestContext): Promise<void> {
-    const hasLeft = (): boolean => {
+    const checkJointConfigEnded = (): boolean => {
       if (!isJoint(this.#parts.applier.membership.confState)) return true
       this.#assertLeader()
       return false
     }
-    return this.#until(hasLeft, context, 'The joint configuration has not ended')
+    return this.#until(checkJointConfigEnded, context, 'The joint configuration has not ended')
   }
 
   /**
@@ -522,11 +523,12 @@ export class LeaderAdmin {
     }
   }
 
-  /** Waits before anything has been submitted, so that a cancellation is a refusal. */
-  #until(condition: () => boolean, context: RequestContext, what: string): Promise<void> {
-    return this.#parts.tasks.waitAsRequest(condition, context, (cancellation) =>
-      refusalError(what, cancellation),
-    )
+  /**
+   * Waits before anything has been submitted, so that a cancellation is a refusal.
+   * @param check - runs after each pass. It returns `true` to end the wait, or throws to fail the wait.
+   */
+  #until(check: () => boolean, context: RequestContext, what: string): Promise<void> {
+    return this.#parts.tasks.waitAsRequest(check, context, (cancellation) => refusalError(what, cancellation))
   }
 
   #nameOf(id: NodeId): string {

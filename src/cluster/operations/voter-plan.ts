@@ -107,24 +107,34 @@ function stepWithoutLeader(
 
 /**
  * Returns the voters that the cluster should have. The result is either the present voters, or a set of
- * voters that can commit a change.
+ * voters that can commit a change. Each fallback takes more votes away than the one before it, so a voter
+ * that may return loses its vote only if nothing else gives a quorum.
  */
 function chooseVoters(facts: ClusterFacts): readonly MemberFacts[] {
   const { leader, members } = facts
   const voters = members.filter(({ isVoter }) => isVoter)
-  // A voter that is only restarting keeps its vote, even if the cluster pauses without it.
+
+  // 1. Replace only the voters that are dead or leaving.
   const withoutDead = select(facts, ({ state }) => state === 'dead')
   if (hasQuorum(withoutDead)) return withoutDead
+
+  // Unless a voter leaves, a voter that is only restarting keeps its vote, even if the cluster pauses.
   const staying = voters.filter(({ departure }) => departure !== 'leaving')
   if (staying.length === voters.length) return voters
+
+  // 2. Also replace the voters that are restarting. Suppose that two of three voters are stopping for a
+  // restart, and the third leaves. Step 1 may promote only one of two learners, but a quorum needs both.
   const withoutAbsent = select(facts, (member) => !works(member))
   if (hasQuorum(withoutAbsent)) return withoutAbsent
-  // Suppose that one of three voters is down and another leaves. The two that remain would have no quorum, so
-  // the voter that is down must give up its vote as well.
+
+  // 3. Drop voters that are down until the others are a majority. Suppose that one of three voters is down,
+  // another leaves, and there is no learner. The two that remain would have no quorum, so the voter that is
+  // down must give up its vote as well.
   const working = withoutAbsent.filter(works)
   if (working.length > 0)
     return [...working, ...withoutAbsent.filter((one) => !works(one)).slice(0, working.length - 1)]
-  // Every member is departing or down. Unless a quorum is going to return, the leader keeps the data for a
+
+  // 4. Every member is departing or down. Unless a quorum is going to return, the leader keeps the data for a
   // successor.
   return staying.length >= majoritySize(voters.length) ? voters : voters.filter(({ id }) => id === leader)
 }
@@ -143,13 +153,23 @@ function select(
   const absent = staying.filter((voter) => !works(voter) && !isReplaceable(voter))
   const learners = members.filter((member) => !member.isVoter && member.mayVote && works(member))
 
-  // A second or fourth voter adds no fault tolerance, and a second voter makes the cluster depend on both. An
-  // even `voterCount` is reached only with members that work, or the learner could not replace a voter that
-  // stays down.
-  const usable = working.length + absent.length + learners.length
-  const grown = usable % 2 === 1 || usable - absent.length >= voterCount ? usable : usable - 1
-  const present = Math.min(voters.length, staying.length + learners.length)
-  const size = Math.min(voterCount, Math.max(grown, present))
+  // The voters grow to an odd number, because a second or fourth voter adds no fault tolerance, and a second
+  // voter makes the cluster depend on both. An even `voterCount` is reached only with members that work, or
+  // the learner could not replace a voter that stays down.
+  const usableCount = working.length + absent.length + learners.length
+  const grownSize =
+    usableCount % 2 === 1 || usableCount - absent.length >= voterCount ? usableCount : usableCount - 1
+
+  // Neither that rounding nor a dead voter reduces the number of voters. A voter that leaves does, unless a
+  // learner takes its place. For example, with a `voterCount` of 3:
+  //
+  //     Members                    usableCount  grownSize  retainedSize  size
+  //     1 voter, 1 learner         2            1          1             1
+  //     1 voter, 2 learners        3            3          1             3
+  //     3 voters, 1 of them dead   2            1          3             3
+  //     3 voters, 1 of them leaves 2            1          2             2
+  const retainedSize = Math.min(voters.length, staying.length + learners.length)
+  const size = Math.min(voterCount, Math.max(grownSize, retainedSize))
 
   const chosen: MemberFacts[] = []
   const pool = new Set([...staying, ...learners])

@@ -4,6 +4,10 @@
  *
  * Any segment without live data can be deleted, so replay must not depend on the operations in it. The latest
  * write of each entry and snapshot counts, and the state is complete in the latest segment that changed it.
+ *
+ * Entries are located by extents. A run is a series of consecutive entries of one term that are encoded
+ * together, and its extent is the part that is still in the log, with the run's location in a segment. For
+ * example, after a compaction up to index 7, a run of the entries 5 to 9 has an extent of the entries 8 and 9.
  */
 
 import { invariant } from '../../core/errors.ts'
@@ -42,6 +46,10 @@ export class Segment implements SegmentFile, ListedSegment {
 export interface RecordLocation {
   readonly segment: Segment
   readonly offset: number
+  /**
+   * The four bytes with which the record's payload is XORed, or 0 for none. The mask keeps a payload from
+   * filling a sector with zeros, which recovery would take for a torn write. See format.ts.
+   */
   readonly mask: number
 }
 
@@ -131,6 +139,7 @@ export class WalIndex {
     const { segment } = record
     const { length, checksum } = placed
     const offset = record.offset + recordHeaderSize + placed.offset
+    // A run is read without the rest of its record, so the mask is rotated to start at the run's first byte.
     const mask = maskAt(record.mask, placed.offset)
     this.extents.append({
       first,
