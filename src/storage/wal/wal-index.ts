@@ -7,7 +7,7 @@
  *
  * Entries are located by extents. A run is a series of consecutive entries of one term that are encoded
  * together, and its extent is the part that is still in the log, with the run's location in a segment. For
- * example, after a compaction up to index 7, a run of the entries 5 to 9 has an extent of the entries 8 and 9.
+ * example, after a compaction up to index 7, a run of the entries 5 to 9 has the extent 8 to 9.
  */
 
 import { invariant } from '../../core/errors.ts'
