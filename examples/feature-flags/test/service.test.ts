@@ -54,6 +54,7 @@ test('refuses bad input, and changes nothing', async () => {
   const requests: [path: string, body: string, status: number, type?: string][] = [
     ['/flags/checkout/v2', 'false', 404],
     ['/flags/', 'false', 400],
+    [`/flags/${'n'.repeat(1025)}`, 'false', 414],
     ['/flags/%zz', 'false', 400],
     ['/flags/checkout', '', 400],
     ['/flags/checkout', '{', 400],
@@ -70,6 +71,16 @@ test('refuses bad input, and changes nothing', async () => {
 
   await service.request('/flags/checkout%2Fv2?source=test', false)
   expect((await readEvents(a, 'checkout', ''))[0]?.data).toEqual({ checkout: true, 'checkout/v2': false })
+})
+
+test('accepts names of 1,024 characters', async () => {
+  const [a] = (await Service.start(entryPoint)).members
+  const names = ['n', '/', '語'].map((character) => character.repeat(1024))
+  for (const name of names)
+    expect((await a.request(`/flags/${encodeURIComponent(name)}`, true)).status).toBe(200)
+
+  const [all] = await readEvents(a, 'all')
+  expect(all?.data).toEqual(Object.fromEntries(names.map((name) => [name, true])))
 })
 
 test('opens a stream before it has an event, even without a quorum, and stops with open streams', async () => {
