@@ -64,6 +64,7 @@ test.each([
     'Users is dropped while new_posts refers',
   ],
   ['keeps the old name in a self-reference', rebuildFolders('folders'), 'while new_folders refers'],
+  ['hides the referring table', 'CREATE TEMP TABLE posts (id); DROP TABLE users', dropsUsers],
   ['uses @now', 'UPDATE users SET name = @now', '@now is NULL'],
   ['uses :now', 'UPDATE users SET name = :now', '@now is NULL'],
   ['uses $now', 'UPDATE users SET name=$now', '@now is NULL'],
@@ -127,6 +128,36 @@ test('does not reuse an id after a rebuild that copies the counter as the README
   db.exec("INSERT INTO users (name) VALUES ('cy')")
   expect(rowsOf('users')).toContainEqual({ id: 3, name: 'cy' })
 })
+
+test.each(['NO ACTION', 'RESTRICT', 'CASCADE', 'SET NULL'])(
+  'rebuilds tables that refer to each other with ON DELETE %s as the README says',
+  (action) => {
+    const createTables = (prefix: string): string => `
+    CREATE TABLE ${prefix}teams (id INTEGER PRIMARY KEY, owner REFERENCES ${prefix}staff ON DELETE ${action});
+    CREATE TABLE ${prefix}staff (id INTEGER PRIMARY KEY, team REFERENCES ${prefix}teams ON DELETE ${action})`
+    const { migrate, rowsOf } = start(`
+    ${createTables('')};
+    INSERT INTO teams VALUES (1, NULL);
+    INSERT INTO staff VALUES (7, 1);
+    UPDATE teams SET owner = 7;
+
+    ${createTables('new_')};
+    INSERT INTO new_teams (id) SELECT id FROM teams;
+    INSERT INTO new_staff SELECT * FROM staff;
+    UPDATE new_teams SET owner = (SELECT owner FROM teams WHERE id = new_teams.id);
+    UPDATE teams SET owner = NULL;
+    DELETE FROM staff;
+    DELETE FROM teams;
+    ALTER TABLE teams RENAME TO old_teams;
+    ALTER TABLE staff RENAME TO old_staff;
+    ALTER TABLE new_teams RENAME TO teams;
+    ALTER TABLE new_staff RENAME TO staff`)
+    migrate()
+
+    expect(rowsOf('teams')).toEqual([{ id: 1, owner: 7 }])
+    expect(rowsOf('staff')).toEqual([{ id: 7, team: 1 }])
+  },
+)
 
 test('fails a rebuild instead of emptying a table that the schema does not list', () => {
   const { db, migrate } = start(rebuild)
