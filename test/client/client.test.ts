@@ -1,7 +1,8 @@
 import { UsageError } from 'quorate-raft'
 import { CommandRejectedError, OutcomeUnknownError, RefusedError } from 'quorate-raft/cluster'
 import { defineMachine, locks, map, scheduler } from 'quorate-raft/machines'
-import { describe, expect, vi } from 'vitest'
+import { startTestCluster } from 'quorate-raft/testing'
+import { describe, expect, test, vi } from 'vitest'
 import { z } from 'zod'
 import { accessOf, start, take } from '../machines/cluster.ts'
 import { clusterTest } from '../support/node-cluster.ts'
@@ -319,6 +320,22 @@ describe('a client', () => {
     await start(cluster, machines)
     for (const id of [1, 3]) cluster.crash(id)
     await expect(connectTo(cluster, machines)).rejects.toThrow(/Cannot connect within 10000 ms: .* no-quorum/)
+  })
+
+  test("leaves no connection if a machine's `client` function throws", async () => {
+    await using cluster = await startTestCluster({ machines, seed: 1 })
+    const countClients = (): number => cluster.nodes.reduce((sum, node) => sum + node.metrics().clients, 0)
+    const broken = defineMachine({
+      state: () => ({}),
+      commands: {},
+      client() {
+        throw new Error('the function is broken')
+      },
+    })
+    const connecting = cluster.connect({ machines: { ...machines, broken } })
+    await expect(connecting).rejects.toThrow('the function is broken')
+    await cluster.advance(1000)
+    expect(countClients()).toBe(0)
   })
 
   clusterTest('keeps a lock through the crash of its member', async (cluster) => {
