@@ -62,7 +62,7 @@ function parseHtml(text: string): Parsed {
   }
 }
 
-function parseMarkdown(text: string): Parsed {
+export function parseMarkdown(text: string): Parsed {
   const prose = text.replaceAll(/^ *```.*?^ *```$/gms, '')
   const anchors = new Set<string>()
   for (const heading of captures(prose, /^#+ (.+)/gm)) {
