@@ -322,7 +322,7 @@ describe('a client', () => {
     await expect(connectTo(cluster, machines)).rejects.toThrow(/Cannot connect within 10000 ms: .* no-quorum/)
   })
 
-  test("leaves no connection if a machine's `client` function throws", async () => {
+  test("leaves no connection or call if a machine's `client` function throws", async () => {
     await using cluster = await startTestCluster({ machines, seed: 1 })
     const countClients = (): number => cluster.nodes.reduce((sum, node) => sum + node.metrics().clients, 0)
     const broken = defineMachine({
@@ -332,8 +332,17 @@ describe('a client', () => {
         throw new Error('the function is broken')
       },
     })
-    const connecting = cluster.connect({ machines: { ...machines, broken } })
+    let earlierCall: Promise<unknown> | undefined
+    const eager = defineMachine({
+      state: () => ({}),
+      commands: { add() {} },
+      client: (remote) => ({ call: (earlierCall = failure(remote.add())) }),
+    })
+    const connecting = cluster.connect({ machines: { counter: eager, broken } })
     await expect(connecting).rejects.toThrow('the function is broken')
+    expect(await earlierCall).toMatchObject({
+      message: expect.stringContaining('client is closed') as unknown,
+    })
     await cluster.advance(1000)
     expect(countClients()).toBe(0)
   })
