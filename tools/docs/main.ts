@@ -45,4 +45,6 @@ const { buildSite, serveSite } = await import('./site.ts')
 const problems = await buildSite(values.base)
 for (const problem of problems) console.error(problem)
 if (problems.length > 0) process.exit(1)
+
 if (values.serve === true) await serveSite(values.base)
+else console.log('The site is in docs/api. It needs a web server, so view it with: npm run docs -- --serve')
