@@ -138,9 +138,8 @@ const checks: Record<string, (project: ReaderProject) => unknown> = {
 
 /** @param node - the path of a current Node.js, for which npm chooses the latest versions */
 export async function checkLatestPackages(packed: Project, node: string): Promise<void> {
-  // The release checklist installs only the published package.
   const pages = packed.files
-    .filter((file) => file.endsWith('.md') && file !== 'docs/CONTRIBUTING.md')
+    .filter((file) => file.endsWith('.md'))
     .filter((page) => installCommands(packed, page).length > 0)
   assert.deepEqual(pages.sort(), Object.keys(checks).sort())
 

@@ -42,6 +42,12 @@ test('the README states whether the version is a candidate or stable', () => {
   expect(prepare({ version: '9.0.0' }, prepare())['README.md']).toContain('This is a stable release.')
 })
 
+test("the README names the owner's notes only while the package is unpublished", () => {
+  const readme = readSource('README.md')
+  expect(readme.includes('tools/release/first-release.md')).toBe(readme.includes('Not published yet'))
+  expect(prepare()['README.md']).not.toContain('first-release')
+})
+
 test('a second run changes nothing, also on a later day', () => {
   const files = prepare()
   expect(prepare({ date: '2030-01-03' }, files)).toEqual(files)

@@ -17,7 +17,7 @@ const editsByFile: Readonly<Record<string, readonly Edit[]>> = {
   'package.json': [setPackageLinks],
   'CHANGELOG.md': [setChangelogHeading],
   // The landing page of the site copies its install and clone commands from the README.
-  'README.md': [setInstallInstructions, setCloneCommand, setStatus, setSiteLink],
+  'README.md': [setInstallInstructions, setCloneCommand, setStatus, removeOwnerNotice, setSiteLink],
   'docs/guide/getting-started.md': [setInstallInstructions],
 }
 
@@ -80,6 +80,11 @@ function setInstallInstructions(text: string, release: Release): string {
 function setStatus(text: string, release: Release): string {
   const status = isPrerelease(release) ? 'a release candidate' : 'a stable release'
   return replace(text, /an unreleased version|a release candidate|a stable release/, status)
+}
+
+/** The owner deletes the file that this line names, so a published README must not name it. */
+function removeOwnerNotice(text: string): string {
+  return text.replace(/^.*first-release\.md.*\n/m, '')
 }
 
 function setSiteLink(text: string, release: Release): string {
