@@ -17,6 +17,7 @@ import { argumentError, describeValue } from '../../core/errors.ts'
 import type { LogIndex, NodeId, Term } from '../../core/types.ts'
 import { isMemberName, type Member, withKnownRole } from '../api/members.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
+import { LostRequestError } from '../peers/rpc-client.ts'
 import type { Config } from '../runtime/config.ts'
 import type { RequestedChange } from '../state/membership.ts'
 import { type ChangeResult, incomplete, type LeaderAdmin } from './leader-admin.ts'
@@ -153,20 +154,27 @@ export class Admin {
   /** Runs an operation locally or on the leader, and repeats it while a change of leadership prevents it. */
   async #onLeader<T>(context: RequestContext, operation: LeaderOperation<T>): Promise<T> {
     const { clock, tickMs } = this.#options
+    const { core, rpc } = this.#parts
     let isInDoubt = false
+    let resends = 0
 
     try {
       for (;;) {
         const leader = await this.waitForLeader(context)
         const result = await this.#attempt(leader, operation, context).catch((error: unknown) => {
+          if (error instanceof LostRequestError) return 'lost' as const
           if (error instanceof RefusedError && isRetryable(error)) return 'refused' as const
           throw error
         })
         if (typeof result === 'object') return result.value
 
         isInDoubt ||= result === 'unanswered'
+        // The delay after a lost request applies only as long as the leader is the same.
         const retryAt = clock.now() + tickMs
-        await this.#until(() => clock.now() >= retryAt, context, 'No leader has accepted the request')
+        const resendAt = clock.now() + (result === 'lost' ? rpc.resendDelayMs(resends++) : 0)
+        const mayRetry = (): boolean =>
+          clock.now() >= retryAt && (clock.now() >= resendAt || core.leader !== leader)
+        await this.#until(mayRetry, context, 'No leader has accepted the request')
       }
     } catch (error) {
       if (!isInDoubt || !(error instanceof RefusedError)) throw error

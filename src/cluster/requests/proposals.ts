@@ -14,6 +14,7 @@
  *
  * - `queued`: The proposal is in `#queue`, and waits for a leader and for room in the window.
  * - `submitted`: `proposal.submission` is set. The leader has appended the proposal, or may have.
+ * - `delayed`: The proposal's requests keep getting lost, and `#resendLost` waits before the next request.
  * - `awaiting-migration`: The proposal is in `#migrationWaiters`.
  * - `settled`: The caller has a result or an error, and the proposal has left `#pending`.
  *
@@ -29,12 +30,14 @@
  *                     the leader refuses it with `migrating`, and         awaiting-migration
  *                       `failsIfMigrating` is not set
  *                     the leader refuses it otherwise                     settled (failed)
+ *                     the request is lost                                 queued, or delayed
  *                     its entry is applied, but the effect is stale       queued
  *                     an entry of a later term is applied                 queued
  *                     the response is lost, or the leader changes to      idempotent: queued, in doubt
  *                       one of a later term                               otherwise: submitted
  *                     a restored snapshot may include its entry (*)       idempotent: queued, in doubt
  *                                                                         otherwise: settled (unknown)
+ * delayed             the delay has passed, or the leader changes         queued
  * awaiting-migration  the migration has ended, as far as this node knows  queued
  * any pending state   its entry from any submission is applied, and is    settled (the entry's outcome)
  *                       not stale
@@ -78,7 +81,7 @@ import type { EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
 import { type CommandRefusal, errorOfRefusal } from '../peers/command-refusal.ts'
 import type { HealthCheck } from '../peers/health-check.ts'
 import type { Peers } from '../peers/peers.ts'
-import type { RpcClient } from '../peers/rpc-client.ts'
+import { LostRequestError, type RpcClient } from '../peers/rpc-client.ts'
 import type { ProposeResponse } from '../peers/rpc.ts'
 import type { Split } from '../peers/split.ts'
 import type { Config } from '../runtime/config.ts'
@@ -128,7 +131,7 @@ interface Proposal extends Waiter, Queued {
    * submission is unresolved.
    */
   readonly isIdempotent: boolean
-  /** The current submission, or `null` while the proposal is queued or waits for a migration. */
+  /** The current submission, or `null` while the proposal is queued, delayed or waits for a migration. */
   submission: Submission | null
   /** Whether an earlier submission may have been applied. */
   isInDoubt: boolean
@@ -138,6 +141,8 @@ interface Proposal extends Waiter, Queued {
    */
   lastLeaderError: Error | null
   slowEvaluations: number
+  /** How often the proposal has been sent again because its request was lost. */
+  resends: number
   readonly resolve: (applied: Applied<unknown>) => void
   readonly reject: (error: Error) => void
 }
@@ -295,6 +300,7 @@ export class Proposals {
         isInDoubt: false,
         lastLeaderError: null,
         slowEvaluations: 0,
+        resends: 0,
         queueLink: null,
         waiterLink: null,
         context,
@@ -548,6 +554,8 @@ export class Proposals {
       for (const proposal of proposals) this.#requeue(proposal)
       this.#loadShedder.saturated()
       delayMs = Math.min(error.retryAfterMs + tickMs, this.#options.limits.maxBacklogMs)
+    } else if (error instanceof LostRequestError) {
+      for (const proposal of proposals) void this.#resendLost(proposal, submission.leader)
     } else if (isRetryable(error)) for (const proposal of proposals) this.#requeue(proposal)
     else {
       for (const proposal of proposals) this.#settleAsFailed(proposal, error)
@@ -654,6 +662,25 @@ export class Proposals {
     this.#requeue(proposal)
   }
 
+  /**
+   * Queues a proposal whose request was lost. The proposal waits outside the queue, so that a command that is
+   * too large for a proxy does not delay later commands, such as the renewal of a lock.
+   */
+  async #resendLost(proposal: Proposal, leader: NodeId): Promise<void> {
+    const { clock } = this.#options
+    const { core, rpc, tasks } = this.#parts
+    const delayMs = rpc.resendDelayMs(proposal.resends++)
+    if (delayMs === 0) return this.#requeue(proposal)
+
+    proposal.submission = null
+    const resendAt = clock.now() + delayMs
+    await tasks.waitUntil(() => clock.now() >= resendAt || core.leader !== leader)
+    const isPending = this.#pending.get(proposal.id) === proposal
+    if (!isPending) return
+    this.#requeue(proposal)
+    tasks.wake()
+  }
+
   /** Queues a proposal for another submission. */
   #requeue(proposal: Proposal): void {
     // The log and messages in flight may still refer to the bytes, and the next leader sets its own time in
@@ -677,7 +704,7 @@ export class Proposals {
     const { submission, isInDoubt } = proposal
     const lastLeaderError = cancellation.reason === 'timeout' ? proposal.lastLeaderError : null
     if (submission === null && !isInDoubt)
-      return this.#settle(proposal, lastLeaderError ?? this.#cancellationError(cancellation))
+      return this.#settle(proposal, lastLeaderError ?? this.#cancellationError(proposal, cancellation))
     const recipient =
       submission === null ? 'an earlier leader' : `node ${this.#parts.peers.nameOf(submission.leader)}`
     this.#settle(proposal, unknownOutcomeError(`The command was submitted to ${recipient}`, cancellation))
@@ -763,9 +790,10 @@ export class Proposals {
    * Returns the error for a proposal that is cancelled while it has no submission. If the proposal timed out
    * while earlier proposals were still being applied, the cause is overload rather than a lost quorum.
    */
-  #cancellationError(cancellation: Cancellation): Error {
+  #cancellationError({ resends }: Proposal, cancellation: Cancellation): Error {
     const { clock, limits } = this.#options
-    const isBusy = this.#window.work > 0
+    // A proposal whose request was lost has spent its time on resends, and not behind other proposals.
+    const isBusy = this.#window.work > 0 && resends === 0
     const what = isBusy
       ? 'The request was waiting for earlier ones to be applied'
       : 'No leader has accepted the request'
