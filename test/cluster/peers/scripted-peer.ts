@@ -38,8 +38,11 @@ export class ScriptedPeer {
       },
       isInTransit: (_to: number, signal: AbortSignal) => this.isInTransit(signal),
     }
+    let waitCount = 0
     const raceInBackground: Tasks['raceInBackground'] = (promise, ms, toError) =>
       new Promise((resolve, reject) => {
+        // A loop of microtasks would never reach the timeout of the test.
+        if (++waitCount > 1000) throw new Error('The client is in a busy loop')
         promise.then(resolve, reject)
         this.#clock.setTimer(Math.max(0, ms), () => reject(toError({ reason: 'timeout', message: '' })))
       })
@@ -64,6 +67,10 @@ export class ScriptedPeer {
     return this.requests.map(({ sentAt }) => sentAt)
   }
 
+  get pollTimes(): number[] {
+    return this.polls.map(({ sentAt }) => sentAt)
+  }
+
   /** Sends a request to node 2, and runs until the client returns a value or an error. */
   async call(
     request: RpcRequest,
@@ -84,6 +91,11 @@ export class ScriptedPeer {
   async fail(afterMs = 0): Promise<never> {
     await this.#sleep(afterMs)
     throw new Error('connection reset')
+  }
+
+  /** Fails as a transport does if the request has certainly not arrived. */
+  refuse(): Promise<never> {
+    return Promise.reject(Object.assign(new Error('connection refused'), { mayHaveArrived: false }))
   }
 
   staySilent(): Promise<never> {
