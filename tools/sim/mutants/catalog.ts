@@ -519,7 +519,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     invariant: 'SingleLoss',
     description: 'a lost request is not sent again',
     find: "if (state === 'cancelled') return state",
-    replace: "if (state === 'cancelled') throw this.#unknown(peer, 'it was lost')",
+    replace: "if (state === 'cancelled') throw this.#unknown(call.peer, 'it was lost')",
     needs: ({ load }) => load !== null,
   },
   {
