@@ -18,6 +18,8 @@ import { nodeFileSystem } from '../storage/fs/node-fs.ts'
 import { runAsync } from '../storage/fs/steps.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
+import type { WalOptions } from '../storage/wal/wal-options.ts'
+import type { WalStorage } from '../storage/wal/wal-storage.ts'
 import type { ClusterTransport } from '../transport/cluster-transport.ts'
 import { TcpTransport } from '../transport/tcp/tcp-transport.ts'
 import { TlsLoader } from '../transport/tcp/tls-files.ts'
@@ -44,17 +46,7 @@ export type MemberOptions = DirectoryOptions & NetworkOptions & Omit<NodeOptions
 const excluded = new Set(['id', 'bootstrap', 'storage', 'name', 'random'])
 
 export async function openMember(options: MemberOptions): Promise<RaftNode<never, unknown, never, unknown>> {
-  const optionNames = [
-    ...directoryOptionNames,
-    ...tcpOptionNames,
-    ...nodeOptionNames().filter((name) => !excluded.has(name)),
-  ]
-  if (!isObject(options))
-    throw new OptionsError('options', 'an object', options, 'Pass at least { name, directory, stateMachine }')
-  // The value is omitted because the option may be a misspelled `secret`.
-  for (const option in options)
-    if (!optionNames.includes(option)) throw unknownOptionError(option, optionNames, redacted)
-
+  checkOptionNames(options)
   const { name, directory, cluster, wal, members, logger, clock = systemClock, onStopped } = options
   const walOptions = toWalOptions({ name, directory, cluster, wal })
   const log = createLog(name, clock, logger)
@@ -62,14 +54,12 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
   const network = await createNetwork(options, walOptions, log, admin)
   const { transport } = network
 
-  // Invalid options must not leave a directory behind.
-  const shared = Object.entries(options).filter(([option]) => nodeOptionNames().includes(option))
-  const startOptions = { ...Object.fromEntries(shared), transport } as Omit<NodeOptions, 'storage'>
-  resolveNodeOptions({ ...startOptions, storage: new MemStorage() })
+  // Invalid options must not leave a directory behind, so they are checked before the log is opened.
+  const startOptions = toStartOptions(options, transport)
   const effects = effectsOf(options.stateMachine)
   const maxDataBytes = options.maxDataBytes ?? (effects && defaultMaxDataBytes(effects.maxHistoryBytes()))
 
-  const isNew = !existsSync(walOptions.directory)
+  const isNewDirectory = !existsSync(walOptions.directory)
   const closing = new AbortController()
   const close = async (): Promise<void> => {
     closing.abort()
@@ -84,7 +74,8 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     }
   }
 
-  let isLost = (): boolean => false
+  // A repair opens another log, so this function always asks the latest.
+  let hasLostDirectory = (): boolean => false
   const data = new MemberDirectory({
     path: walOptions.directory,
     name,
@@ -93,38 +84,22 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     async open() {
       const onWarning = (err: Error): void => void log('warn', err.message, { err })
       const storage = await openStorage({ ...walOptions, onWarning })
-      isLost = () => storage.hasLostDirectory()
-      const volatile =
-        walOptions.fileSystem === undefined ? volatileFileSystem(walOptions.directory) : undefined
-      if (volatile !== undefined) {
-        const warning = `The directory of ${name}, ${directory}, is on ${volatile}. Put it on a persistent volume`
-        admin.warnings.push(warning)
-        log('warn', warning)
-      }
-      if (storage.torn !== null)
-        log('info', 'discarded an incomplete write at the end of the log', { ...storage.torn })
+      hasLostDirectory = () => storage.hasLostDirectory()
+      reportOpenedLog(storage, { name, directory }, walOptions, admin, log)
       return storage
     },
   })
 
-  let opened = null as { readonly storage: AsyncStorage; readonly wasEmpty: boolean } | null
+  // Stays `null` for a member that rejoins after a repair, whose directory is never deleted.
+  let opened = null as OpenedLog | null
   const start = (storage: AsyncStorage, { rejoin, onStarted }: Embedding) => {
-    if (rejoin === null) opened = { storage, wasEmpty: isEmpty(storage) && storage.metadata() === null }
-    // A free port on loopback is the default only for a lone node. Peers expect a member at its recorded
-    // address.
-    if (network.usesDefaultAddress && memberIds(finalConfState(storage)).length > 1) {
-      throw new OptionsError(
-        'listen',
-        'set on a member of a cluster with peers',
-        undefined,
-        'Pass `listen` or `members`, as at the previous start',
-      )
-    }
+    if (rejoin === null) opened = { storage, wasBlank: contentsOf(storage) === 'nothing' }
+    if (network.usesDefaultAddress) assertNoPeers(storage)
     const embedding: Embedding = {
       rejoin,
       onStarted(node) {
         admin.node = node
-        watchDirectory(node, walOptions.directory, () => isLost())
+        watchDirectory(node, walOptions.directory, () => hasLostDirectory())
         onStarted(node)
       },
     }
@@ -138,28 +113,117 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     admin.member = member
     return member
   } catch (error) {
-    // A log records its name and cluster, so keeping an unused one would reject a retry with corrected
-    // options. An initial member keeps its metadata, which its peers may have seen, and which records whether
-    // it may still bootstrap.
-    const isInitialMember = Object.hasOwn(members ?? {}, name)
-    const hasNoState =
-      opened !== null && isEmpty(opened.storage) && (!isInitialMember || opened.storage.metadata() === null)
-    // A new node bootstraps its log before it listens. If the port is in use, no peer has seen that log.
-    // Keeping it would leave a cluster of one in the directory, which a retry with `members` or `join` could
-    // not turn into a member.
-    const hasNeverListened = isRaftError(error) && error.code === 'ERR_TRANSPORT_LISTEN'
-    // The database of an on-disk state machine already refers to that log, however, and would not start with
-    // another.
-    const isDisposable = opened?.wasEmpty === true && !isDurable(options.stateMachine)
-    const isUnused = hasNoState || (isDisposable && hasNeverListened)
+    const shouldDelete =
+      opened !== null &&
+      shouldDeleteLog({
+        isNewDirectory,
+        wasBlank: opened.wasBlank,
+        contents: contentsOf(opened.storage),
+        isInitialMember: Object.hasOwn(members ?? {}, name),
+        hasOnDiskState: isDurable(options.stateMachine),
+        hasFailedToListen: isRaftError(error) && error.code === 'ERR_TRANSPORT_LISTEN',
+      })
     try {
       await close()
-      if (isNew && isUnused) await rm(walOptions.directory, { recursive: true })
+      if (shouldDelete) await rm(walOptions.directory, { recursive: true })
     } catch (err) {
       log('warn', 'cannot clean up after the failed start', { err })
     }
     throw error
   }
+}
+
+function checkOptionNames(options: MemberOptions): void {
+  const optionNames = [
+    ...directoryOptionNames,
+    ...tcpOptionNames,
+    ...nodeOptionNames().filter((name) => !excluded.has(name)),
+  ]
+  if (!isObject(options))
+    throw new OptionsError('options', 'an object', options, 'Pass at least { name, directory, stateMachine }')
+  // The value is omitted because the option may be a misspelled `secret`.
+  for (const option in options)
+    if (!optionNames.includes(option)) throw unknownOptionError(option, optionNames, redacted)
+}
+
+/** Returns the options that are passed on to `RaftNode`, and throws if one of them is invalid. */
+function toStartOptions(options: MemberOptions, transport: ClusterTransport): Omit<NodeOptions, 'storage'> {
+  const shared = Object.entries(options).filter(([option]) => nodeOptionNames().includes(option))
+  const startOptions = { ...Object.fromEntries(shared), transport } as Omit<NodeOptions, 'storage'>
+  resolveNodeOptions({ ...startOptions, storage: new MemStorage() })
+  return startOptions
+}
+
+function reportOpenedLog(
+  storage: WalStorage,
+  { name, directory }: Pick<MemberOptions, 'name' | 'directory'>,
+  walOptions: WalOptions,
+  admin: AdminService,
+  log: Log,
+): void {
+  const volatile = walOptions.fileSystem === undefined ? volatileFileSystem(walOptions.directory) : undefined
+  if (volatile !== undefined) {
+    const warning = `The directory of ${name}, ${directory}, is on ${volatile}. Put it on a persistent volume`
+    admin.warnings.push(warning)
+    log('warn', warning)
+  }
+
+  if (storage.torn !== null)
+    log('info', 'discarded an incomplete write at the end of the log', { ...storage.torn })
+}
+
+/** A free port on loopback suits only a lone node, because peers expect a member at its recorded address. */
+function assertNoPeers(storage: AsyncStorage): void {
+  if (memberIds(finalConfState(storage)).length > 1) {
+    throw new OptionsError(
+      'listen',
+      'set on a member of a cluster with peers',
+      undefined,
+      'Pass `listen` or `members`, as at the previous start',
+    )
+  }
+}
+
+interface OpenedLog {
+  readonly storage: AsyncStorage
+  readonly wasBlank: boolean
+}
+
+/** A start that has opened the log, and has then failed. */
+export interface FailedStart {
+  /** Whether this start has created the directory of the log. */
+  readonly isNewDirectory: boolean
+  /** Whether the log held nothing when it was opened. */
+  readonly wasBlank: boolean
+  /** What the log holds now. `raft-state` is an entry, a snapshot or a hard state. */
+  readonly contents: 'nothing' | 'only-metadata' | 'raft-state'
+  readonly isInitialMember: boolean
+  readonly hasOnDiskState: boolean
+  readonly hasFailedToListen: boolean
+}
+
+function contentsOf(storage: AsyncStorage): FailedStart['contents'] {
+  if (!isEmpty(storage)) return 'raft-state'
+  return storage.metadata() === null ? 'nothing' : 'only-metadata'
+}
+
+/**
+ * Returns whether a failed start deletes the directory of its log. A log records its name and cluster, so
+ * keeping an unused log would reject a retry with corrected options.
+ */
+export function shouldDeleteLog(start: FailedStart): boolean {
+  if (!start.isNewDirectory) return false
+  if (start.contents === 'nothing') return true
+
+  // An initial member keeps its metadata, which its peers may have seen, and which records whether the member
+  // may still bootstrap.
+  if (start.contents === 'only-metadata' && !start.isInitialMember) return true
+
+  // A new node bootstraps its log before it listens. If the port is in use, no peer has seen that log.
+  // Keeping the log would leave a cluster of one in the directory, which a retry with `members` or `join`
+  // could not turn into a member. The database of an on-disk state machine already refers to that log,
+  // however, and would not start with another.
+  return start.hasFailedToListen && start.wasBlank && !start.hasOnDiskState
 }
 
 interface Network {
@@ -174,7 +238,7 @@ interface Network {
 
 async function createNetwork(
   options: MemberOptions,
-  { cluster, directory, fileSystem = nodeFileSystem }: ReturnType<typeof toWalOptions>,
+  { cluster, directory, fileSystem = nodeFileSystem }: WalOptions,
   log: Log,
   admin: AdminService,
 ): Promise<Network> {
