@@ -1,4 +1,23 @@
-/** Group commit. Writes that arrive during a flush share the next record and fsync. */
+/**
+ * Group commit. Writes that arrive during a flush share the next record and fsync.
+ *
+ * No field names the state of a change. A change that is waiting or buffered is in a `WriteGroup` and in
+ * `log.pending`, and these values tell the two states apart:
+ *
+ * ```text
+ * State     The caller's promise  isApplied  Counted in            Event                          Next state
+ * --------  --------------------  ---------  --------------------  -----------------------------  ----------
+ * waiting   pending               false      #waitingCount         its record is durable          durable
+ *                                                                  it needs no fsync, and no
+ *                                                                    earlier change is waiting    buffered
+ *                                                                  a failure, or a full disk      rejected
+ * buffered  resolved              true       pending.visibleCount  its record is durable          durable
+ * durable   resolved              true
+ * rejected  rejected              false
+ * ```
+ *
+ * Reads see a change once it is applied. A buffered change therefore stays queued if the disk is full.
+ */
 
 import { describeCause } from '../../core/errors.ts'
 import type { EntryId } from '../../core/types.ts'
@@ -16,6 +35,11 @@ import type { RecordLocation } from './wal-index.ts'
 const maxUnsyncedBytes = 2 ** 20
 const maxUnsyncedChanges = 4096
 
+/** The choices of which changes a full disk rejects. See `#handleFullDisk`. */
+const noChange = (): boolean => false
+const mayNotUseReserve = (change: Change): boolean => !change.mayUseReserve
+const everyChange = (): boolean => true
+
 export interface CommitContext {
   readonly fileSystem: FileSystem
   readonly segments: SegmentWriter
@@ -27,13 +51,12 @@ export interface CommitContext {
 export class GroupCommitter {
   readonly #context: CommitContext
   readonly #queue: CommitQueue
-  /** The number of changes that have neither completed nor been rejected. */
-  #waiting = 0
+  #waitingCount = 0
   #flushing: Promise<void> | null = null
   /**
    * Set if a compaction is not durable. It depends only on a durable snapshot, so the next record holds it.
    */
-  #hasCompaction = false
+  #hasUnwrittenCompaction = false
   /** Set if not even the reserve has room for a record that drops segments. */
   #isDropBlocked = false
   /** Unreferenced files awaiting deletion. */
@@ -73,7 +96,7 @@ export class GroupCommitter {
     log.apply([operation])
     log.pending.state = stateAfter(log.pending.state, operation)
     log.walIndex.compact(upTo)
-    this.#hasCompaction = true
+    this.#hasUnwrittenCompaction = true
     // An idle node may not write another record for a long time.
     this.flush()
   }
@@ -94,7 +117,7 @@ export class GroupCommitter {
     await this.#removing
     if (this.#failure !== null) return
     try {
-      while (!this.#queue.isEmpty || this.#hasCompaction) {
+      while (!this.#queue.isEmpty || this.#hasUnwrittenCompaction) {
         const group = this.#queue.take()
         this.#finish(group, await this.#write(group))
         await this.#removing
@@ -121,25 +144,26 @@ export class GroupCommitter {
    */
   #add(change: Change): boolean {
     const { pending } = this.#context.log
-    const isNext = pending.visibleCount === pending.changes.length
+    const isNoneWaiting = pending.visibleCount === pending.changes.length
     // A follower submits an empty batch with every heartbeat response.
-    if (isNext && !change.mustSync && change.operations.length === 0) return false
+    if (isNoneWaiting && !change.mustSync && change.operations.length === 0) return false
     this.#queue.add(change)
-    this.#waiting++
+    this.#waitingCount++
     const { bytes, changes } = this.#queue.current
     if (bytes.length > maxUnsyncedBytes || changes.length > maxUnsyncedChanges) change.mustSync = true
-    if (change.mustSync || !isNext) return true
+    if (change.mustSync || !isNoneWaiting) return true
     this.#complete(change)
     this.#context.log.evict()
     return false
   }
 
+  /** Makes a waiting change visible to reads, and resolves its promise. */
   #complete(change: Change): void {
     const { log } = this.#context
     log.apply(change.operations)
     log.pending.visibleCount++
     change.isApplied = true
-    this.#waiting--
+    this.#waitingCount--
     change.resolve?.()
   }
 
@@ -149,7 +173,7 @@ export class GroupCommitter {
 
   #hasWork(): boolean {
     if (this.#failure !== null) return false
-    return this.#waiting > 0 || (this.#closing === null && this.#canDrop())
+    return this.#waitingCount > 0 || (this.#closing === null && this.#canDrop())
   }
 
   async #flush(): Promise<void> {
@@ -173,13 +197,13 @@ export class GroupCommitter {
 
   *#commit(group: WriteGroup): FileSteps<RecordLocation | null> {
     const { log, segments } = this.#context
-    group.seal(this.#hasCompaction, log.walIndex.obsoleteSegments())
-    this.#hasCompaction = false
+    group.seal(this.#hasUnwrittenCompaction, log.walIndex.obsoleteSegments())
+    this.#hasUnwrittenCompaction = false
     if (group.placed.length === 0) return null
     try {
       return yield* segments.write(group)
     } catch (error) {
-      this.#hasCompaction ||= group.hasCompaction
+      this.#hasUnwrittenCompaction ||= group.hasCompaction
       throw error
     }
   }
@@ -190,7 +214,7 @@ export class GroupCommitter {
     if (record !== null) for (const placed of group.placed) walIndex.apply(record, placed)
     // Apply again the compactions that were made while the record was in flight. A `state` operation in the
     // record was encoded before them, so applying it has just moved the compaction point of the index back.
-    if (this.#hasCompaction) walIndex.compact(log.compacted)
+    if (this.#hasUnwrittenCompaction) walIndex.compact(log.compacted)
     for (const segment of group.dropped) {
       walIndex.removeSegment(segment)
       this.#pendingDelete.push(segmentFileName(segment.sequence))
@@ -228,17 +252,23 @@ export class GroupCommitter {
   }
 
   /**
-   * Frees space or rejects some changes, so that each attempt to write the rest is more likely to succeed.
+   * Frees space or rejects some changes, so that each attempt to write the rest is more likely to succeed:
+   *
+   * 1. If segments were deleted, there may be room now, so all changes are tried again.
+   * 2. Otherwise the changes that may not use the reserve are rejected, which lets an earlier vote succeed.
+   * 3. If the group has no such change to reject, all waiting changes are rejected.
+   *
+   * @param wasRemoving - whether segments were being deleted when the write of `group` began
    */
   async #handleFullDisk(group: WriteGroup, error: unknown, wasRemoving: boolean): Promise<void> {
     const hasDropped = await this.#dropAlone()
     await this.#removing
+
     const waiting = group.changes.filter(({ isApplied }) => !isApplied)
     if (this.#failure !== null) this.#reject(waiting, this.#failure)
-    else if (wasRemoving || hasDropped) this.#requeue(group, error, () => false)
-    else if (waiting.some(({ mayUseReserve }) => !mayUseReserve))
-      this.#requeue(group, error, ({ mayUseReserve }) => !mayUseReserve)
-    else this.#requeue(group, error, () => true)
+    else if (wasRemoving || hasDropped) this.#requeue(group, error, noChange)
+    else if (waiting.some(mayNotUseReserve)) this.#requeue(group, error, mayNotUseReserve)
+    else this.#requeue(group, error, everyChange)
   }
 
   /** Drops the obsolete segments with a record that fits in the reserve. Returns whether there were any. */
@@ -273,7 +303,7 @@ export class GroupCommitter {
   #reject(changes: readonly Change[], error: unknown): void {
     for (const change of changes) {
       if (change.isApplied) continue
-      this.#waiting--
+      this.#waitingCount--
       change.reject?.(error)
     }
   }
