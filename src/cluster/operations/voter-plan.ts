@@ -143,51 +143,85 @@ function chooseVoters(facts: ClusterFacts): readonly MemberFacts[] {
  * Returns the best voters among the members that are not leaving. `isReplaceable` selects the voters that
  * should go.
  */
-function select(
-  { voterCount, members }: ClusterFacts,
-  isReplaceable: (voter: MemberFacts) => boolean,
-): readonly MemberFacts[] {
+function select(facts: ClusterFacts, isReplaceable: MemberTest): readonly MemberFacts[] {
+  const { voterCount, members } = facts
   const voters = members.filter(({ isVoter }) => isVoter)
   const staying = voters.filter(({ departure }) => departure !== 'leaving')
-  const working = staying.filter(works)
-  const absent = staying.filter((voter) => !works(voter) && !isReplaceable(voter))
   const learners = members.filter((member) => !member.isVoter && member.mayVote && works(member))
+  const size = targetSize(voterCount, {
+    voters: voters.length,
+    staying: staying.length,
+    working: staying.filter(works).length,
+    absent: staying.filter((voter) => !works(voter) && !isReplaceable(voter)).length,
+    learners: learners.length,
+  })
 
-  // The voters grow to an odd number, because a second or fourth voter adds no fault tolerance, and a second
-  // voter makes the cluster depend on both. An even `voterCount` is reached only with members that work, or
-  // the learner could not replace a voter that stays down.
-  const usableCount = working.length + absent.length + learners.length
-  const grownSize =
-    usableCount % 2 === 1 || usableCount - absent.length >= voterCount ? usableCount : usableCount - 1
-
-  // Neither that rounding nor a dead voter reduces the number of voters. A voter that leaves does, unless a
-  // learner takes its place. For example, with a `voterCount` of 3:
-  //
-  //     Members                    usableCount  grownSize  retainedSize  size
-  //     1 voter, 1 learner         2            1          1             1
-  //     1 voter, 2 learners        3            3          1             3
-  //     3 voters, 1 of them dead   2            1          3             3
-  //     3 voters, 1 of them leaves 2            1          2             2
-  const retainedSize = Math.min(voters.length, staying.length + learners.length)
-  const size = Math.min(voterCount, Math.max(grownSize, retainedSize))
-
+  // The members are chosen one at a time, because each choice changes the rank of the others in its zone.
   const chosen: MemberFacts[] = []
   const pool = new Set([...staying, ...learners])
+  const rank = (member: MemberFacts): Rank => rankOf(member, chosen, isReplaceable)
   while (chosen.length < size) {
-    // In order of importance; lower is better.
-    const rank = (member: MemberFacts): Rank => [
-      Number(member.state === 'dead'),
-      Number(isReplaceable(member)),
-      Number(!member.isVoter && !member.isStable),
-      Number(!member.mayVote),
-      chosen.filter(({ zone }) => zone === member.zone).length,
-      member.precedence,
-    ]
     const best = [...pool].reduce((a, b) => (isLess(rank(b), rank(a)) ? b : a))
     pool.delete(best)
     chosen.push(best)
   }
   return chosen
+}
+
+type MemberTest = (member: MemberFacts) => boolean
+
+interface MemberCounts {
+  readonly voters: number
+  /** The voters that are not leaving. */
+  readonly staying: number
+  /** The staying voters that work. */
+  readonly working: number
+  /** The staying voters that do not work now, but are not to be replaced. */
+  readonly absent: number
+  /** The learners that work and may be promoted. */
+  readonly learners: number
+}
+
+/**
+ * Returns how many voters the cluster should have. For example, with a `voterCount` of 3:
+ *
+ * ```text
+ * Members                     usableCount  grownSize  retainedSize  Result
+ * 1 voter, 1 learner          2            1          1             1
+ * 1 voter, 2 learners         3            3          1             3
+ * 3 voters, 1 of them dead    2            1          3             3
+ * 3 voters, 1 of them leaves  2            1          2             2
+ * ```
+ */
+function targetSize(
+  voterCount: number,
+  { voters, staying, working, absent, learners }: MemberCounts,
+): number {
+  // The voters grow to an odd number, because a second or fourth voter adds no fault tolerance, and a second
+  // voter makes the cluster depend on both. An even `voterCount` is reached only with members that work, or
+  // the learner could not replace a voter that stays down.
+  const usableCount = working + absent + learners
+  const mayUseAll = usableCount % 2 === 1 || working + learners >= voterCount
+  const grownSize = mayUseAll ? usableCount : usableCount - 1
+
+  // Neither that rounding nor a dead voter reduces the number of voters. A voter that leaves does, unless a
+  // learner takes its place.
+  const retainedSize = Math.min(voters, staying + learners)
+  return Math.min(voterCount, Math.max(grownSize, retainedSize))
+}
+
+/** Returns the criteria for a vote in the order of their importance. A lower value is better. */
+function rankOf(member: MemberFacts, chosen: readonly MemberFacts[], isReplaceable: MemberTest): Rank {
+  const isUnstableLearner = !member.isVoter && !member.isStable
+  const votersInZone = chosen.filter(({ zone }) => zone === member.zone).length
+  return [
+    Number(member.state === 'dead'),
+    Number(isReplaceable(member)),
+    Number(isUnstableLearner),
+    Number(!member.mayVote),
+    votersInZone,
+    member.precedence,
+  ]
 }
 
 /**
@@ -199,17 +233,23 @@ function select(
  * that is ready already, the new members wait in that member's place.
  */
 function awaitedMembers(facts: ClusterFacts): readonly NodeId[] {
+  const futureVoters = chooseVoters(afterTimeouts(facts))
+  const promoted = futureVoters.filter(({ isVoter }) => !isVoter)
+  if (promoted.length === 0) return []
+  if (promoted.some(({ isAwaitingVote }) => isAwaitingVote)) return idsOf(promoted)
+  return idsOf([...promoted, ...facts.members.filter(({ isAwaitingVote }) => isAwaitingVote)])
+}
+
+/**
+ * Returns the cluster as it would be if only time passed: every member has become stable, and if suspects
+ * expire, the members that are suspect or stopping are dead.
+ */
+function afterTimeouts(facts: ClusterFacts): ClusterFacts {
   const members = facts.members.map((member): MemberFacts => {
     const expires = facts.suspectsExpire && (member.state === 'suspect' || member.departure === 'stopping')
     return { ...member, isStable: true, state: expires ? 'dead' : member.state }
   })
-  const due = chooseVoters({ ...facts, members }).filter(({ isVoter }) => !isVoter)
-  if (due.length === 0) return []
-  return idsOf(
-    due.some(({ isAwaitingVote }) => isAwaitingVote)
-      ? due
-      : [...due, ...members.filter(({ isAwaitingVote }) => isAwaitingVote)],
-  )
+  return { ...facts, members }
 }
 
 /** Returns whether a member can be counted on: it serves, and has not announced its departure. */
