@@ -37,6 +37,15 @@ export interface SearchOptions {
  */
 type Finding = 'pending' | 'unreachable' | 'rejection' | 'own-cluster' | 'other-cluster'
 
+/** One dial of an address. */
+interface Attempt {
+  readonly connection: MemberConnection
+  /** Resolves once a member has responded that it cannot serve the client yet. */
+  readonly responded: Promise<void>
+  /** Resolves once the connection has opened or failed. */
+  readonly ended: Promise<void>
+}
+
 /** The connection attempt delay of RFC 8305, section 5. */
 const staggerMs = 250
 /** How often the endpoints are resolved, and new candidates are dialed. */
@@ -163,44 +172,75 @@ export class MemberSearch {
    * their handshakes would keep the members from reaching each other, and the outage would never end.
    */
   async #dialRepeatedly(address: string, onFailure: () => void): Promise<void> {
-    const { transport, clock, random } = this.#options
-    // Between half and all of `ms`, so that clients that have lost the same member do not dial together.
-    const jittered = (ms: number): number => ms * (0.5 + random() / 2)
     // The open connections to members that are not ready, by name. Behind a balancer there may be several.
     const notReady = new Map<string, MemberConnection>()
 
     this.#findings.set(address, 'pending')
     for (let retries = 0; !this.#isOver && this.#candidates.includes(address); retries++) {
-      const source = this.#sources.find((one) => one.address === address)
-      const attempt = new MemberConnection(transport, clock, address, source)
-      const responded = deferred()
-      attempt.onWaiting = (problem) => {
-        const { name } = attempt.status as MemberStatus
-        if (notReady.get(name) !== attempt) notReady.get(name)?.end(problem)
-        notReady.set(name, attempt)
-        this.#record(address, this.#isOwnCluster(attempt) ? 'own-cluster' : 'unreachable', problem)
-        responded.resolve()
-      }
-      const ended = this.#complete(attempt).then(onFailure)
-
-      // A balancer may have chosen a silent member, so the next attempt does not wait for a timeout.
-      const { initialMs, growth } = this.#isPreferred(address) ? preferredSilence : otherSilence
-      const silenceMs = initialMs * growth ** retries
-      await this.#wait(jittered(silenceMs), Promise.race([ended, responded.promise]))
-
-      // A member address or a source leads to one member, so a parallel attempt would gain nothing. Any other
-      // address may be a balancer, which could choose a ready member next time.
-      const { status } = attempt
-      const isMemberAddress = (status ?? this.#previous?.status)?.addresses.includes(address) === true
-      if (isMemberAddress || source !== undefined) await ended
-      else if (status !== null) await this.#wait(jittered(this.#redialMs(address, status, retries)), ended)
-
-      // An address that fails at once would otherwise be dialed in a busy loop.
-      if (attempt.error !== null)
-        await this.#wait(jittered(Math.min(minBackoffMs * 2 ** retries, maxBackoffMs)))
+      const attempt = this.#startAttempt(address, notReady, onFailure)
+      await this.#waitBeforeRedial(attempt, retries)
     }
-
     this.#findings.delete(address)
+  }
+
+  #startAttempt(address: string, notReady: Map<string, MemberConnection>, onEnd: () => void): Attempt {
+    const { transport, clock } = this.#options
+    const source = this.#sources.find((one) => one.address === address)
+    const connection = new MemberConnection(transport, clock, address, source)
+    const responded = deferred()
+
+    connection.onWaiting = (problem) => {
+      // One connection to each member is enough, so the newer connection replaces the older.
+      const { name } = connection.status as MemberStatus
+      if (notReady.get(name) !== connection) notReady.get(name)?.end(problem)
+      notReady.set(name, connection)
+      this.#record(address, this.#isOwnCluster(connection) ? 'own-cluster' : 'unreachable', problem)
+      responded.resolve()
+    }
+    return { connection, responded: responded.promise, ended: this.#complete(connection).then(onEnd) }
+  }
+
+  /**
+   * Waits until the address of an attempt may be dialed again. The attempt may still be open by then. These
+   * waits follow each other, and each of the delays grows with `retries`:
+   *
+   * ```text
+   * Wait                If                                  Lasts until                At most
+   * ------------------  ----------------------------------  -------------------------  --------------
+   * 1. For a response   always                              a response, or the end     `#silenceMs`
+   * 2. For readiness    the address leads to one member     the attempt ends           no limit
+   *                     another address has responded       the attempt ends           `#redialMs`
+   * 3. After a failure  the attempt has failed              the backoff has passed     `maxBackoffMs`
+   * ```
+   */
+  async #waitBeforeRedial({ connection, responded, ended }: Attempt, retries: number): Promise<void> {
+    const { address, source } = connection
+
+    // 1. A balancer may have chosen a silent member, so the next attempt does not wait for a timeout.
+    await this.#wait(this.#jittered(this.#silenceMs(address, retries)), Promise.race([ended, responded]))
+
+    // 2. A member address or a source leads to one member, so a parallel attempt would gain nothing. Any
+    // other address may be a balancer, which could choose a ready member next time.
+    const { status } = connection
+    const isMemberAddress = (status ?? this.#previous?.status)?.addresses.includes(address) === true
+    if (isMemberAddress || source !== undefined) await ended
+    else if (status !== null)
+      await this.#wait(this.#jittered(this.#redialMs(address, status, retries)), ended)
+
+    // 3. An address that fails at once would otherwise be dialed in a busy loop.
+    if (connection.error !== null)
+      await this.#wait(this.#jittered(Math.min(minBackoffMs * 2 ** retries, maxBackoffMs)))
+  }
+
+  /** Returns between half and all of `ms`, so that clients that have lost a member do not dial together. */
+  #jittered(ms: number): number {
+    const { random } = this.#options
+    return ms * (0.5 + random() / 2)
+  }
+
+  #silenceMs(address: string, retries: number): number {
+    const { initialMs, growth } = this.#isPreferred(address) ? preferredSilence : otherSilence
+    return initialMs * growth ** retries
   }
 
   /**
