@@ -73,6 +73,7 @@ export class ByteReader {
     const start = this.offset
     const value = this.#varint()
     if (value <= Number.MAX_SAFE_INTEGER) return value
+    // A negative number uses all 64 bits, so `value` has lost precision. Decode the bytes again as a bigint.
     let exact = 0n
     for (let i = this.offset - 1; i >= start; i--)
       exact = (exact << 7n) | BigInt((this.source[i] as number) & 0x7f)
@@ -123,7 +124,7 @@ export class ByteReader {
     return this.raw(this.end - this.offset)
   }
 
-  /** Reads the tag of a protobuf field. */
+  /** Reads the tag of a protobuf field. Field numbers start at 1, so the lowest valid tag is 8. */
   tag(): number {
     const start = this.offset
     const tag = this.#varint()

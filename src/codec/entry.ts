@@ -144,6 +144,7 @@ function putConfChange(bytes: Uint8Array, start: number, change: ConfChange): nu
   bytes[offset++] = enumNumber(transitions, change.transition, 'the conf change transition')
   for (const { type, nodeId } of change.changes) {
     bytes[offset++] = 0x12
+    // The length of the nested ConfChangeSingle: two tags, the type and the node id.
     bytes[offset++] = 3 + varintSize(nodeId)
     bytes[offset++] = 0x08
     bytes[offset++] = changeTypeNumber(type)

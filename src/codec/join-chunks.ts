@@ -4,9 +4,10 @@ import { ByteWriter } from './bytes.ts'
 const chunkBytes = 1024 * 1024
 
 /**
- * Copies a stream into chunks of 1 MiB, and a shorter last one. The source may reuse its buffer. A snapshot
- * may have a chunk for each row, and storing a chunk takes at least one turn of the event loop, however small
- * it is.
+ * Copies a stream into chunks of 1 MiB; the last chunk may be shorter. The source may reuse its buffer.
+ *
+ * A snapshot may have a chunk for each row. Storing those separately would be slow, because even a small
+ * chunk takes at least one turn of the event loop.
  */
 export async function* joinChunks(
   chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,

@@ -104,6 +104,7 @@ export class MessageCodec {
   }
 
   #slabFor(size: number): ByteWriter {
+    // `take` switches to a new buffer, so the messages that were encoded into the old buffer stay intact.
     if (this.#slab.length + size > this.#slab.capacity) this.#slab.take(slabSize)
     return this.#slab
   }
@@ -365,6 +366,7 @@ function decodeCommitted({ committedIndex: index, committedTerm: term }: WireMes
 
 function toProposedEntry(entry: Entry): ProposedEntry {
   if (entry.type === 'EntryNormal') return { type: entry.type, data: entry.data }
+  // The two returns are separate so that TypeScript pairs each entry type with its version of the change.
   if (entry.type === 'EntryConfChange') return { type: entry.type, change: entry.change }
   return { type: entry.type, change: entry.change }
 }

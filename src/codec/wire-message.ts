@@ -73,7 +73,10 @@ const tags = {
   incarnation: 1008 * 8 + 1,
 } as const
 
-/** Returns the encoded size of a message. */
+/**
+ * Returns the encoded size of a message. A tag takes one byte for a field of etcd, and two bytes for an
+ * extension. `bytesSize` includes a one-byte tag.
+ */
 export function wireSize(m: WireMessage, cluster: Uint8Array | null): ByteCount {
   let size = 3 + varintSize(m.type) + varintSize(m.to) + varintSize(m.from)
   if (m.term !== null) size += 1 + varintSize(m.term)
@@ -165,6 +168,7 @@ export function entryParts(entries: readonly Entry[]): Uint8Array[] {
         .uvarint(entry.index)
         .byte(0x22)
         .uvarint(entry.data.length)
+      // The view stays valid, because this function only appends to the writer.
       parts.push(writer.view(start), entry.data)
       start = writer.length
     } else writer.append(size, entry, putEntry)
@@ -338,7 +342,7 @@ function decodeEntriesFast(reader: ByteReader, entries: Entry[]): boolean {
     if (offset + length !== end || end > limit) break
     const data = new Uint8Array(buffer, byteOffset + offset, length)
     entries.push({ type: 'EntryNormal', term, index, data })
-    start = end + 1
+    start = end + 1 // Skips the next entry's tag, which is checked below.
     if (end === limit || bytes[end] !== entryTag) {
       reader.offset = end
       return true

@@ -76,7 +76,8 @@ export class EntryList {
       slots[freed + i] = undefined
     }
     this.#base = index
-    // Release excess capacity.
+    // The copy releases excess capacity. It is also faster to fill, because V8's garbage collector has to
+    // record each new entry that is stored in a long-lived array.
     if (slots.length > 16) this.#slots = slots.slice(0, Math.min(2 * freed, remaining + this.#maxSpareSlots))
   }
 

@@ -1,6 +1,6 @@
 /**
  * Entry sizes. Memory limits count the payload. Message limits count the raftpb encoding, so that batches
- * split at the same points as in etcd/raft.
+ * split at the same points as in etcd/raft. In the sums below, each field tag and each enum value is 1 byte.
  */
 
 import type { ProposedEntry } from './messages.ts'

@@ -250,6 +250,9 @@ export class RaftLog {
   /**
    * Returns the next committed entries to apply, within `maxApplyingSize`. Returns none while a snapshot is
    * pending, because the snapshot must be applied first.
+   *
+   * With synchronous writes, `allowUnstable` is true and no `barrier` is needed, because the application
+   * persists a Ready before it applies the entries. With asynchronous writes, this call may set `barrier`.
    * @param allowUnstable - include committed entries that this node has not yet persisted
    */
   nextCommitted(allowUnstable: boolean): readonly Entry[] {

@@ -38,10 +38,10 @@ export function handleHeartbeat(raft: Raft, m: MsgHeartbeat): void {
   }
   if (context === null || raft.options.readOnly === 'safe' || !raft.options.deviations.followerLease)
     return raft.outbox.send(response)
-  // The response extends the leader's lease, so this node must not vote for an election timeout (thesis
-  // §6.4.1). Otherwise a new leader could commit writes while the old one still serves reads from its lease.
-  // The deadline cannot depend on the known leader: any message with a higher term, such as a delayed
-  // pre-vote rejection, clears that.
+  // The response extends the leader's lease, so this node must not vote until an election timeout has passed
+  // (thesis §6.4.1). Otherwise a new leader could commit writes while the old one still serves reads from its
+  // lease. The deadline cannot depend on the known leader, because any message with a higher term, such as a
+  // delayed pre-vote rejection, makes this node forget its leader.
   raft.leaseExpiresAt = raft.ticks + raft.options.electionTick
   // A restarted node honors a lease only if it finds a HardState. If this node responded and then crashed
   // before its first write, it would restart without one and vote during the lease. The response therefore

@@ -94,10 +94,10 @@ function reconfigureLeader(raft: Raft, leader: Leader, fresh: ReadonlySet<number
   leader.progress.reconfigure(config, fresh, Math.max(raft.log.lastIndex, 1), true)
   if (leader.transferee !== null && !isVoter(config, leader.transferee))
     abortTransfer(raft, leader, 'removed')
-  const isRemoved = leader.progress.get(raft.id)?.isLearner ?? true
+  const isRemovedOrDemoted = leader.progress.get(raft.id)?.isLearner ?? true
   // A removed leader manages the cluster without counting itself until it steps down (thesis §4.2.2).
-  if (isRemoved && raft.options.stepDownOnRemoval) startStepDownOnRemoval(raft, leader)
-  if (isRemoved && !raft.options.deviations.deferredStepDown) return
+  if (isRemovedOrDemoted && raft.options.stepDownOnRemoval) startStepDownOnRemoval(raft, leader)
+  if (isRemovedOrDemoted && !raft.options.deviations.deferredStepDown) return
   // A smaller quorum may be enough to confirm pending reads and commit pending entries.
   confirmReads(raft, leader)
   const hasCommitted = maybeCommit(raft, leader)

@@ -114,6 +114,7 @@ export class ReadOnly {
    * Returns the tick at which `round` was sent, or null if it is no longer recorded. Discards earlier rounds.
    */
   leaseStart(round: number): number | null {
+    // Only the first round of each tick is recorded, so the last record at or before `round` has its tick.
     while (this.#roundSentAt.length > 1 && (this.#roundSentAt[1]?.round ?? Infinity) <= round)
       this.#roundSentAt.shift()
     const oldest = this.#roundSentAt[0]

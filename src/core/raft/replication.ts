@@ -37,6 +37,7 @@ export function flushAppends(raft: Raft, leader: Leader, announceUpTo: LogIndex)
   // Announce a committed configuration change immediately: once it is applied, a removed node receives
   // nothing more.
   const commitToSend = announceUpTo < leader.pendingConfIndex ? committed : announceUpTo
+  // If the latest commit index is held back, a later flush must still announce it.
   leader.appendsDue = commitToSend < committed
   for (const progress of leader.progress.all) {
     if (progress.id === raft.id) continue
@@ -128,7 +129,7 @@ export function handleHeartbeatResponse(raft: Raft, progress: Progress): void {
 /** Moves `next` back, skipping whole terms, and probes again (§5.3). */
 function handleReject(raft: Raft, progress: Progress, m: MsgAppRespReject): void {
   // The follower's entries up to the hint have at most the hint's term, so local entries of later terms
-  // cannot match.
+  // cannot match. Term 0 means that the term at the hint is unknown.
   const hint = m.hint.term > 0 ? raft.log.findConflictByTerm(m.hint.index, m.hint.term).index : m.hint.index
   const hasMovedBack = progress.maybeDecrement(m.rejected, hint)
   if (!hasMovedBack) return
@@ -154,6 +155,7 @@ function handleAccept(raft: Raft, leader: Leader, progress: Progress, m: MsgAppR
     resumeReadsAfterCommit(raft, leader)
     broadcastAppend(raft, leader)
   } else if (!isSelf && raft.options.deviations.coalesceAppends) {
+    // Nothing new is committed, but this follower may still lack entries or the current commit index.
     leader.appendsDue ||= progress.next < raft.log.next || progress.canBumpCommit(raft.log.committed)
   } else if (!isSelf && progress.canBumpCommit(raft.log.committed)) {
     maybeSendAppend(raft, progress)

@@ -88,7 +88,10 @@ export class Progress {
     return this.#hasSentProbe
   }
 
-  /** Returns whether sending `committed` could advance the follower's commit index. */
+  /**
+   * Returns whether sending `committed` could advance the follower's commit index. The follower caps that
+   * index at the last entry sent to it, `next - 1` (figure 2).
+   */
   canBumpCommit(committed: LogIndex): boolean {
     return committed > this.#sentCommit && this.#sentCommit < this.#next - 1
   }
@@ -139,6 +142,7 @@ export class Progress {
       // With a full window, wait for an append or heartbeat response before sending again.
       this.#flowPaused = state.inflights.full
     } else if (count > 0 || this.#hasSentProbe) {
+      // StateProbe: wait for a response after a probe with entries, and after its empty repetition.
       this.#flowPaused = true
       this.#hasSentProbe = true
     }
