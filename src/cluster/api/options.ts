@@ -560,6 +560,7 @@ function resolveName(name: string, input: AnyOptions): Placement {
     .sort()
     .map((member, i) => ({ id: i + 1, name: member, address: members[member] as string }))
   const addresses = new Set([...join, ...Object.values(members)])
+  // The id 1 is a placeholder, because the id of the node at a `join` address is not known yet.
   for (const address of addresses) transport.validateAddress?.(1, address)
   if (addresses.size === 0) initialMembers.push({ id: 1, name, address: null })
   const seeds = [...addresses].filter((address) => address !== members[name])

@@ -60,30 +60,30 @@ export class Failover {
     this.#takeTurn({ term, suspect: peer, voters, endsAt, rejectedBy: new Set(), isYielding: false }, 0)
   }
 
-  /**
-   * Returns false to drop a message, which is always safe.
-   *
-   * The leader's last messages may arrive after the hint. A voter that took such a message as a sign of life
-   * would ignore vote requests for an election timeout (thesis §4.2.3), and a voter that appended the
-   * message's entries would reject the winner of the pre-vote (§5.4.1).
-   *
-   * If a message takes longer than a turn, two pre-votes can cross. Both nodes would grant each
-   * other's pre-vote, and then vote for themselves (§5.2). Two rules prevent this split vote, for one
-   * election timeout:
-   *
-   * 1. A pre-candidate ignores the pre-vote of a peer with an equally long log and a higher id, unless that
-   *    peer has rejected the pre-candidate's own pre-vote.
-   * 2. A node that has granted a pre-vote ignores the grants for its own pre-vote.
-   */
+  /** Returns false to drop a message, which is always safe. Messages are dropped only during an attempt. */
   accepts(message: PeerMessage): boolean {
     if (this.#attempt === null) return true
     const { term, suspect, rejectedBy, isYielding } = this.#attempt
+
+    // Accept entries and heartbeats only if their sender is not the suspect, or their term differs. The
+    // suspect's last messages may arrive after the hint. A voter that took such a message as a sign of life
+    // would ignore vote requests for an election timeout (thesis §4.2.3), and a voter that appended the
+    // message's entries would reject the winner of the pre-vote (§5.4.1).
     if (message.type === 'MsgApp' || message.type === 'MsgHeartbeat')
       return message.from !== suspect || message.term !== term
+
+    // If a message takes longer than a turn, two pre-votes can cross. Both nodes would grant each other's
+    // pre-vote, and then vote for themselves (§5.2). Two rules prevent this split vote.
+    //
+    // Rule 1: A node that has granted a pre-vote ignores the grants for its own pre-vote.
     if (isYielding) return message.type !== 'MsgPreVoteResp' || message.reject
+
+    // Rule 2: A pre-candidate ignores the pre-vote request of a peer with an equally long log and a higher
+    // id, so that only that peer yields. The exception is a peer that has rejected this node, and so may be
+    // the better candidate.
     if (message.type !== 'MsgPreVote' || rejectedBy.has(message.from)) return true
-    const { id, role, lastIndex } = this.#parts.core.status()
-    return role !== 'pre-candidate' || message.lastLogIndex !== lastIndex || message.from < id
+    const { id: self, role, lastIndex } = this.#parts.core.status()
+    return role !== 'pre-candidate' || message.lastLogIndex !== lastIndex || message.from < self
   }
 
   rejectedBy(voter: NodeId): void {
@@ -94,7 +94,7 @@ export class Failover {
     if (this.#attempt !== null) this.#attempt.isYielding = true
   }
 
-  async #probe(attempt: Attempt): Promise<void> {
+  async #probeSuspect(attempt: Attempt): Promise<void> {
     if (attempt.suspect === null) return
     const responses = await this.#parts.reports.poll([attempt.suspect], this.#options.electionTimeoutMs)
     if (responses.size > 0) attempt.suspect = null
@@ -110,11 +110,11 @@ export class Failover {
     this.#attempt = isOver ? null : attempt
     if (isOver) return
     const { voters, isYielding } = attempt
-    void this.#probe(attempt)
+    void this.#probeSuspect(attempt)
     // Writes wait until a new leader has applied its backlog, so a voter with a backlog skips the
     // first round.
-    const isWaiting = isYielding || (turn < voters.length && applier.hasBacklog)
-    if (voters[turn % voters.length] === id && !isWaiting) core.request((raw) => raw.campaign())
+    const skipsTurn = isYielding || (turn < voters.length && applier.hasBacklog)
+    if (voters[turn % voters.length] === id && !skipsTurn) core.request((raw) => raw.campaign())
     this.#cancelTimer = clock.setTimer(ticksPerTurn * tickMs, () => {
       try {
         this.#takeTurn(attempt, turn + 1)

@@ -96,9 +96,9 @@ export function describeCluster({ transport }: Config<'transport'>, parts: Parts
 }
 
 /**
- * Returns the members that fit in a description, the most important first. An initial member that is left out
- * joins under a new id, and a leaderless member that is left out asks the leader to add it, which has no
- * effect.
+ * Returns the members that fit in a description, the most important first. Leaving a member out is safe. A
+ * new initial member that does not find itself in the list joins under a new id. A running member without a
+ * leader assumes that it was evicted, and asks the leader to add it again, which has no effect.
  */
 function listMembers(
   self: NodeId,

@@ -310,6 +310,7 @@ export class Formation {
   onTimer(): void {
     const { clock, electionTimeoutMs } = this.#options
     const { lifecycle, applier, incarnations } = this.#parts
+    // `leader` is `null` on the copy of a sole voter too, because no peer has accepted the copy.
     const [now, leader] = [clock.now(), incarnations.leader]
     if (lifecycle.isRemoved || now < this.#pollPeersAt || (leader !== null && !incarnations.isInDoubt)) return
     this.#pollPeersAt = now + pollIntervalTimeouts * electionTimeoutMs

@@ -145,6 +145,7 @@ export class Handshake {
   awaited(): readonly NodeId[] {
     return this.contacts().filter((id) => {
       const hello = this.#hellos.get(id)
+      // The first condition also holds if there is no hello from the member.
       return (
         hello?.cluster !== null ||
         hello.bootstrap === null ||

@@ -26,9 +26,9 @@ export function soleMemberCluster(
 }
 
 /**
- * After a restore or a recovery, an old member without a leader is tolerated, because that member could
- * otherwise keep a working cluster from restarting. The sole member of another cluster is never tolerated,
- * because it is about to lead.
+ * Any peer of another cluster prevents the start. After a restore or a recovery (`isRenewed`), such a peer
+ * does so only if it has a leader, or is the sole member of its cluster and therefore about to lead. An old
+ * member without a leader could otherwise keep a working cluster from restarting.
  * @throws JoinError if a peer belongs to another cluster
  */
 export async function assertNoOtherCluster(

@@ -98,7 +98,7 @@ export class Admin {
 
   /**
    * Waits until this node has applied a change, since the caller may go on to stop the members that the
-   * change removed.
+   * change removed. If the change has removed this node for good, marks the node as removed instead.
    */
   async #awaitLocally({ confState, index }: ChangeResult, context: RequestContext): Promise<void> {
     const { lifecycle, tasks, applier } = this.#parts

@@ -150,6 +150,8 @@ export class Autopilot {
 
     liveness.observe()
     const plan = planVoters(this.#facts((id) => responses.get(id) ?? null))
+    // The plan decides whether a member may start or leave, and a member's eviction is confirmed below. A
+    // node that is no longer a member has nothing to give up, so it gets every clearance except `start`.
     const isCleared = ({ member, clearance }: Request): boolean =>
       isMember(confState, member)
         ? clearance !== 'eviction' && plan.cleared[clearance].includes(member)
@@ -188,6 +190,7 @@ export class Autopilot {
     return true
   }
 
+  /** Changes the voters, or transfers leadership if the plan says so. Returns whether the voters changed. */
   async #moveVotes({ next, successors }: VoterPlan, confIndex: LogIndex): Promise<boolean> {
     const { log, autopilot } = this.#options
     const { applier, peers, reports, liveness } = this.#parts
@@ -257,11 +260,11 @@ export class Autopilot {
       }
     })
 
-    const chosen = members.filter(
+    const currentAndEligibleVoters = members.filter(
       ({ isVoter, mayVote, state }) => isVoter || (mayVote && state === 'serving'),
     )
     return {
-      voterCount: autopilot === null ? chosen.length : membership.voterCount,
+      voterCount: autopilot === null ? currentAndEligibleVoters.length : membership.voterCount,
       suspectsExpire: Number.isFinite(autopilot?.voterTimeoutMs),
       leader: self,
       members,

@@ -127,9 +127,9 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
     }
   })
 
-  // Reports also arrive from a member that nobody can connect to. If the other members have a leader and that
-  // member has none, that member is cut off. If nobody has a leader, the live members lack a quorum however
-  // many they are.
+  // A member that nobody can connect to still sends reports, and so is alive, with the health `no-quorum`. If
+  // the other members have a leader, that member is cut off, and does not count as working. If nobody has a
+  // leader, that member counts, but the tolerance is at most -1: the live members have formed no quorum.
   const isLeaderless =
     liveness.activeLeader === null &&
     members.some(({ health }) => health === 'no-quorum') &&

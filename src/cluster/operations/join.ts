@@ -35,17 +35,17 @@ export async function chooseId(options: ResolvedNodeOptions, rejoin: Rejoin | nu
   if (name === null) return options.id as NodeId
   const metadata = readMetadata(storage, { name })
   if (metadata !== null && metadata.cluster !== null) return metadata.node
-  const drawn = metadata !== null && metadata.node >= minRandomId ? metadata.node : null
+  const storedRandomId = metadata !== null && metadata.node >= minRandomId ? metadata.node : null
   // A node that has begun to join a cluster must not bootstrap a second cluster while the
   // first is unreachable.
-  const mustJoin = rejoin !== null || (drawn !== null && seeds.length > 0)
+  const mustJoin = rejoin !== null || (storedRandomId !== null && seeds.length > 0)
   const initialMembers = options.initialMembers ?? []
   const initial = initialMembers.find((member) => member.name === name)
   if (initial !== undefined && !mustJoin) {
     const { responses } = await discover(options, seeds)
     if (responses.every((response) => isExpected(options, initialMembers, response))) return initial.id
   }
-  return drawn ?? randomNodeId(random)
+  return storedRandomId ?? randomNodeId(random)
 }
 
 /**

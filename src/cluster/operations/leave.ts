@@ -9,7 +9,7 @@ import type { Discovery } from '../formation/discovery.ts'
 import { fingerprintOf, isSameCluster } from '../peers/cluster-record.ts'
 import { awaitClearance, type MemberParts } from './clearance.ts'
 
-/** The time that remains to release locks if jobs have used up the time for both. */
+/** Jobs and the release of locks share one deadline. If the jobs reach it, the locks get up to this time. */
 const cleanupMs = 1000
 
 /**

@@ -131,5 +131,6 @@ export function createCalls(node: StartedNode): NodeCalls {
 export function readTarget(options: ReadOptions): ReadTarget {
   checkCallOptions(options)
   const { consistency = 'linearizable' } = options
+  // Every state includes log index 0, so a local read waits for no entry.
   return consistency === 'local' ? 0 : consistency
 }

@@ -62,24 +62,26 @@ export class RpcServer {
   async serve(peer: NodeId, bytes: Uint8Array, peerName?: string): Promise<Uint8Array> {
     try {
       const { request, ...envelope } = decodeRequest(bytes)
+      // `term` is undefined if the request, or the request that a poll asks about, is idempotent.
       const term = leaderTermOf(request)
-      const ledTerm = term !== undefined && this.#leads(peer, term) ? term : null
+      const termIfLeader = term !== undefined && this.#leads(peer, term) ? term : null
       // A poll needs no authorization, since it concerns only the sender's own request, which may have
       // removed the sender.
       if (request.type === 'poll')
-        return encodeResponse(this.#cache.poll(peer, request.id, ledTerm, term === undefined))
+        return encodeResponse(this.#cache.poll(peer, request.id, termIfLeader, term === undefined))
       const execute = (): Promise<Uint8Array> =>
         this.#dispatch(peer, { request, ...envelope }, peerName)
           .then(encodeResponse)
           .catch(encodeErrorResponse)
       // An urgent request is cheap to repeat, and its response may be large.
       if (request.id === undefined || isUrgent(request)) return await execute()
-      return await this.#cache.serve(peer, request.id, ledTerm, execute)
+      return await this.#cache.serve(peer, request.id, termIfLeader, execute)
     } catch (error) {
       return encodeErrorResponse(error)
     }
   }
 
+  /** Returns whether this node is the leader of `term`, and `peer` is a member. */
   #leads(peer: NodeId, term: Term): boolean {
     const { core, applier } = this.#parts
     const status = core.status()
@@ -158,8 +160,8 @@ export class RpcServer {
     }
     if (request.type === 'propose') return this.#driver.receiveProposals(peer, request, payloads)
 
-    // The sender may have had a delayed request cancelled by the leader of its term, which this process would
-    // not know.
+    // Only the leader of the request's term may execute the request. That leader may have cancelled a delayed
+    // request, which the sender has then repeated. Any other leader would not know, and execute it again.
     if (!this.#leads(peer, request.term)) {
       throw new RefusedError(
         'not-leader',

@@ -116,8 +116,8 @@ async function openAndListen(config: NodeConfig, identity: Identity): Promise<St
   incarnations.resumeShutOut()
   await incarnations.begin()
 
-  // A transport may deliver in the context of the call that opened a connection, or in the context of
-  // an HTTP request.
+  // A transport may call the handler in the `AsyncLocalStorage` context of an HTTP request, or of the call
+  // that opened a connection. `detached` keeps that context out of the node's work.
   const handler: ClusterTransportHandler = {
     receive: (message) => detached(() => driver.receive(message)),
     unreachable: (peer) => detached(() => driver.reportUnreachable(peer)),

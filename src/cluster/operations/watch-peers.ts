@@ -53,6 +53,10 @@ function checkSplit({ config, identity, split }: MemberParts, responses: Discove
   return old.length > 0
 }
 
+/**
+ * The leader asks its inactive members, and a leaderless node asks all other members. The seeds are asked
+ * along with any member, in the first round, and while the node is alone, is leaderless, or may be split.
+ */
 function addressesToAsk(
   { config, core, applier, identity, liveness, split }: MemberParts,
   isFirst: boolean,

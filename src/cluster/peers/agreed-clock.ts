@@ -53,6 +53,7 @@ export class AgreedClock {
   /** How far this node's clock is ahead of the agreed time, or `null` if there is no agreement now. */
   #offsetMs: number | null = null
   #condition: 'right' | 'wrong' | 'disputed' = 'right'
+  /** The inputs of the latest comparison and the time at which it expires. `null` forces a comparison. */
   #compared: { readonly voters: readonly NodeId[]; readonly own: number; readonly until: number } | null =
     null
   /** When the voters were asked for their clocks, because a leader was waiting for the first agreement. */
@@ -89,8 +90,8 @@ export class AgreedClock {
   get isReady(): boolean {
     if (this.now() !== null) return true
     const { clock, electionTimeoutMs } = this.#options
-    // A request that was sent to a voter before the voter started must time out before another request can
-    // be sent.
+    // A request that was sent to a voter before the voter started can take two election timeouts to fail, and
+    // only then can another request be sent. If the clocks are disputed, a quorum has already responded.
     const timeouts = this.#condition === 'disputed' ? 1 : 3
     return this.#firstAskedAt !== null && clock.now() - this.#firstAskedAt >= timeouts * electionTimeoutMs
   }
@@ -119,6 +120,7 @@ export class AgreedClock {
     const wallTime = clock.wallTime()
     const own = wallTime - now
     // This runs for each batch of proposals, so the clocks are compared again only if something has changed.
+    // A change of `own` by up to 2 ms is ignored, because the wall time is rounded to a millisecond.
     const last = this.#compared
     if (last === null || now >= last.until || voters !== last.voters || Math.abs(own - last.own) > 2) {
       this.#compared = { voters, own, until: now + heartbeatIntervalMs }
@@ -174,6 +176,7 @@ export class AgreedClock {
     if (isReplaying) this.#compared = null
     const agreed = isReplaying ? null : findAgreement(samples, quorum, own)
     if (agreed !== null && this.#agreed !== null) this.#logStep(now + this.#agreed, now + agreed)
+    // Without an agreement now, the previous agreement remains in effect unless the quorum has grown.
     if (agreed !== null || quorum > this.#quorum) {
       this.#agreed = agreed
       this.#quorum = quorum

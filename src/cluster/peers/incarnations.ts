@@ -184,6 +184,7 @@ export class Incarnations {
     if (incarnation === undefined || known === undefined || this.accepts(peer, incarnation.token))
       return 'accepted'
     if (!includes(lineage, known.incarnation)) {
+      // A delayed hello from a predecessor of the accepted process is no evidence of a copy.
       if (!includes([known.incarnation, ...known.ancestors], incarnation)) {
         known.rolledBack = incarnation.token
         this.#options.log(

@@ -53,7 +53,7 @@ export class ResponseCache {
     execute: () => Promise<Uint8Array>,
   ): Promise<Uint8Array> {
     const [, sequence] = id
-    const { requests, floor } = this.#senderOf(peer, id, term)
+    const { requests, floor } = this.#prepareSender(peer, id, term)
     const known = requests.get(sequence)
     if (known === null)
       throw new RefusedError('unreachable', 'The request has arrived after its cancellation')
@@ -77,29 +77,32 @@ export class ResponseCache {
    */
   poll(peer: NodeId, id: RequestId, term: Term | null, isIdempotent: boolean): RpcResponses['poll'] {
     const [, sequence] = id
-    const sender = this.#senderOf(peer, id, term)
+    const sender = this.#prepareSender(peer, id, term)
     const request = sender.requests.get(sequence)
     if (request instanceof Promise) return 'pending'
     if (request === null) return 'cancelled'
     if (request !== undefined) return { response: decodeText(request) }
-    const isComplete = term !== null && sender.term === term && sequence >= sender.floor
-    if (!isComplete && !isIdempotent) return 'unknown'
+    // Only a pinned record proves that the request was not executed. Other records may have been evicted.
+    const isRecordComplete = term !== null && sender.term === term && sequence >= sender.floor
+    if (!isRecordComplete && !isIdempotent) return 'unknown'
     sender.requests.set(sequence, null)
     return 'cancelled'
   }
 
-  /** Returns the record of a process, after making room in the record for one more request. */
-  #senderOf(peer: NodeId, [process, , oldest]: RequestId, term: Term | null): Sender {
+  /** Returns the record of a process, after pinning it for `term` and making room for one more request. */
+  #prepareSender(peer: NodeId, [process, , oldest]: RequestId, term: Term | null): Sender {
     const { maxCachedSenders, maxCachedResponses } = this.#options.limits
     const key = `${peer} ${process}`
     const sender = this.#senders.get(key) ?? this.#addSender(key)
     if (term !== null && sender.term !== term) {
       if (this.#pinned.term !== term) this.#pinned = { term, count: 0 }
       this.#pinned.count++
+      // The limit ensures that `#addSender` finds records that it may evict.
       if (this.#pinned.count <= maxCachedSenders / 2) sender.term = term
     }
     const { requests } = sender
     sender.floor = Math.max(sender.floor, oldest)
+    // Forget the requests that the process no longer awaits and, if the record is full, the oldest responses.
     for (const [sequence, request] of requests) {
       if (sequence >= oldest && requests.size <= maxCachedResponses) break
       if (sequence >= oldest && request instanceof Promise) continue

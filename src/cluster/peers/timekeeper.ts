@@ -59,7 +59,7 @@ export class Timekeeper {
    */
   prepare(term: Term): void {
     const { agreedClock } = this.#parts
-    if (term !== this.#comparedTerm) agreedClock.resetIfBefore(this.#currentBase().timestamp)
+    if (term !== this.#comparedTerm) agreedClock.resetIfBefore(this.#refreshBase().timestamp)
     this.#comparedTerm = term
     agreedClock.requestAgreement()
   }
@@ -72,7 +72,7 @@ export class Timekeeper {
 
   /** Returns the `elapsed` of {@link Timekeeper.now}. */
   elapsed(): number {
-    const { elapsed, at } = this.#currentBase()
+    const { elapsed, at } = this.#refreshBase()
     return Math.floor(elapsed + this.#options.clock.now() - at)
   }
 
@@ -81,7 +81,7 @@ export class Timekeeper {
    * have applied an entry of that term.
    */
   stamp(term: Term): ClusterTime {
-    if (term !== this.#stampedTerm) this.#parts.agreedClock.checkLastCommand(this.#currentBase().timestamp)
+    if (term !== this.#stampedTerm) this.#parts.agreedClock.checkLastCommand(this.#refreshBase().timestamp)
     this.#base = this.#read()
     this.#stampedTerm = term
     return this.#base
@@ -94,17 +94,20 @@ export class Timekeeper {
    */
   learn(index: LogIndex, elapsed: number): void {
     const { applier } = this.#parts
-    // The time must continue from every command that this node knows. Suppose that a leader lags ten seconds
-    // behind a peer's count, and grants a lease of five seconds. If the leader then took over that count, the
-    // lease would expire at once.
+    // The peer's time must continue from every command that this node has applied or stamped. Stamped
+    // commands may be in flight until this node has applied an entry of a later term. Suppose that a leader
+    // lags ten seconds behind a peer's time, and grants a lease of five seconds. If the leader then took over
+    // the peer's time, the lease would expire at once.
     if (index < applier.index || applier.term <= this.#stampedTerm) return
     const lagMs = elapsed - this.elapsed()
+    // `elapsed()` rounds down, so `lagMs` may be up to 1 ms too large. Adding all of it could put this node
+    // ahead of the peer, and repeated exchanges would make elapsed time run ahead of real time.
     if (lagMs > 1) this.#base = { ...this.#base, at: this.#base.at - (lagMs - 1) }
   }
 
   #read(): ClusterTime & { readonly at: number } {
     const { clock } = this.#options
-    const base = this.#currentBase()
+    const base = this.#refreshBase()
     const agreed = this.#parts.agreedClock.now()
     const at = clock.now()
     const passedMs = at - base.at
@@ -113,7 +116,8 @@ export class Timekeeper {
     return { timestamp, elapsed: base.elapsed + passedMs, at }
   }
 
-  #currentBase(): ClusterTime & { readonly at: number } {
+  /** Returns `#base`, after moving it to the time of a newly applied command that another process stamped. */
+  #refreshBase(): ClusterTime & { readonly at: number } {
     const { time } = this.#parts.applier
     // A leader that continued from its own entries would lose their commit latency each time.
     if (time !== this.#applied && time.term !== this.#stampedTerm) this.#base = time

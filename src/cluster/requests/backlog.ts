@@ -123,11 +123,13 @@ export class Backlog {
     // The cluster stays writable if it depends on a follower whose state machine hangs.
     if (entries.length === 0 || applier.stalledMs >= 4 * limits.maxBacklogMs) return message
 
-    const isWaiting =
+    // A small backlog need not shrink. During a takeover, the threshold is above the backlog that
+    // `allowsTakeover` accepts, so that the follower does not delay the transfer.
+    const mustDrain =
       applier.revisionInProgress < this.#resumeRevision &&
       this.durationMs >
         (clock.now() < this.#takeoverUntil ? 2 * maxTakeoverBacklog : 0.5) * limits.maxBacklogMs
-    const maxCommands = isWaiting ? 0 : limits.maxBacklogMs / this.msPerCommand
+    const maxCommands = mustDrain ? 0 : limits.maxBacklogMs / this.msPerCommand
 
     let count = 0
     let commands = 0

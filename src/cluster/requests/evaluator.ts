@@ -105,7 +105,7 @@ export class Evaluator {
    */
   readonly #queue: QueuedBatch[] = []
   #prediction: Prediction | null = null
-  #counter = 0
+  #effectCounter = 0
   #isScheduled = false
 
   constructor(options: Options, effects: Effects, parts: Parts) {
@@ -127,6 +127,7 @@ export class Evaluator {
     const queue = this.#queue
     const { envelopes, term, isHighPriority, respond } = batch
     const arrivedAt = this.#options.clock.now()
+    // A high-priority batch overtakes the normal batches whose evaluation has not begun.
     const next = isHighPriority ? queue.findIndex((one) => one.position === 0 && !one.isHighPriority) : -1
     queue.splice(next < 0 ? queue.length : next, 0, {
       envelopes,
@@ -300,7 +301,7 @@ export class Evaluator {
     }
     const context = { revision, term, timestamp, elapsed, version }
     const effect = draft.evaluate(this.#decode(operation.command), context, operation.caller)
-    const counter = ++this.#counter
+    const counter = ++this.#effectCounter
     prediction.revision = revision
     prediction.head = [term, counter]
     for (const request of requestsOf(operation)) requests.set(request, revision)

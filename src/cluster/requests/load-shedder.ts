@@ -69,12 +69,14 @@ export class LoadShedder {
     const ms = now - interval.startedAt
     interval.work += work
     if (ms < this.#intervalMs) return
+    // No request has had to wait for a while, so the throughput no longer shows the capacity.
     if (interval.startedAt - this.#saturatedAt > 2 * this.#intervalMs) return this.reset()
     this.#interval = { startedAt: now, work: 0, arrivals: 0 }
     this.#excessMs = interval.arrivals > excessFactor * interval.work ? this.#excessMs + this.#intervalMs : 0
     this.#samples = [...this.#samples, interval.work / ms].slice(-maxSamples)
     const best = Math.max(...this.#samples)
     const isSteady = best < growthFactor * Math.max(0, ...this.#samples.slice(0, -steadyIntervals))
+    // Only the first estimate waits for a steady throughput.
     if (isSteady || this.#rate < Infinity) this.#rate = best
     this.#error = null
   }

@@ -26,6 +26,7 @@ export class ProposalQueue<Item extends Queued> {
   }
   readonly #work: Record<Lane, number> = { internal: 0, high: 0, normal: 0, patient: 0 }
   #size = 0
+  /** The lane of the last deleted item, except `high`. Decides whether `normal` or `patient` is next. */
   #lastLane: Lane = 'internal'
 
   get size(): number {
@@ -36,6 +37,7 @@ export class ProposalQueue<Item extends Queued> {
   workAhead(lane: Lane): number {
     const own = this.#work[lane]
     if (lane === 'high') return own
+    // `normal` and `patient` take turns, so the other lane adds at most as much work as the item's own lane.
     return this.#work.high + own + Math.min(own, this.#work[lane === 'normal' ? 'patient' : 'normal'])
   }
 

@@ -206,8 +206,8 @@ export class Reads {
   }
 
   /**
-   * Executes the reads whose index is applied, for one time slice. Returns false if the time
-   * slice ended first.
+   * Executes the reads whose index is applied, for one time slice. Returns false if the time slice ended
+   * first, so that the caller must schedule another pass.
    * @param isWriterWaiting - whether entries or a snapshot are waiting to be applied. The state cannot change
    * while an asynchronous query runs, so if new queries kept overlapping with running queries, the writer
    * would wait forever
@@ -217,7 +217,8 @@ export class Reads {
     if (!applier.isReadable || this.size === 0) return true
 
     const { clock, limits } = this.#options
-    const applied = this.#applied
+    const applied = this.#readableIndex
+    // First, resolve the barriers whose index and revision are applied, and make such queries runnable.
     let count = 0
     for (const [index, reads] of this.#confirmed) {
       if (index > applied) continue
@@ -235,9 +236,10 @@ export class Reads {
       }
     }
 
-    const isYielding = this.#yieldsToWriter(isWriterWaiting)
+    const isYielding = this.#updateYielding(isWriterWaiting)
     if (isYielding || this.#runnable.size === 0) return true
 
+    // Second, start the runnable queries. They have their own allowance of `maxReadsPerSlice`.
     const windowSize = Math.max(minRunningQueries, this.#window.size())
     const deadline = clock.now() + timeSliceMs
     count = 0
@@ -246,7 +248,7 @@ export class Reads {
       const isSliceOver = count > 0 && (count >= limits.maxReadsPerSlice || clock.now() >= deadline)
       if (isWindowFull || isSliceOver) {
         this.#loadShedder.saturated()
-        // The end of a query schedules a pass.
+        // With a full window, the caller need not schedule a pass, because the end of a query schedules one.
         return isWindowFull
       }
       count++
@@ -256,11 +258,11 @@ export class Reads {
   }
 
   /**
-   * Lets the running queries end, and then leaves the state machine to the writer for as long as the queries
-   * have delayed the writer. With a single batch per turn, a flood of slow queries would leave the writes a
-   * tenth of the time.
+   * Updates `#blocked`, and returns whether new queries must wait for the writer. They wait until the running
+   * queries have ended, and then for as long as those queries have delayed the writer. If the writer got a
+   * single batch per turn, a flood of slow queries would leave the writes a tenth of the time.
    */
-  #yieldsToWriter(isWriterWaiting: boolean): boolean {
+  #updateYielding(isWriterWaiting: boolean): boolean {
     const { clock, limits } = this.#options
     if (isWriterWaiting && this.#parts.applier.hasRunningQueries) {
       this.#blocked ??= { since: clock.now(), until: 0 }
@@ -278,7 +280,7 @@ export class Reads {
    * Only local reads, which wait for index 0, may see the state from before the first version of the cluster
    * is in effect.
    */
-  get #applied(): LogIndex {
+  get #readableIndex(): LogIndex {
     const { applier } = this.#parts
     return applier.isInitialized ? applier.index : 0
   }
@@ -389,7 +391,7 @@ export class Reads {
   }
 
   #groupFor(kind: Read['kind'], index: LogIndex): Set<Read> {
-    if (kind === 'query' && index <= this.#applied) return this.#runnable
+    if (kind === 'query' && index <= this.#readableIndex) return this.#runnable
     let group = this.#confirmed.get(index)
     if (group === undefined) this.#confirmed.set(index, (group = new Set()))
     return group

@@ -149,6 +149,7 @@ export class Versions {
       const { confIndex } = applier.membership
       const { newest } = this
       await proposals.propose({ type: 'activateVersion', ...newest, confIndex }, context)
+      // The applier skips the activation if the membership has changed meanwhile. The loop then tries again.
       if (!exceeds(newest, applier)) break
     }
     return applier.version

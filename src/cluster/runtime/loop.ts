@@ -108,6 +108,7 @@ export class Loop {
   readonly #tick = (): void => {
     const { clock, tickMs } = this.#options
     const now = clock.now()
+    // The timer does not fire exactly at `#heartbeatAt`, so the comparison rounds to the nearest tick.
     const isHeartbeat = now >= this.#heartbeatAt - tickMs / 2
     if (isHeartbeat) this.#heartbeatAt = now + ticksPerHeartbeat * tickMs
     this.#timer = null

@@ -202,6 +202,7 @@ export class SnapshotReceiver {
     transfer.isWriting = true
     transfer.next.resolve({ payloads, isLast: last !== null, written })
     try {
+      // `#saved` settles instead of `written` after the last part, and if the store fails.
       const ref = await Promise.race([written.promise, this.#saved])
       transfer.isWriting = false
       transfer.offset = payloads.reduce((sum, { length }) => sum + length, offset)
@@ -209,6 +210,7 @@ export class SnapshotReceiver {
       waiting.get(transfer.offset)?.()
       return ref
     } finally {
+      // `isWriting` is still set only if the write has failed.
       if (this.#transfer === transfer && (transfer.isWriting || last !== null)) this.#end()
     }
   }

@@ -439,6 +439,7 @@ export class Applier {
         result = state.sessions.open(++state.revision, operation.nonce, state.elapsed)
         break
       case 'skipTo':
+        // `completeRecovery` carries out the skip, after the whole log has been applied.
         break
       case 'closeSession':
         state.revision++

@@ -64,6 +64,7 @@ export type Operation =
   | ChecksumReport
   /**
    * Raises the version and the format level in effect, unless the membership has changed since `confIndex`.
+   * `confIndex` is `null` for the version with which the cluster starts, whose activation is unconditional.
    */
   | ({ readonly type: 'activateVersion'; readonly confIndex: LogIndex | null } & ClusterVersion)
   /** Lowers the version in effect to `version`, but not below that of a completed migration. */

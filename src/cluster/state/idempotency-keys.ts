@@ -93,23 +93,23 @@ export class IdempotencyKeys {
   /**
    * Returns the cached result, `'new'` if the command must be executed, or `'key-reused'` if the key was used
    * with another command.
-   * @param command - the CRC-32 of the command
+   * @param commandCrc - the CRC-32 of the command
    */
-  lookUp(key: string, command: number, elapsed: number): Uint8Array | 'new' | 'key-reused' {
+  lookUp(key: string, commandCrc: number, elapsed: number): Uint8Array | 'new' | 'key-reused' {
     this.#evict(elapsed)
     const block = this.#blockOfKey.get(key)
     if (block === undefined) return 'new'
     const offset = block.offsets[block.keys.lastIndexOf(key)]
     const { checksum, result } = readKey(new ByteReader(block.data.view(offset), RangeError))
-    return checksum === command ? result : 'key-reused'
+    return checksum === commandCrc ? result : 'key-reused'
   }
 
   /** Caches the result of a command for which {@link IdempotencyKeys.lookUp} has just returned `'new'`. */
-  store(key: string, command: number, result: Uint8Array, revision: Revision, elapsed: number): void {
+  store(key: string, commandCrc: number, result: Uint8Array, revision: Revision, elapsed: number): void {
     let block = this.#blocks.at(-1)
     if (block === undefined || block.data.length >= this.#limits.keyBlockBytes)
       block = this.#addBlock(revision, block === undefined ? 0 : this.#limits.keyBlockBytes + blockSlack)
-    block.data.uvarint(elapsed).text(key).uvarint(command).bytes(result)
+    block.data.uvarint(elapsed).text(key).uvarint(commandCrc).bytes(result)
     this.#addKey(block, key, elapsed, block.data.length)
     this.#changes?.set(block.name, block.data.view())
     this.#evict(elapsed)

@@ -80,6 +80,7 @@ type Addition = Extract<MembershipChange, { add: NodeId }>
 /** The context of a configuration change, in JSON. */
 interface ChangeContext {
   readonly addresses?: Addresses
+  /** Maps node ids to names. The type is shared with `addresses` only because the shape is the same. */
   readonly names?: Addresses
   readonly evicted?: readonly NodeId[]
   /** The member that the change removes to make room for a new member with the same name. */
@@ -416,9 +417,9 @@ export function planChange(change: ResolvedChange, membership: Membership): read
   for (const { type, nodeId } of steps.flatMap((planned) => planned.change.changes)) {
     // A removed id may never return. An evicted id may return only under the name that it had.
     const isBarred = membership.removed.has(nodeId) || (membership.evicted.get(nodeId) ?? name) !== name
-    const added = name ?? membership.names.get(nodeId) ?? String(nodeId)
-    if (membership.revoked.has(added))
-      throw new RefusedError('invalid-conf-change', `The name ${added} has been revoked`)
+    const memberName = name ?? membership.names.get(nodeId) ?? String(nodeId)
+    if (membership.revoked.has(memberName))
+      throw new RefusedError('invalid-conf-change', `The name ${memberName} has been revoked`)
     // The old node may still be running with its old log and votes.
     if (type !== 'RemoveNode' && isBarred)
       throw new RefusedError('invalid-conf-change', `Node ${nodeId} was removed, and its id cannot be reused`)
