@@ -27,14 +27,14 @@ export interface ClientTransport {
 type Responder = (outcome: Outcome, value: string) => void
 
 /**
- * If all clients left their members at each election, their handshakes could keep the members from completing
- * it.
+ * How long a client stays with a member that is `electing`. If all clients left their members at each
+ * election, their handshakes could keep the members from completing the election.
  */
 export const electionGraceMs = 2000
 
 export class MemberConnection {
   readonly address: string
-  /** Set if the address is a source. */
+  /** Set if `address` is a guess, and not the address that the cluster has recorded for the member. */
   readonly source: MemberSource | undefined
   /** Resolves once the member has confirmed a quorum. Rejects if the connection ends before that. */
   readonly opened: Deferred<void> = deferred()
@@ -53,8 +53,8 @@ export class MemberConnection {
   readonly #channel: Channel
   readonly #responders = new Map<number, Responder>()
   #nextId = 1
-  /** `null` until the connection has opened. */
-  #readyAt: number | null = null
+  /** When the member last reported `ready` or `split`. `null` until the connection has opened. */
+  #lastReadyAt: number | null = null
 
   constructor(transport: ClientTransport, clock: Clock, address: string, source?: MemberSource) {
     this.address = address
@@ -67,7 +67,7 @@ export class MemberConnection {
     this.#channel = transport.dial(address, listener, source?.expected)
     this.send({ type: 'open' }, '', (outcome, value) => {
       if (outcome === 'error') throw decodeError(value)
-      this.#readyAt = clock.now()
+      this.#lastReadyAt = clock.now()
       this.#setStatus(value)
       this.opened.resolve()
     })
@@ -119,17 +119,17 @@ export class MemberConnection {
     }
   }
 
-  /** @throws RefusedError if the member cannot serve the client */
+  /** @throws RefusedError if the member cannot serve the client. `#receive` then ends the connection */
   #setStatus(text: string): void {
     const wasSplit = this.status?.health === 'split'
     this.status = parseValue(text) as MemberStatus
     this.statusAt = this.#clock.now()
     const { name, health } = this.status
     const problem = (): Error => new RefusedError('unreachable', `The health of ${name} is ${health}`)
-    if (this.#readyAt === null) return health === 'ready' ? undefined : this.onWaiting?.(problem())
+    if (this.#lastReadyAt === null) return health === 'ready' ? undefined : this.onWaiting?.(problem())
     if (health === 'split' && !wasSplit) this.onSplit()
-    // The other members are split too, so the client stays, and its callers get the refusals of this one.
-    if (health === 'ready' || health === 'split') this.#readyAt = this.statusAt
-    else if (health !== 'electing' || this.statusAt - this.#readyAt >= electionGraceMs) throw problem()
+    // The client stays with a split member and passes on its refusals, because the others are split too.
+    if (health === 'ready' || health === 'split') this.#lastReadyAt = this.statusAt
+    else if (health !== 'electing' || this.statusAt - this.#lastReadyAt >= electionGraceMs) throw problem()
   }
 }

@@ -14,7 +14,7 @@ import { eventWindow, type PushedEvent } from './protocol.ts'
 import type { Subscriber, Subscription } from './subscription.ts'
 
 const stalenessCheckMs = 500
-/** A whole window may arrive before even a fast consumer runs. */
+/** A whole `eventWindow` may arrive before even a fast consumer runs. */
 const maxQueuedCharacters = 2 * eventWindow
 
 export interface RemoteSource {
@@ -102,7 +102,7 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
 
   #enqueue(event: PushedEvent): void {
     const [position, data] = event
-    // One large event is no sign of a slow consumer.
+    // The new event is not counted yet, because one large event is no sign of a slow consumer.
     this.#isPaused = this.#queuedCharacters > maxQueuedCharacters
     if (this.#isPaused) this.#source.subscription.delete(this.#subscriber)
     this.#queue.push(event)

@@ -22,7 +22,7 @@ export interface Subscriber {
 }
 
 interface Registration {
-  /** The id of its `watch` request on the current connection. */
+  /** The id of the latest `watch` request, or 0 if none has been sent for lack of a connection. */
   id: number
   /** The subscriber has received all its events up to this position. */
   after: string | undefined
@@ -32,12 +32,13 @@ export class Subscription {
   readonly #registrations = new Map<Subscriber, Registration>()
   readonly #byId = new Map<number, Subscriber>()
   #connection: MemberConnection | null = null
-  #unacknowledged = 0
+  #unacknowledgedLength = 0
 
   /** @param after - with `undefined`, the subscriber starts from the applied state of the member */
   add(subscriber: Subscriber, after: string | undefined): void {
     const { request, machine, selection } = subscriber
     const value = JSON.stringify([machine, { ...selection, after }])
+    // A `watch` request gets a response only if it fails.
     const id = this.#connection?.send(request, value, (_, error) => {
       this.delete(subscriber)
       subscriber.onError(decodeError(error))
@@ -58,10 +59,10 @@ export class Subscription {
   setConnection(connection: MemberConnection | null): void {
     this.#connection = connection
     this.#byId.clear()
-    this.#unacknowledged = 0
+    this.#unacknowledgedLength = 0
     if (connection === null) return
     connection.onEvents = (text) => this.#deliver(text)
-    connection.onProgress = (text) => this.#advance(JSON.parse(text) as Progress)
+    connection.onProgress = (text) => this.#advancePositions(JSON.parse(text) as Progress)
     for (const [subscriber, { id, after }] of this.#registrations) {
       // A new start from the applied state would silently skip the events since the first start.
       if (id !== 0 && after === undefined) {
@@ -81,13 +82,13 @@ export class Subscription {
       registration.after = event[0]
       subscriber.onEvent(event)
     }
-    this.#unacknowledged += text.length
-    if (this.#unacknowledged < eventWindow / 4) return
-    this.#connection?.acknowledge(this.#unacknowledged)
-    this.#unacknowledged = 0
+    this.#unacknowledgedLength += text.length
+    if (this.#unacknowledgedLength < eventWindow / 4) return
+    this.#connection?.acknowledge(this.#unacknowledgedLength)
+    this.#unacknowledgedLength = 0
   }
 
-  #advance(progress: Progress): void {
+  #advancePositions(progress: Progress): void {
     const positions = new Map(progress.positions)
     const behind = new Set(progress.behind)
     for (const [{ machine }, registration] of this.#registrations)

@@ -7,7 +7,7 @@ export interface VersionRange {
 }
 
 /**
- * An activation passes through every version below its own, so a date as the number would block all members.
+ * An activation passes through every lower version, so a version like 20250101 would block all members.
  */
 const maxVersion = 10_000
 

@@ -7,7 +7,7 @@ import { type Link, LinkedList } from './linked-list.ts'
 export interface RequestContext {
   /** Set for a proposal with `priority: 'high'`. */
   readonly isHighPriority?: true
-  /** Set for a request whose caller does the waiting for a migration. */
+  /** Set if the request is refused during a migration, because its caller waits and retries by itself. */
   readonly failsIfMigrating?: true
   /** A time on the node's clock. */
   readonly deadline: number

@@ -24,8 +24,8 @@ type Handlers = {
   readonly [Type in AdminType]: {
     /**
      * A `query` is not logged. A `read` returns a part of the application's data: it is authorized like a
-     * `download`, but logged as `info`, because one command may send many. A read-only member refuses a
-     * `change`.
+     * `download`, but logged as `info`, because one `quorate-raft` command may send many reads. A read-only
+     * member refuses a `change`.
      */
     readonly kind: 'query' | 'read' | 'download' | 'change'
     run(
@@ -132,7 +132,7 @@ function parseCall(text: string): readonly unknown[] {
 export class AdminService {
   /** `null` until the member has started. */
   member: Node | null = null
-  /** The internal parts of `member`, which are set first. */
+  /** The internal parts of `member`. They are set before `member`, once the transport has started. */
   node: StartedNode | null = null
   readonly warnings: string[] = []
   readonly #name: string

@@ -61,7 +61,7 @@ export class ClientConnection implements ChannelListener {
   readonly #events: EventPublisher
   readonly #abortable = new Map<number, AbortController>()
   /** Aborts the requests that are not in `#abortable` when the connection closes. */
-  readonly #controller = new AbortController()
+  readonly #closeController = new AbortController()
   readonly #pending = new Map(Object.keys(maxRequests).map((kind) => [kind, { count: 0, length: 0 }]))
   #state: 'new' | 'opening' | 'open' | 'closed' = 'new'
   #cancelTimer = (): void => {}
@@ -90,7 +90,7 @@ export class ClientConnection implements ChannelListener {
     this.#cancelTimer()
     this.#events.close()
     this.#member.clients?.delete(this)
-    for (const controller of [this.#controller, ...this.#abortable.values()]) controller.abort()
+    for (const controller of [this.#closeController, ...this.#abortable.values()]) controller.abort()
   }
 
   #disconnect(error: unknown): void {
@@ -151,7 +151,7 @@ export class ClientConnection implements ChannelListener {
         encodeError(overloadedError(`Too many requests of the kind ${kind} are pending`)),
       )
     }
-    const controller = request.isAbortable === true ? new AbortController() : this.#controller
+    const controller = request.isAbortable === true ? new AbortController() : this.#closeController
     if (request.isAbortable === true) this.#abortable.set(id, controller)
     pending.count++
     pending.length += value.length
@@ -201,8 +201,8 @@ export class ClientConnection implements ChannelListener {
         const { history } = machines.find(call[0])
         return machines.node.barrier({ signal, timeoutMs }).then(() => history.positionOf(history.last))
       }
-      // The client waits for a migration itself. Here the call would use up the limits of the connection and
-      // of the session.
+      // With `failsIfMigrating`, the client waits for a migration itself. A call that waited on the member
+      // would use up the limits of the connection and of the session.
       case 'query':
         this.#checkCall(request, call)
         return machines.call('queries', call, { signal, timeoutMs, consistency }, { failsIfMigrating: true })
@@ -233,6 +233,7 @@ export class ClientConnection implements ChannelListener {
    */
   #checkCall({ type, minVersion = 1, version = 1 }: Request, call: readonly unknown[]): VersionRange {
     const { machines, node } = this.#member
+    // The names of the machine and the method precede the arguments.
     if (!Array.isArray(call) || call.length > maxArguments + 2)
       throw argumentError(`Expected a call with at most ${maxArguments} arguments`, '', call)
     machines.assertDefined(node.name, call[0], type === 'query' || type === 'command' ? call[1] : undefined)
@@ -260,7 +261,7 @@ export class ClientConnection implements ChannelListener {
       await new Promise<void>((resolve) => config.clock.setTimer(statusIntervalMs, resolve))
     }
     this.#caller.authorize()
-    this.#controller.signal.throwIfAborted()
+    this.#closeController.signal.throwIfAborted()
     this.#state = 'open'
     this.#member.clients?.add(this)
     return this.#status()

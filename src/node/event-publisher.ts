@@ -35,7 +35,7 @@ export class EventPublisher {
   #bytes = 0
   #unacknowledged = 0
   #isPublishing = false
-  #progress = ''
+  #lastSentProgress = ''
 
   constructor(channel: Channel, slice: TimeSlice) {
     this.#channel = channel
@@ -88,8 +88,8 @@ export class EventPublisher {
   }
 
   /**
-   * Without this, the position of a quiet watcher would leave the history, and it could not continue on
-   * another member.
+   * Sends the latest position of each watched machine. The position of a watcher that gets no events would
+   * otherwise drop out of the history, and the watcher could not continue on another member.
    */
   reportProgress(): void {
     if (this.#cursors.size === 0) return
@@ -98,13 +98,13 @@ export class EventPublisher {
       lastId: this.#lastId,
       behind: [...this.#behind],
     } satisfies Progress)
-    if (progress !== this.#progress) this.#channel.send(encodeMessage({ type: 'progress' }, progress))
-    this.#progress = progress
+    if (progress !== this.#lastSentProgress) this.#channel.send(encodeMessage({ type: 'progress' }, progress))
+    this.#lastSentProgress = progress
   }
 
   async #publish(): Promise<void> {
     this.#isPublishing = true
-    // The node may be applying entries, whose events then share a batch.
+    // The node may be applying entries. Waiting for a microtask lets their events share a batch.
     await Promise.resolve()
     while (this.#behind.size > 0 && this.#unacknowledged < eventWindow)
       if (this.#slice.isOver()) await this.#slice.next()

@@ -5,12 +5,12 @@ import { resourceLimits } from 'node:worker_threads'
 
 /**
  * A member that receives a snapshot holds its data and its histories twice. If the snapshot was taken during
- * a migration, it holds the data three times. These copies get half of the room. The rest is for the
- * application and for fragmentation: only two rows of 90 KB fit into a V8 page of 256 KiB.
+ * a migration, it holds the data three times. These copies get half of the room, so the divisor is 6. The
+ * rest is for the application and for fragmentation: only two rows of 90 KB fit into a V8 page of 256 KiB.
  */
 export function defaultMaxDataBytes(maxHistoryBytes: number): number {
   const heapBytes = oldGenerationBytes()
-  // Many machines never fill their histories, so the limits of those must not take all room from the data.
+  // The data gets at least a sixteenth, because many machines never fill their histories to the limit.
   return Math.floor(Math.max((heapBytes - 2 * maxHistoryBytes) / 6, heapBytes / 16))
 }
 

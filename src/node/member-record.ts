@@ -63,6 +63,7 @@ export function keepRecordCurrent(
     tasks.wake()
   }
 
+  // The step always returns false, because true would end the polling.
   tasks.pollAfterPasses(() => {
     const { cluster } = identity
     const { membership, index } = applier

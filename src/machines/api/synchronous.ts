@@ -10,6 +10,7 @@ const advice =
 /** @throws OptionsError unless `value` is a function that is neither async nor a generator */
 export function assertSynchronous(option: string, value: unknown): void {
   if (typeof value !== 'function') throw new OptionsError(option, 'a function', value)
+  // Async functions and generator functions inherit this property, and ordinary functions do not.
   if (Symbol.toStringTag in value)
     throw new OptionsError(option, 'a function that is neither async nor a generator', value, advice)
 }

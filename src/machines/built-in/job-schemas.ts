@@ -16,6 +16,7 @@ export function isJobName(value: unknown): boolean {
 
 /** The result hides the schemas from the compiler, so that the arguments keep the types of the commands. */
 export function jobSchemas(): Record<keyof JobCommands, []> {
+  // The limit is the range of a `Date`.
   const isTime: Check = (value) => typeof value === 'number' && Math.abs(value) <= 8.64e15
   const isText: Check = (value) => typeof value === 'string' && value.length <= maxErrorLength
   const isBoolean: Check = (value) => typeof value === 'boolean'

@@ -44,6 +44,7 @@ export class InitialValues {
       await this.#node.propose(upgradeStep(name), { priority: 'high' })
       this.#terms.set(name, term)
     } catch (error) {
+      // `unknown-command` means that the leader lacks the machine. After any other error, a query asks again.
       if (error instanceof RefusedError && error.reason === 'unknown-command') this.#terms.set(name, term)
     }
     this.#pending.delete(name)
