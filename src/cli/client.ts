@@ -35,7 +35,7 @@ export interface Survey {
 }
 
 /** A member sends a keepalive each second, unless its event loop is blocked. */
-const silenceMs = 30_000
+const maxSilenceMs = 30_000
 const statusTimeoutMs = 3000
 const maxSurveyMs = 8000
 /** With the default timeouts, the members notice a failure within four seconds. */
@@ -48,9 +48,9 @@ export class Client {
   readonly #signal: AbortSignal
   readonly #timeoutMs: number | undefined
   /** The members' addresses as of the previous survey, so that `status --watch` outlives its endpoints. */
-  #known: readonly string[] = []
+  #memberAddresses: readonly string[] = []
   /** The addresses of the endpoints as of the previous survey. */
-  #given: readonly string[] = []
+  #endpointAddresses: readonly string[] = []
 
   /** @throws CommandError or OptionsError if an option is invalid, or a file cannot be read */
   constructor(options: Values, { io: { env }, signal }: Terminal) {
@@ -70,6 +70,7 @@ export class Client {
     if (invalid !== undefined) throw usageError(`Expected host:port in --endpoints, got "${invalid}"`)
     const timeout = setting('timeout')
     this.#timeoutMs = timeout === undefined ? undefined : Math.ceil(1000 * Number(timeout))
+    // The negation also rejects NaN. The upper bound is the longest delay of `setTimeout`.
     if (!((this.#timeoutMs ?? 1) > 0 && (this.#timeoutMs ?? 1) < 2 ** 31))
       throw usageError(`Expected a number of seconds in --timeout, got "${timeout}"`)
 
@@ -108,7 +109,7 @@ export class Client {
       this.#context,
       parseAddress(endpoint),
       Buffer.from(JSON.stringify({ timeoutMs, ...request })),
-      request.type === 'status' ? (timeoutMs ?? statusTimeoutMs) : silenceMs,
+      request.type === 'status' ? (timeoutMs ?? statusTimeoutMs) : maxSilenceMs,
       signal,
     )
     const response = JSON.parse(new TextDecoder().decode(bytes)) as AdminResponse<Type>
@@ -133,8 +134,8 @@ export class Client {
     const expire = (): void =>
       limit.abort(connectionError(`${endpoint} has not responded within ${limitMs} ms`, ''))
     const timer = limitMs === undefined ? undefined : setTimeout(expire, limitMs)
-    // In Node.js 20, each `AbortSignal.any` leaves an entry in its sources, and `status --watch` may run for
-    // days.
+    // `AbortSignal.any` would leak memory: in Node.js 20, each call leaves an entry in its source signals,
+    // and `status --watch` may run for days.
     const interrupt = (): void => limit.abort()
     this.#signal.addEventListener('abort', interrupt)
     try {
@@ -159,7 +160,7 @@ export class Client {
     const errors = new Map<string, CommandError>()
     const asked = new Set<string>()
     const addressLists = await Promise.all(this.endpoints.map(addressesOf))
-    this.#given = addressLists.flat()
+    this.#endpointAddresses = addressLists.flat()
 
     const visit = async (endpoints: readonly string[]): Promise<void> => {
       const unasked = [...new Set(endpoints)].filter((endpoint) => !asked.has(endpoint))
@@ -180,7 +181,7 @@ export class Client {
       )
     }
 
-    await visit([...this.#given, ...this.#known])
+    await visit([...this.#endpointAddresses, ...this.#memberAddresses])
     const failures = this.endpoints.flatMap((endpoint, i) => {
       const found = (addressLists[i] as readonly string[]).map((address) => errors.get(address))
       // A member need not listen at every address of its name. Typically, `localhost` also has an IPv6
@@ -198,7 +199,7 @@ export class Client {
       throw new CommandError(error.code, error.message, exitCodes.cannotRun)
     }
 
-    this.#known = best.members.flatMap(({ address }) => address ?? [])
+    this.#memberAddresses = best.members.flatMap(({ address }) => address ?? [])
     return { views: [best, ...others], failures }
   }
 
@@ -207,7 +208,7 @@ export class Client {
    * member.
    */
   isGiven({ endpoint }: Reached): boolean {
-    return this.#given.includes(endpoint)
+    return this.#endpointAddresses.includes(endpoint)
   }
 
   /**
@@ -237,6 +238,7 @@ export class Client {
       const elapsedMs = performance.now() - start
       const survey = await this.survey()
       const { views } = survey
+      // A silence of at least `elapsedMs` means that no member has heard from this one since `start`.
       const unconfirmed = views[0].members
         .filter(
           (member) =>
@@ -267,7 +269,8 @@ function byReliability(a: Reached, b: Reached): number {
     if (health === 'removed' || health === 'shut-out' || members.length === 0) return 3
     return leader === null ? 2 : Number(leader !== name)
   }
-  // A member that has missed a change may have the same term as those that have not.
+  // Among members without a leader, the latest membership comes first. The term cannot decide that, because a
+  // member that has missed a membership change may have the same term as the others.
   const byConfiguration = a.leader === null ? b.confIndex - a.confIndex : 0
   return rank(a) - rank(b) || byConfiguration || b.term - a.term || a.name.localeCompare(b.name)
 }

@@ -8,15 +8,18 @@ import { CommandError, exitCodes } from './errors.ts'
 
 type Views = Survey['views']
 
-/** @throws CommandError if no member responds, or the command could reach the wrong one of two clusters */
+/**
+ * Returns a client, and the views of the cluster that `--endpoints` selects, the most reliable view first.
+ * @throws CommandError if no member responds, or the endpoints belong to different clusters
+ */
 export async function connect({ values, terminal }: Invocation): Promise<{ client: Client; views: Views }> {
   const client = new Client(values, terminal)
   const { views } = await client.survey()
-  const isGiven = (view: Reached): boolean => view.clusterId !== null && client.isGiven(view)
-  // A member's recorded address may now belong to another cluster. Only the given endpoints decide which one
-  // is meant.
-  const [given = views[0], ...others] = views.filter(isGiven)
-  const [conflict] = diagnoseMixedClusters([given, ...others])
+  // The survey also asks the addresses that the members list, and such an address may now belong to another
+  // cluster. Only the members at the operator's endpoints therefore select the cluster.
+  const isMemberAtEndpoint = (view: Reached): boolean => view.clusterId !== null && client.isGiven(view)
+  const [target = views[0], ...othersAtEndpoints] = views.filter(isMemberAtEndpoint)
+  const [conflict] = diagnoseMixedClusters([target, ...othersAtEndpoints])
   if (conflict !== undefined) {
     throw new CommandError(
       'ERR_INVALID_ARGUMENT',
@@ -24,13 +27,15 @@ export async function connect({ values, terminal }: Invocation): Promise<{ clien
       exitCodes.cannotRun,
     )
   }
-  // A copy lists the addresses of the originals. A command that was meant for a restore drill must not change
-  // those.
-  const isCopy = given.health === 'shut-out'
-  const meant = views.filter(
-    ({ clusterId, health }) => clusterId === given.clusterId && (health === 'shut-out') === isCopy,
+  // A shut-out process runs on a copy of a member's data, so it has the id and the addresses of the original
+  // cluster. A command for such a copy, as in a test of a restore, must not reach the original members, and a
+  // command for the original members must not reach a copy.
+  const isTargetShutOut = target.health === 'shut-out'
+  const targetViews = views.filter(
+    ({ clusterId, health }) => clusterId === target.clusterId && (health === 'shut-out') === isTargetShutOut,
   )
-  return { client, views: meant as unknown as Views }
+  // The list is not empty, because it includes `target`.
+  return { client, views: targetViews as unknown as Views }
 }
 
 /** @throws CommandError if no member has the name */

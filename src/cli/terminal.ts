@@ -43,6 +43,7 @@ export class Terminal {
   redraw(lines: readonly string[]): void {
     const { stdout } = this.io
     if (stdout.isTTY !== true) return this.print([...lines, ''])
+    // Move the cursor to the top left corner, and clear the screen.
     stdout.write('\u001B[H\u001B[J')
     this.print(lines.slice(0, Math.max(1, (stdout.rows ?? Infinity) - 1)))
   }
@@ -56,7 +57,7 @@ export class Terminal {
     if (!isConfirmed && stdin.isTTY !== true) throw usageError(`${consequences} Pass --yes to continue`)
     stderr.write(`${wrap(consequences).join('\n')}\n`)
     if (isConfirmed) return
-    // Without `terminal`, Ctrl-C remains a signal.
+    // With `terminal: true`, readline would intercept Ctrl-C, and the process would not receive SIGINT.
     const prompt = createInterface({ input: stdin, output: stderr, terminal: false })
     const ended = new Promise<string>((resolve) => prompt.once('close', () => resolve('')))
     const answer = await Promise.race([

@@ -5,6 +5,7 @@ import type { ClusterStatus } from '../cluster/operations/cluster-status.ts'
 export function nextActivationOf(
   status: Pick<ClusterStatus, 'version' | 'formatLevel' | 'members'>,
 ): ClusterVersion {
+  // A member whose support is unknown counts as supporting only the first version and format level.
   const supported = status.members.map(({ version, formatLevel }) => ({
     version: version ?? 1,
     formatLevel: formatLevel ?? 1,

@@ -49,7 +49,7 @@ export class MemNetwork {
   readonly #running = new Map<NodeId, readonly MemTransport[]>()
   readonly #addresses = new Map<string, MemTransport>()
   readonly #cuts: (readonly [from: NodeId | string, to: NodeId | string])[] = []
-  readonly #records = new Map<string, readonly string[]>()
+  readonly #dnsRecords = new Map<string, readonly string[]>()
   readonly #isolated = new Set<NodeId | string>()
   readonly #schedule: (callback: () => void) => void
   /** See {@link MemNetworkOptions.maxQueued}. */
@@ -86,12 +86,12 @@ export class MemNetwork {
    * @internal
    */
   setRecords(name: string, addresses: readonly string[]): void {
-    this.#records.set(name, [...addresses])
+    this.#dnsRecords.set(name, [...addresses])
   }
 
   /** @internal */
   resolve(name: string): readonly string[] {
-    return this.#records.get(name) ?? [name]
+    return this.#dnsRecords.get(name) ?? [name]
   }
 
   /** @internal */
@@ -164,8 +164,8 @@ export class MemTransport implements Transport, ClusterTransport {
   /** See {@link MemTransportOptions.address}. */
   readonly advertisedAddress: string | null
   readonly #network: MemNetwork
-  readonly #peers = new Map<NodeId, string>()
-  readonly #queued = new Map<NodeId, number>()
+  readonly #peerAddresses = new Map<NodeId, string>()
+  readonly #queuedCounts = new Map<NodeId, number>()
   /** Reject functions of the requests in flight. */
   readonly #pendingRequests = new Set<(error: Error) => void>()
   /** Functions that fail the requests that the handler is processing. */
@@ -270,7 +270,7 @@ export class MemTransport implements Transport, ClusterTransport {
    * that id.
    */
   setPeer(id: NodeId, address: string): void {
-    this.#peers.set(id, address)
+    this.#peerAddresses.set(id, address)
   }
 
   stop(): Promise<void> {
@@ -292,11 +292,11 @@ export class MemTransport implements Transport, ClusterTransport {
   #enqueue(message: TransportMessage): void {
     if (this.#handler === null) return
     const { to } = message
-    const queued = this.#queued.get(to) ?? 0
+    const queued = this.#queuedCounts.get(to) ?? 0
     if (queued >= this.#network.maxQueued) return this.#network.schedule(() => this.#report(message, false))
-    this.#queued.set(to, queued + 1)
+    this.#queuedCounts.set(to, queued + 1)
     this.#network.schedule(() => {
-      this.#queued.set(to, (this.#queued.get(to) ?? 1) - 1)
+      this.#queuedCounts.set(to, (this.#queuedCounts.get(to) ?? 1) - 1)
       this.#deliver(message)
     })
   }
@@ -308,7 +308,7 @@ export class MemTransport implements Transport, ClusterTransport {
       if (message.type === 'MsgSnap') this.#handler.snapshotSent(message.to, 'failure')
       return
     }
-    const target = this.#network.find(message.to, this.#peers.get(message.to))
+    const target = this.#network.find(message.to, this.#peerAddresses.get(message.to))
     if (target === undefined) return this.#report(message, false)
     try {
       target.#handler?.receive(message)
@@ -321,7 +321,7 @@ export class MemTransport implements Transport, ClusterTransport {
   #deliverRequest(to: NodeId, request: Uint8Array, settle: (response: Uint8Array | Error) => void): void {
     const network = this.#network
     if (network.isCut(this.#self, to)) return
-    const target = network.find(to, this.#peers.get(to))
+    const target = network.find(to, this.#peerAddresses.get(to))
     const handler = target === undefined ? null : target.#handler
     if (target === undefined || handler?.handleRequest === undefined)
       return settle(requestError(`Node ${to} is not running or does not handle requests`, false))

@@ -78,8 +78,8 @@ export function* syncAncestors(path: string): FileSteps {
     try {
       yield* syncDirectory(dirname(current))
     } catch (error) {
-      // This process cannot have created an entry in a directory that it may not open, or that cannot be
-      // synced.
+      // Errors other than those below are taken to mean that the directory denies access or a sync. This
+      // process cannot have created an entry in such a directory, so nothing is left to sync.
       if (errorCode(error) === 'EIO' || errorCode(error) === 'ENOSPC' || isOutOfDescriptors(error))
         throw error
       return

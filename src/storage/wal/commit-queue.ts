@@ -49,6 +49,7 @@ export class Change implements QueuedChange {
 
 /** A node with a full disk must be able to vote, and to free space by recording a snapshot reference. */
 function mayUseReserve(operation: WalOperation): boolean {
+  // The limit admits a reference, which has 40 bytes, but no inline data that could exhaust the reserve.
   if (operation.type === 'snapshot') return operation.snapshot.data.length <= 128
   return operation.type === 'hardState'
 }
@@ -90,6 +91,7 @@ export class WriteGroup implements PendingRecord {
     this.dropped = dropped
     if (hasCompaction) this.#write({ type: 'compact', upTo: compacted })
     for (const { sequence } of dropped) this.#write({ type: 'drop', sequence })
+    // If the active segment does not hold the state yet, it is treated like a new segment.
     if (walIndex.statePlacement?.segment !== walIndex.active) this.prepareForNewSegment()
   }
 

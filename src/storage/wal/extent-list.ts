@@ -140,7 +140,7 @@ export class ExtentList {
     return position + 1
   }
 
-  /** Replaces the extents at the positions `[from, to)` with `added` slots. */
+  /** Releases the extents at the positions `[from, to)`, and replaces them with `added` slots to fill in. */
   #splice(from: number, to: number, added: number): void {
     const view = this.#view
     for (let start = from * extentSize; start < to * extentSize; start += extentSize)

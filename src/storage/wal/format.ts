@@ -386,8 +386,8 @@ function encodeManifest({ identity, segments }: Manifest): Uint8Array {
 
 /** @throws WalError if the manifest is damaged or its version is unsupported */
 export function decodeManifest(bytes: Uint8Array, file: string): Manifest {
-  // Version 2 could store the manifest twice. If that counted as damage, a repair would replace the
-  // directory.
+  // A manifest of format version 2 may consist of two copies. The first copy is read, so that the error is an
+  // unsupported version. If the file counted as damaged, a repair would replace the directory.
   const firstHalf = bytes.subarray(0, bytes.length >> 1)
   return readHeader(isIntact(firstHalf, manifestMagic) ? firstHalf : bytes, manifestMagic, file, (reader) => {
     const identity = readIdentity(reader)

@@ -171,6 +171,7 @@ export function readOperations(payload: Uint8Array): PlacedOperation[] {
  */
 export function decodeEntries(entries: Entry[], bytes: Uint8Array, lo: LogIndex, hi: LogIndex): void {
   const reader = new ByteReader(bytes, MalformedError)
+  // The entries follow the opcode, a reserved byte, the first index, the count and the term.
   reader.raw(2)
   const first = reader.uvarint()
   reader.uvarint()

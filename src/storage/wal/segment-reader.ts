@@ -25,7 +25,7 @@ export class SegmentReader {
   #active: FileHandle | null = null
   #isClosed = false;
 
-  /** Opens the last of the given segments, up to the limit. */
+  /** Opens the last of the given segments, and leaves room within the limit for the active segment. */
   *open(paths: readonly string[]): FileSteps {
     for (const path of paths.slice(1 - maxOpenSegments)) yield* this.#use(path)
   }

@@ -118,21 +118,21 @@ export class SegmentScanner {
     const { offset } = this
     // The writer always leaves room for another header, so the file was truncated.
     if (offset + recordHeaderSize > this.#end) return 'corrupt'
-    const end = yield* this.#endOfContent()
-    if (end <= offset) return 'clean'
+    const contentEnd = yield* this.#endOfContent()
+    if (contentEnd <= offset) return 'clean'
     // Discard the window: if another process is writing, it is older than the content that was just found.
     this.#window = new Uint8Array()
-    yield* this.#load(end + recordHeaderSize)
+    yield* this.#load(contentEnd + recordHeaderSize)
     const record = yield* this.read()
     if (record !== null) return 'growing'
-    if (this.#hasLaterRecord(end)) return 'corrupt'
+    if (this.#hasLaterRecord(contentEnd)) return 'corrupt'
     const header = this.#headerAt(offset)
     if (header === null)
-      return this.#hasUnwrittenSector(Math.max(end, offset + recordHeaderSize)) ? 'torn' : 'ambiguous'
+      return this.#hasUnwrittenSector(Math.max(contentEnd, offset + recordHeaderSize)) ? 'torn' : 'ambiguous'
     // A valid header that breaks the chain cannot result from a torn write.
     if (!this.#continuesChain(header)) return 'corrupt'
     const recordEnd = offset + recordSize(header.length)
-    if (recordEnd > this.#end || end > recordEnd) return 'corrupt'
+    if (recordEnd > this.#end || contentEnd > recordEnd) return 'corrupt'
     return this.#hasUnwrittenSector(recordEnd) ? 'torn' : 'ambiguous'
   }
 

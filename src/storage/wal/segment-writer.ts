@@ -125,6 +125,7 @@ export class SegmentWriter {
     const unfinished = leftovers.filter((name) => name.endsWith('.tmp'))
     for (const name of unfinished) yield* ignoreFailure({ op: 'remove', path: `${directory}/${name}` })
     const segments = [...index.segments.values()]
+    // A new log needs a manifest first, because recovery reports a segment without a manifest as damage.
     if (segments.length === 0) yield* writeManifest(directory, { identity: this.#identity, segments: [] })
 
     // Segments whose records are all rewritten are replaced by the new one.
@@ -134,26 +135,26 @@ export class SegmentWriter {
     const kept = segments.filter((segment) => !isObsolete(segment))
     yield* this.#reader.open(kept.map(({ path }) => path))
 
-    const begin = (): FileSteps<RecordLocation> =>
+    const createFirstSegment = (): FileSteps<RecordLocation> =>
       this.#createSegment(rewritten.payload, kept, firstSegmentSize)
     // Delete these only after the rewrite. The record that dropped them may be readable only from the page
     // cache, because its sync failed. If they were deleted first, a power loss could lose that record, and
     // the log would lack segments that it still needs.
-    const dropped = leftovers.filter((name) => !unfinished.includes(name))
+    const leftoverSegments = leftovers.filter((name) => !unfinished.includes(name))
     let record: RecordLocation
     try {
-      record = yield* begin()
+      record = yield* createFirstSegment()
     } catch (error) {
-      if (!isDiskFull(mapNoSpace(error, directory)) || dropped.length === 0) throw error
+      if (!isDiskFull(mapNoSpace(error, directory)) || leftoverSegments.length === 0) throw error
       // On a full disk, deleting them first is the only way to open the log.
-      yield* this.remove(dropped.splice(0))
-      record = yield* begin()
+      yield* this.remove(leftoverSegments.splice(0))
+      record = yield* createFirstSegment()
     }
 
     for (const operation of readOperations(rewritten.payload)) index.apply(record, operation)
     for (const segment of obsolete) index.removeSegment(segment)
     yield* this.remove([
-      ...new Set([...dropped, ...obsolete.map(({ sequence }) => segmentFileName(sequence))]),
+      ...new Set([...leftoverSegments, ...obsolete.map(({ sequence }) => segmentFileName(sequence))]),
     ])
   }
 
@@ -170,13 +171,14 @@ export class SegmentWriter {
     // would look like a full segment, and the later records would be lost silently.
     const margin = pending.mayUseReserve ? recordHeaderSize : this.#reserve
     const { segment, size } = this.#activeSegment()
-    const end = (): number => segment.size + recordSize(pending.bytes.length - recordHeaderSize) + margin
-    if (end() > size) {
+    const requiredSize = (): number =>
+      segment.size + recordSize(pending.bytes.length - recordHeaderSize) + margin
+    if (requiredSize() > size) {
       pending.prepareForNewSegment()
-      const record = yield* this.#rotateOrGrow(pending.bytes.view(recordHeaderSize), end())
+      const record = yield* this.#rotateOrGrow(pending.bytes.view(recordHeaderSize), requiredSize())
       if (record !== null) return record
     }
-    return yield* this.#append(pending, end())
+    return yield* this.#append(pending, requiredSize())
   }
 
   /** Appends a record to the active segment, which must be allocated up to `minAllocated` afterwards. */
@@ -220,6 +222,7 @@ export class SegmentWriter {
    * `null`.
    */
   *#rotateOrGrow(payload: Uint8Array, minSize: number): FileSteps<RecordLocation | null> {
+    // Retry the deletions that have failed.
     yield* this.remove([])
     try {
       return yield* this.#createSegment(payload, [...this.#index.segments.values()], this.#nextSize())

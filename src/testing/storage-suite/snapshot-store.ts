@@ -10,7 +10,7 @@ import { bytes } from './helpers.ts'
 
 /** Larger than a typical read, so that it is returned in several chunks. */
 const largeSize = 600_001
-/** Too large to be kept in its reference, which deletion would not affect. */
+/** Too large for a store to keep inside the `SnapshotRef`, where the data would survive a deletion. */
 const storedSize = 20_000
 
 function storeOf({ snapshotStore }: AsyncStorage): SnapshotStore {

@@ -1,4 +1,7 @@
-/** Tests of installing and creating snapshots, saving configurations, and compaction. */
+/**
+ * Tests of installing and creating snapshots, saving configurations, and compaction. The test names refer to
+ * `createSnapshot` and `saveConfState`, which `AsyncStorage` calls `writeSnapshot` and `writeConfState`.
+ */
 
 import type { AsyncStorage } from '../../storage/storage.ts'
 import { deepCopy, didThrow, assert, assertEqual, show } from '../assert.ts'

@@ -91,6 +91,7 @@ const peerDownCases: readonly TransportCase[] = [
     // Wait for a later message, to give any queued ones time to arrive.
     await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
     await fixture.waitQuiet()
+    // The set has one element for each distinct MsgApp, and one more for the heartbeat.
     const arrived = new Set(
       node2.received.map((message) => ('prevLogIndex' in message ? message.prevLogIndex : -1)),
     )
@@ -135,7 +136,7 @@ const snapshots: readonly TransportCase[] = [
     const node1 = await startAlone(fixture)
     const data = node1.payload(2 ** 20)
     const count = Math.min(200, Math.ceil(fixture.overloadBytes / data.length))
-    for (let term = 1; term <= count; term++) node1.send([snapshotMessage(1, 2, term, data)])
+    for (let session = 1; session <= count; session++) node1.send([snapshotMessage(1, 2, session, data)])
     await expectSnapshotFailures(fixture, node1, count)
   }),
   pairCase('calls snapshotSent only for snapshots', async (fixture, node1, node2) => {

@@ -11,8 +11,8 @@ import { isUsable, needsSource, type Source } from './sources.ts'
 
 /**
  * Chooses a peer's address from the following, in order: the cluster's membership (`setPeer`), the peer's
- * source addresses, the `peers` option, and the peer's own handshake. The address book also holds the names
- * that `setPeer` has bound to ids.
+ * source addresses (the IP addresses from which it has connected; see sources.ts), the `peers` option, and
+ * the peer's own handshake. The address book also holds the names that `setPeer` has bound to ids.
  */
 export class AddressBook {
   /** Called when a new source has become the address to dial next. */
@@ -69,11 +69,11 @@ export class AddressBook {
    * new address.
    */
   #candidates(id: NodeId): readonly PeerAddress[] {
-    const recorded = this.#fromMembership.get(id)
-    const sources = needsSource(recorded) ? [this.#observed.get(id), this.#reported.get(id)] : []
+    const fromMembership = this.#fromMembership.get(id)
+    const sources = needsSource(fromMembership) ? [this.#observed.get(id), this.#reported.get(id)] : []
     const others = [...sources, this.#tryFindConfigured(id), this.#advertised.get(id)]
-    const fallbacks = others.filter((other) => !isSame(recorded, other))
-    return [recorded, ...fallbacks].filter((address) => address !== undefined)
+    const fallbacks = others.filter((other) => !isSame(fromMembership, other))
+    return [fromMembership, ...fallbacks].filter((address) => address !== undefined)
   }
 
   /** Returns whether the membership or the `peers` option has an address for the node. */
@@ -181,11 +181,11 @@ export class AddressBook {
     )
   }
 
-  /** Makes the next dial go to the source, if the recorded address has failed. */
+  /** Makes the next dial go to the source, if the membership address has failed. */
   #prefer(source: Source): void {
     const index = this.#candidates(source.id).indexOf(source)
-    const hasRecordedAddressFailed = this.#candidateIndexes.has(source.id)
-    if (index === -1 || !hasRecordedAddressFailed) return
+    const hasMembershipAddressFailed = this.#candidateIndexes.has(source.id)
+    if (index === -1 || !hasMembershipAddressFailed) return
 
     this.#candidateIndexes.set(source.id, index)
     this.onMoved(source.id)

@@ -16,7 +16,7 @@ import { dial, type DialResult } from './dial.ts'
 import { connectionError, TransportError } from './errors.ts'
 import { encodeHeader, FrameReader, FrameType } from './framing.ts'
 
-/** The limit is low because each connection may hold a staged backup. */
+/** The limit is low because each connection may hold a backup that is staged in the snapshot store. */
 export const maxAdminConnections = 16
 
 const maxRequestBytes = 4096
@@ -58,6 +58,7 @@ export function serveAdminStream(
     await once(socket, 'drain', { signal }).finally(() => clearTimeout(stalled))
   }
 
+  // First the timeout for the request to arrive, then the interval of the pongs.
   let timer = setTimeout(() => socket.destroy(), options.connectTimeoutMs)
   const respond = async (request: Uint8Array): Promise<void> => {
     clearTimeout(timer)
@@ -112,8 +113,8 @@ export async function* requestAdmin(
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, Uint8Array> {
   signal.throwIfAborted()
-  let abort = (): void => {}
-  const onAbort = (): void => abort()
+  let disconnect = (): void => {}
+  const onAbort = (): void => disconnect()
   signal.addEventListener('abort', onAbort)
 
   try {
@@ -121,7 +122,7 @@ export async function* requestAdmin(
       const close = dial(context, address, 'admin', (result) =>
         result instanceof TransportError ? reject(result) : resolve(result),
       )
-      abort = () => {
+      disconnect = () => {
         close()
         reject(signal.reason as Error)
       }
@@ -139,7 +140,7 @@ export async function* requestAdmin(
     }
   } finally {
     signal.removeEventListener('abort', onAbort)
-    abort()
+    disconnect()
   }
 }
 

@@ -5,6 +5,7 @@ import type { TransportError } from './errors.ts'
 export interface Channel {
   readonly queuedBytes: number
   send(message: string): void
+  /** Sends a result that other messages may overtake. Returns `false` if there is no room for it. */
   offer?(message: string): boolean
   close(): void
 }

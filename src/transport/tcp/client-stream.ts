@@ -196,6 +196,7 @@ class ClientChannel implements Channel {
 
   #onFrame(type: number, payload: Buffer): void {
     if (type === FrameType.data) return this.#listener.onMessage(payload.toString())
+    // `Connection` handles pings and pongs, so this frame is a receipt that the client has echoed.
     this.#held.acknowledge(payload)
     this.#flush()
   }
@@ -231,6 +232,7 @@ export function dialMember(
       { limits, keepalive: FrameType.pong, pingIntervalMs, frameTimeoutMs },
       {
         onFrame(type, payload) {
+          // The only other frame is a receipt. Its echo lets the member send more results.
           if (type === FrameType.data) listener.onMessage(payload.toString())
           else connection?.send(FrameType.receipt, [payload])
         },

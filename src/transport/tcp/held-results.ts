@@ -9,8 +9,8 @@ import { FrameType } from './framing.ts'
 
 const maxHeldBytes = 64 * 2 ** 20
 /**
- * Results wait while the socket's queue has this size. The size exceeds the window of events, so that events
- * cannot starve results.
+ * Results wait while the socket's queue has this size. The size exceeds `eventWindow` in client/protocol.ts,
+ * so that the events for the client's watchers cannot starve results.
  */
 const maxQueuedBytes = 2 ** 19
 /**
@@ -18,6 +18,7 @@ const maxQueuedBytes = 2 ** 19
  * can take 10 MB. On a slow link, the response to a renewal would wait behind that much data for seconds.
  */
 const maxBytesInFlight = 2 ** 20
+/** A `receipt` frame follows this many bytes of results. The client echoes it to acknowledge them. */
 const bytesPerReceipt = 2 ** 18
 
 export class HeldResults {
