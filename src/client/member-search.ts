@@ -80,7 +80,7 @@ export class MemberSearch {
   readonly #previous: MemberConnection | null
   /** Has an entry for each address for which `#dialRepeatedly` is running. */
   readonly #findings = new Map<string, Finding>()
-  readonly #attempts = new Set<MemberConnection>()
+  readonly #connections = new Set<MemberConnection>()
   /** Each function ends one wait early, so that no timer keeps the process running after the search. */
   readonly #waits = new Set<() => void>()
   #isOver = false
@@ -115,7 +115,7 @@ export class MemberSearch {
   end(error: Error): void {
     this.#isOver = true
     this.found.reject(error)
-    for (const attempt of this.#attempts) attempt.end(error)
+    for (const connection of this.#connections) connection.end(error)
     for (const endWait of this.#waits) endWait()
   }
 
@@ -183,7 +183,7 @@ export class MemberSearch {
     this.#findings.delete(address)
   }
 
-  #startAttempt(address: string, notReady: Map<string, MemberConnection>, onEnd: () => void): Attempt {
+  #startAttempt(address: string, notReady: Map<string, MemberConnection>, onFailure: () => void): Attempt {
     const { transport, clock } = this.#options
     const source = this.#sources.find((one) => one.address === address)
     const connection = new MemberConnection(transport, clock, address, source)
@@ -197,20 +197,20 @@ export class MemberSearch {
       this.#record(address, this.#isOwnCluster(connection) ? 'own-cluster' : 'unreachable', problem)
       responded.resolve()
     }
-    return { connection, responded: responded.promise, ended: this.#complete(connection).then(onEnd) }
+    return { connection, responded: responded.promise, ended: this.#complete(connection).then(onFailure) }
   }
 
   /**
-   * Waits until the address of an attempt may be dialed again. The attempt may still be open by then. These
+   * Waits until the address of an attempt may be dialed again. The attempt may still be pending by then. These
    * waits follow each other, and each of the delays grows with `retries`:
    *
    * ```text
-   * Wait                If                                  Lasts until                At most
-   * ------------------  ----------------------------------  -------------------------  --------------
-   * 1. For a response   always                              a response, or the end     `#silenceMs`
-   * 2. For readiness    the address leads to one member     the attempt ends           no limit
-   *                     another address has responded       the attempt ends           `#redialMs`
-   * 3. After a failure  the attempt has failed              the backoff has passed     `maxBackoffMs`
+   * Wait                If                                 Lasts until                      At most
+   * ------------------  ---------------------------------  -------------------------------  --------------
+   * 1. For a response   always                             a response, or the attempt ends  `#silenceMs`
+   * 2. For readiness    the address leads to one member    the attempt ends                 no limit
+   *                     otherwise, a member has responded  the attempt ends                 `#redialMs`
+   * 3. After a failure  the attempt has failed             the backoff has passed           `maxBackoffMs`
    * ```
    */
   async #waitBeforeRedial({ connection, responded, ended }: Attempt, retries: number): Promise<void> {
@@ -232,7 +232,7 @@ export class MemberSearch {
       await this.#wait(this.#jittered(Math.min(minBackoffMs * 2 ** retries, maxBackoffMs)))
   }
 
-  /** Returns between half and all of `ms`, so that clients that have lost a member do not dial together. */
+  /** Returns between half and all of `ms`, so that the clients of one lost member do not dial together. */
   #jittered(ms: number): number {
     const { random } = this.#options
     return ms * (0.5 + random() / 2)
@@ -262,18 +262,18 @@ export class MemberSearch {
     return status !== null && status.clusterId === (this.#previous?.status ?? status).clusterId
   }
 
-  /** Waits until the attempt has opened or failed, and then ends the search or records the finding. */
-  async #complete(attempt: MemberConnection): Promise<void> {
-    this.#attempts.add(attempt)
-    await attempt.opened.promise.catch(() => {})
-    this.#attempts.delete(attempt)
+  /** Waits until the connection has opened or failed, and then ends the search or records the finding. */
+  async #complete(connection: MemberConnection): Promise<void> {
+    this.#connections.add(connection)
+    await connection.opened.promise.catch(() => {})
+    this.#connections.delete(connection)
     // The callback refers to this search, and so to the previous connection. Each connection would keep all
     // earlier connections in memory.
-    attempt.onWaiting = null
+    connection.onWaiting = null
     if (this.#isOver) return
 
-    const { address, error, status } = attempt
-    const isOwn = this.#isOwnCluster(attempt)
+    const { address, error, status } = connection
+    const isOwn = this.#isOwnCluster(connection)
     if (error?.isRevocation === true && this.#previous !== null) {
       return this.end(
         new RefusedError('revoked', "The client's certificate has been revoked", { cause: error }),
@@ -282,7 +282,7 @@ export class MemberSearch {
     if (error?.isPermanent === true) return this.#record(address, 'rejection', error)
     if (error !== null) return this.#record(address, isOwn ? 'own-cluster' : 'unreachable', error)
     if (isOwn) {
-      this.found.resolve(attempt)
+      this.found.resolve(connection)
       return this.end(new RefusedError('aborted', 'Another member serves the client'))
     }
 
@@ -291,7 +291,7 @@ export class MemberSearch {
     const { name, clusterId: other } = status as MemberStatus
     const problem = `${name} belongs to the cluster ${other}, but this client has used ${this.#previous?.status?.clusterId}`
     const refusal = new RefusedError('cluster-replaced', problem)
-    attempt.end(refusal)
+    connection.end(refusal)
     this.#record(address, 'other-cluster', refusal)
   }
 

@@ -74,7 +74,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     }
   }
 
-  // A repair opens another log, so this function always asks the latest.
+  // Reassigned at each open, because a repair opens another log.
   let hasLostDirectory = (): boolean => false
   const data = new MemberDirectory({
     path: walOptions.directory,
@@ -90,7 +90,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     },
   })
 
-  // Stays `null` for a member that rejoins after a repair, whose directory is never deleted.
+  // Not set by a rejoin, because its log replaces data that must be kept.
   let opened = null as OpenedLog | null
   const start = (storage: AsyncStorage, { rejoin, onStarted }: Embedding) => {
     if (rejoin === null) opened = { storage, wasBlank: contentsOf(storage) === 'nothing' }

@@ -139,6 +139,8 @@ function chooseVoters(facts: ClusterFacts): readonly MemberFacts[] {
   return staying.length >= majoritySize(voters.length) ? voters : voters.filter(({ id }) => id === leader)
 }
 
+type MemberTest = (member: MemberFacts) => boolean
+
 /**
  * Returns the best voters among the members that are not leaving. `isReplaceable` selects the voters that
  * should go.
@@ -167,8 +169,6 @@ function select(facts: ClusterFacts, isReplaceable: MemberTest): readonly Member
   }
   return chosen
 }
-
-type MemberTest = (member: MemberFacts) => boolean
 
 interface MemberCounts {
   readonly voters: number
@@ -210,7 +210,7 @@ function targetSize(
   return Math.min(voterCount, Math.max(grownSize, retainedSize))
 }
 
-/** Returns the criteria for a vote in the order of their importance. A lower value is better. */
+/** Returns the criteria for choosing a voter, most important first. A lower value is better. */
 function rankOf(member: MemberFacts, chosen: readonly MemberFacts[], isReplaceable: MemberTest): Rank {
   const isUnstableLearner = !member.isVoter && !member.isStable
   const votersInZone = chosen.filter(({ zone }) => zone === member.zone).length

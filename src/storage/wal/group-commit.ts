@@ -1,19 +1,19 @@
 /**
  * Group commit. Writes that arrive during a flush share the next record and fsync.
  *
- * No field names the state of a change. A change that is waiting or buffered is in a `WriteGroup` and in
- * `log.pending`, and these values tell the two states apart:
+ * No field names the state of a change. Until a change is durable or rejected, it is in a `WriteGroup` and in
+ * `log.pending`, in one of two states:
+ *
+ * - waiting: the caller's promise is pending, and `#waitingCount` counts the change.
+ * - buffered: the promise has resolved, `isApplied` is set, and `pending.visibleCount` counts the change.
  *
  * ```text
- * State     The caller's promise  isApplied  Counted in            Event                          Next state
- * --------  --------------------  ---------  --------------------  -----------------------------  ----------
- * waiting   pending               false      #waitingCount         its record is durable          durable
- *                                                                  it needs no fsync, and no
- *                                                                    earlier change is waiting    buffered
- *                                                                  a failure, or a full disk      rejected
- * buffered  resolved              true       pending.visibleCount  its record is durable          durable
- * durable   resolved              true
- * rejected  rejected              false
+ * State     Event                                                Next state
+ * --------  ---------------------------------------------------  ----------
+ * waiting   its record has been written                          durable
+ *           it needs no fsync, and no earlier change is waiting  buffered
+ *           a failure, or no room (see `#handleFullDisk`)        rejected
+ * buffered  its record has been written                          durable
  * ```
  *
  * Reads see a change once it is applied. A buffered change therefore stays queued if the disk is full.
@@ -35,7 +35,7 @@ import type { RecordLocation } from './wal-index.ts'
 const maxUnsyncedBytes = 2 ** 20
 const maxUnsyncedChanges = 4096
 
-/** The choices of which changes a full disk rejects. See `#handleFullDisk`. */
+/** Predicates that select the first change to reject when the disk is full. See `#handleFullDisk`. */
 const noChange = (): boolean => false
 const mayNotUseReserve = (change: Change): boolean => !change.mayUseReserve
 const everyChange = (): boolean => true
@@ -255,7 +255,8 @@ export class GroupCommitter {
    * Frees space or rejects some changes, so that each attempt to write the rest is more likely to succeed:
    *
    * 1. If segments were deleted, there may be room now, so all changes are tried again.
-   * 2. Otherwise the changes that may not use the reserve are rejected, which lets an earlier vote succeed.
+   * 2. Otherwise the first waiting change that may not use the reserve is rejected, with all later waiting
+   *    changes, so that an earlier vote can succeed.
    * 3. If the group has no such change to reject, all waiting changes are rejected.
    *
    * @param wasRemoving - whether segments were being deleted when the write of `group` began
