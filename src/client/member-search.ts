@@ -201,8 +201,8 @@ export class MemberSearch {
   }
 
   /**
-   * Waits until the address of an attempt may be dialed again. The attempt may still be pending by then. These
-   * waits follow each other, and each of the delays grows with `retries`:
+   * Waits until the address of an attempt may be dialed again. The attempt may still be pending by then.
+   * These waits follow each other, and each of the delays grows with `retries`:
    *
    * ```text
    * Wait                If                                 Lasts until                      At most
