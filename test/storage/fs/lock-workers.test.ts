@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
-import { closeSync, openSync, readdirSync } from 'node:fs'
+import { closeSync, openSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Worker, type WorkerOptions } from 'node:worker_threads'
@@ -99,6 +99,19 @@ describe.skipIf(!isLinux)('another process (requires /proc)', () => {
     expect(lockInProcess(task)).toContain(`locked by a worker thread of process ${process.pid}`)
     await worker.end(how)
     expect(lockInProcess(task)).toBe('acquired')
+  })
+
+  test('takes over from a dead container, although its own preloads fail in a worker', () => {
+    const directory = temporaryDirectory()
+    const container = { pidNamespace: 'pid:[2]', pid: 1, startTime: null, hasProbe: true, token: 'x' }
+    writeFileSync(join(directory, 'LOCK.1'), JSON.stringify({ ...readEnvironment(directory), ...container }))
+
+    // A worker cannot change the directory.
+    const preload = join(temporaryDirectory(), 'preload.cjs')
+    writeFileSync(preload, 'process.chdir(__dirname)')
+    const args = ['--require', preload, program, JSON.stringify({ directory, hasProc: true })]
+    const env = { ...process.env, NODE_OPTIONS: `--require "${preload}"` }
+    expect(execFileSync(process.execPath, args, { encoding: 'utf8', env })).toBe('acquired')
   })
 })
 
