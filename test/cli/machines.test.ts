@@ -158,6 +158,20 @@ test('prints the same tables and rows from a running cluster and from its backup
   }
 })
 
+test('--json keeps a character that starts an escape sequence of a terminal', async () => {
+  const { flags, json } = await openOne()
+  const text = 'a\u009B31mb'
+  await flags.set(text, text)
+
+  expect(await json('machine rows flags state.values')).toEqual({
+    rows: [{ key: text, value: text }],
+    next: null,
+  })
+  expect(await json(`machine rows flags ${text}`)).toMatchObject({
+    error: { message: expect.stringContaining(text) as unknown },
+  })
+})
+
 test('a page is bounded in bytes, and a longer value is truncated', async () => {
   const member = await Member.create('a')
   const large = defineMachine({

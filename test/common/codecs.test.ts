@@ -109,10 +109,19 @@ test.each([
   expect(() => decode(encoded)).toThrow(problem)
 })
 
-test('decodes the deepest and the largest values that it encodes', () => {
-  let deepest: unknown = Buffer.from('a')
-  for (let depth = 1; depth < 200; depth++) deepest = { ['__proto__']: deepest }
-  for (const value of [deepest, 1n - 2n ** 4096n]) deepStrictEqual(roundTrip(value), value)
+test.each<[string, unknown, number]>([
+  ['a Buffer', Buffer.from('a'), 199],
+  ['a Date', new Date(1), 199],
+  ['a Set', new Set([1n]), 199],
+  ['undefined', undefined, 200],
+  ['the largest BigInt', 1n - 2n ** 4096n, 200],
+])('decodes the deepest value that it encodes, with %s at the bottom', (_, bottom, levels) => {
+  // An object with this key takes the most levels in the encoding.
+  let deepest = bottom
+  for (let i = 0; i < levels; i++) deepest = { ['__proto__']: deepest }
+
+  deepStrictEqual(roundTrip(deepest), deepest)
+  expect(() => codec.encode([deepest])).toThrow('more than 200 levels')
 })
 
 test('reads each property once', () => {

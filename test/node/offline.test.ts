@@ -2,6 +2,7 @@
 
 import { createReadStream, createWriteStream, readdirSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
+import { PassThrough } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import { MemStorage } from 'quorate-raft'
@@ -62,6 +63,17 @@ test('a restore from a missing file rejects instead of crashing the process', as
   const x = await Member.create('x')
   const backup = createReadStream(join(x.directory, 'missing'))
   await expect(restoreBackup({ ...locate(x), backup })).rejects.toThrow('ENOENT')
+})
+
+test('a restore into a storage rejects if the stream fails before it is read', async () => {
+  const backup = new PassThrough()
+  const restoring = restoreBackup({ storage: new MemStorage(), name: 'x', backup })
+
+  // Without a listener, `emit` throws, which would end the process.
+  const error = new Error('the download has failed')
+  backup.emit('error', error)
+  backup.destroy(error)
+  await expect(restoring).rejects.toBe(error)
 })
 
 test('a survivor recovers the cluster, and the others rejoin with empty directories', async () => {

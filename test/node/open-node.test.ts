@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { readdirSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { inspect } from 'node:util'
+import { openNode } from 'quorate-raft/node'
 import { TcpTransport } from 'quorate-raft/tcp'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type Contents, DiskMachine } from '../support/disk-machine.ts'
@@ -185,6 +186,25 @@ test('releases the port and the directory when the node fails, then calls `onSto
   node.propose(5).catch(() => {})
   await expect(node.stopped).rejects.toMatchObject({ code: 'ERR_STATE_MACHINE' })
   await until(() => onStopped.mock.calls.length === 1, '`onStopped`')
+  expect(await (await a.open()).read(null)).toBe(5)
+})
+
+test('releases the directory although the transport fails to stop', async () => {
+  const a = await Member.create('a')
+  const node = await openNode({
+    name: a.name,
+    directory: a.directory,
+    stateMachine: counter(),
+    logger: false,
+    transport(tcp) {
+      const stop = tcp.stop.bind(tcp)
+      tcp.stop = () => stop().then(() => Promise.reject(new Error('the broker is gone')))
+      return tcp
+    },
+  })
+  await node.propose(5, { timeoutMs: 30_000 })
+
+  await expect(node.stop()).rejects.toThrow('the broker is gone')
   expect(await (await a.open()).read(null)).toBe(5)
 })
 

@@ -40,6 +40,27 @@ describe('writes', () => {
     expect(contentsOf(await reopened(disk))).toBe(contentsOf(storage))
   })
 
+  test('syncs a batch that lacks mustSync', async () => {
+    const disk = new SimulatedFileSystem()
+    const storage = await openOn(disk)
+    const hardState = { term: 1, vote: 2, commit: 0 }
+    await storage.write({ hardState, entries: [entryOf(1, 1)], snapshot: null } as never)
+
+    const recovered = await reopened(disk)
+    expect([recovered.hardState(), recovered.lastIndex()]).toEqual([hardState, 1])
+  })
+
+  test('lets the caller reuse its array of entries while the write is pending', async () => {
+    const storage = await openOn(new SimulatedFileSystem())
+    const entries = [...entriesFrom(1, 2, 1)]
+    const first = storage.write(batchOf({ entries }))
+    entries.splice(0, 2, ...entriesFrom(3, 4, 1))
+    await first
+    await storage.write(batchOf({ entries }))
+
+    expect(storage.entries(1, 5, Infinity)).toEqual(entriesFrom(1, 4, 1))
+  })
+
   test('starts a write immediately when idle', async () => {
     const started: string[] = []
     const disk = new SimulatedFileSystem({

@@ -4,11 +4,11 @@ import { generateKeyPairSync } from 'node:crypto'
 import { connect as connectTcp, createServer } from 'node:net'
 import { connect, type TLSSocket } from 'node:tls'
 import { type TcpOptions, TcpTransport } from 'quorate-raft/tcp'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { decodeReply, encodeHello, encodeReply, type Reply } from '../../../src/transport/tcp/handshake.ts'
 import { TestCa } from '../../support/certificates.ts'
 import { freePorts } from '../../support/ports.ts'
-import { heartbeat, until } from '../../support/recorder.ts'
+import { heartbeat, Recorder, until } from '../../support/recorder.ts'
 import { testCodec } from '../../support/test-codec.ts'
 import { hello, local, startNode, startPair, type TestNode } from './nodes.ts'
 
@@ -95,6 +95,30 @@ describe('handshake validation', () => {
       { id: 2, isConnected: false, lastError: node.errors[0]?.message },
     ])
   })
+
+  test('reports a rejection again if a connection has worked in between', async () => {
+    const rejecting = await startNode(3)
+    const listen = { port: rejecting.port }
+    const node = await dialUntilError(listen.port)
+    const sendUntil = (condition: () => boolean, description: string): Promise<void> =>
+      until(() => {
+        node.transport.send([heartbeat(1, 2)])
+        return condition()
+      }, description)
+    await rejecting.transport.stop()
+
+    const accepting = await startNode(2, { listen })
+    await sendUntil(() => accepting.recorder.received.length > 0, 'a message')
+    await accepting.transport.stop()
+
+    // The same error is reported at most once a minute.
+    const now = performance.now.bind(performance)
+    const spy = vi.spyOn(performance, 'now').mockImplementation(() => now() + 60_000)
+    onTestFinished(() => spy.mockRestore())
+    await startNode(3, { listen })
+    await sendUntil(() => node.errors.length > 1, 'another error')
+    expect(node.errors[1]?.message).toMatch(/dialed node 2, but this is node 3/)
+  })
 })
 
 describe('with TLS', () => {
@@ -150,6 +174,43 @@ describe('with TLS', () => {
     ],
   ])('rejects %s', async (_, change) => {
     await expect(startNode(1, { tls: { ...tlsOf[1], ...change } })).rejects.toMatchObject({ option: 'tls' })
+  })
+
+  test('rejects an option of node:tls that it would ignore', async () => {
+    const tls = { ...tlsOf[1], crl: 'a revocation list' }
+    const refusal = { code: 'ERR_INVALID_OPTION', option: 'tls.crl' }
+    await expect(startNode(1, { tls })).rejects.toMatchObject(refusal)
+
+    const { transport } = await startNode(1, { tls: tlsOf[1] })
+    expect(() => transport.setTls(tls)).toThrow(expect.objectContaining(refusal))
+  })
+
+  test('dials with the current contents of a `tls` object that an earlier transport has used', async () => {
+    const peer = await startNode(2, { tls: tlsOf[2] })
+    const tls = { ...tlsOf[1], ca: otherCa }
+    await (await dialUntilError(peer.port, { tls })).transport.stop()
+
+    tls.ca = ca
+    const node = await startNode(1, { tls, peers: new Map([[2, local(peer.port)]]) })
+    expect(await node.transport.request(2, Uint8Array.of(7))).toEqual(Buffer.of(7))
+  })
+
+  test('setTls applies to the listener of a transport that is starting', async () => {
+    const transport = new TcpTransport({ cluster: 'test', listen: { port: 0 }, tls: tlsOf.foreign })
+    onTestFinished(() => transport.stop())
+    const starting = transport.start(2, new Recorder())
+    transport.setTls(tlsOf[2])
+    await starting
+
+    const node = await startNode(1, { tls: tlsOf[1], peers: new Map([[2, transport.address!]]) })
+    expect(await node.transport.request(2, Uint8Array.of(7))).toEqual(Buffer.of(7))
+  })
+
+  test('setTls reads credentials from getters', async () => {
+    const [node, peer] = await startPair((id) => ({ tls: tlsOf[id as 1 | 2] }))
+    const getters = Object.entries(tlsOf[1]).map(([name, value]) => [name, { get: () => value as unknown }])
+    node.transport.setTls(Object.defineProperties({}, Object.fromEntries(getters) as never) as never)
+    expect(await node.transport.request(peer.id, Uint8Array.of(7))).toEqual(Buffer.of(7))
   })
 
   test('accepts a CA bundle with comments', async () => {

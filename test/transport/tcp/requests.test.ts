@@ -4,6 +4,7 @@ import { until } from '../../support/recorder.ts'
 import { local, startPair, startNode, startProxy } from './nodes.ts'
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text))
+const mib = 2 ** 20
 const requestFailed = { code: 'ERR_TRANSPORT_REQUEST_FAILED' }
 
 describe('request', () => {
@@ -102,6 +103,23 @@ describe('request', () => {
     release()
     expect(await first).toEqual(Buffer.from('yes'))
     expect(await node1.transport.request(2, new Uint8Array(800_000))).toEqual(Buffer.from('yes'))
+  })
+
+  // A node that joins does not know its leader before it has received a snapshot.
+  test.each([
+    ['half of maxQueueBytes', { maxMessageBytes: mib, maxQueueBytes: 12 * mib }, 6],
+    ['twice maxMessageBytes', { maxMessageBytes: 2 * mib, maxQueueBytes: 6 * mib }, 4],
+    ['maxQueueBytes', { maxMessageBytes: 2 * mib, maxQueueBytes: 3 * mib }, 3],
+  ])('of a stranger is accepted until its unanswered requests take %s', async (_, limits, limitMib) => {
+    const node2 = await startNode(2, limits)
+    let received = 0
+    node2.recorder.handleRequest = () => new Promise(() => void received++)
+    const node1 = await startNode(1, { peers: new Map([[2, local(node2.port)]]) })
+
+    const send = (): Promise<Uint8Array> => node1.transport.request(2, new Uint8Array(mib - 1024))
+    for (let count = 1; count <= limitMib; count++)
+      await Promise.race([send(), until(() => received === count, 'the request')])
+    await expect(send()).rejects.toThrow('overloaded')
   })
 
   test('sets mayHaveArrived on a timeout', async () => {
