@@ -43,6 +43,39 @@ describe('a request', () => {
     const sequenceAndOldest = peer.requests.map(({ request }) => request.id?.slice(1).join())
     expect(sequenceAndOldest).toEqual(['1,1', '2,2', '3,2', '4,2', '5,5'])
   })
+
+  test.each([
+    { cause: 'timed out', onPoll: (peer: ScriptedPeer) => peer.staySilent() },
+    { cause: 'no longer has a record', onPoll: (peer: ScriptedPeer) => peer.respond('unknown') },
+    { cause: 'connection reset', onPoll: (peer: ScriptedPeer) => peer.fail() },
+  ])('is no longer pending after it has failed: $cause', async ({ cause, onPoll }) => {
+    const peer = new ScriptedPeer()
+    peer.onRequest = (earlier) => (earlier === 0 ? peer.staySilent() : peer.respond(null))
+    peer.onPoll = () => onPoll(peer)
+    expect((await peer.call(idempotent, 5000)).outcome).toHaveProperty(
+      'message',
+      expect.stringContaining(cause),
+    )
+
+    await peer.call(idempotent, 1000)
+    const sequenceAndOldest = peer.requests.map(({ request }) => request.id?.slice(1).join())
+    expect(sequenceAndOldest).toEqual(['1,1', '2,2'])
+  })
+})
+
+describe('while the transport reconnects, an idempotent request', () => {
+  const refused = expect.any(RefusedError) as unknown
+
+  test.each([
+    { reconnectMs: 50, outcome: null, sentAt: [0, 100] },
+    { reconnectMs: 150, outcome: null, sentAt: [0, 100, 200] },
+    { reconnectMs: 250, outcome: refused, sentAt: [0, 100, 200] },
+  ])('is retried at most twice: a reconnect of $reconnectMs ms', async ({ reconnectMs, outcome, sentAt }) => {
+    const peer = new ScriptedPeer()
+    peer.onRequest = () => (peer.now < reconnectMs ? peer.refuse() : peer.respond(null))
+    expect(await peer.call(idempotent, 1000)).toEqual({ outcome, endedAt: sentAt.at(-1) })
+    expect(peer.requestTimes).toEqual(sentAt)
+  })
 })
 
 describe('a silent peer', () => {
@@ -171,6 +204,13 @@ describe('if the transport reports that it is still sending', () => {
     expect(peer.pollTimes).toEqual([5500])
   })
 
+  test('a request with payloads, a timeout shorter than the first wait does not end it', async () => {
+    const peer = new ScriptedPeer()
+    peer.isInTransit = () => peer.now < 3000
+    peer.onRequest = () => peer.respond(null, 3010)
+    expect(await peer.call(idempotent, 50, payloads)).toEqual({ outcome: null, endedAt: 3010 })
+  })
+
   test('a request without payloads, the deadline stays, and no poll follows', async () => {
     const peer = new ScriptedPeer()
     peer.isInTransit = () => true
@@ -183,6 +223,19 @@ describe('if the transport reports that it is still sending', () => {
     peer.isInTransit = (signal) => signal === peer.polls[0]?.signal
     expect(await peer.call(idempotent, 800, [new Uint8Array(1)])).toMatchObject(unknownAt(800, 'timed out'))
     expect(peer.pollTimes).toEqual([100])
+  })
+
+  test.each([
+    { cause: 'the peer no longer leads', request: proposal, value: proposalResponse, failedPolls: 0 },
+    { cause: 'an earlier poll has failed', request: idempotent, value: null, failedPolls: 1 },
+  ])('a poll, the request continues although $cause', async ({ request, value, failedPolls }) => {
+    const peer = new ScriptedPeer()
+    const response = JSON.stringify({ value })
+    peer.core.leaderTerm = 2
+    peer.isInTransit = (signal) => signal === peer.polls[failedPolls]?.signal
+    peer.onPoll = (earlier) =>
+      earlier < failedPolls ? peer.fail() : peer.respond({ response }, 3000 - peer.now)
+    expect(await peer.call(request, 5000)).toEqual({ outcome: value, endedAt: 3000 })
   })
 
   test('after the request and the poll have ended, the polls continue', async () => {
