@@ -129,6 +129,25 @@ describe('a holder', () => {
     await Promise.all([lock.release(), locks.run(100)])
     expect(locks.listenerCount).toBe(0)
   })
+
+  test('can dispose of a lost lock after its release has failed', async () => {
+    const locks = new ScriptedLocks()
+    const lock = await locks.hold()
+    locks.emit(forcedEvent('a', 7))
+    await expect(lock.release()).rejects.toBeInstanceOf(LockLostError)
+    await expect(lock[Symbol.asyncDispose]()).resolves.toBeUndefined()
+  })
+
+  test('cannot release the lock again while its first release is pending', async () => {
+    const locks = new ScriptedLocks()
+    const lock = await locks.hold()
+    const [outcomes] = await Promise.all([
+      Promise.allSettled([lock.release(), lock.release()]),
+      locks.run(100),
+    ])
+    expect(outcomes).toMatchObject([{ status: 'fulfilled' }, { reason: { code: 'ERR_INVALID_ARGUMENT' } }])
+    expect(locks.commands).toEqual(['0 claim a normal', '20 release a high'])
+  })
 })
 
 describe('an aborted request', () => {
@@ -256,6 +275,20 @@ describe('a stop of the node', () => {
     locks.request({ signal: locks.abortAfter(50) })
     await locks.run(60)
     expect(await locks.stopGracefully()).toBe(150)
+  })
+
+  test('continues after the release of a lock that was lost during the stop', async () => {
+    const locks = new ScriptedLocks()
+    const lock = await locks.hold()
+    const loseAndRelease = async (): Promise<unknown> => {
+      await locks.respond(null, 30)
+      locks.emit(forcedEvent('a', 7))
+      return lock.release().catch((error: unknown) => error)
+    }
+
+    const [outcome, stoppedAt] = await Promise.all([loseAndRelease(), locks.stopGracefully()])
+    expect(outcome).toBeInstanceOf(LockLostError)
+    expect([stoppedAt, locks.commands]).toEqual([60, ['0 claim a normal', '50 release a high']])
   })
 
   test('without warning ends a waiting request too', async () => {
