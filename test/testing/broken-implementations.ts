@@ -7,11 +7,12 @@ import { brokenDisks } from './storage-suite/broken-disks.ts'
 import { brokenLoaders } from './storage-suite/broken-loaders.ts'
 import { brokenLogs } from './storage-suite/broken-logs.ts'
 import { brokenMetadata } from './storage-suite/broken-metadata.ts'
+import { brokenQueries } from './storage-suite/broken-queries.ts'
 import { brokenReplays } from './storage-suite/broken-replays.ts'
 import { brokenSnapshotStores } from './storage-suite/broken-snapshot-stores.ts'
 import { brokenSnapshots } from './storage-suite/broken-snapshots.ts'
 import { brokenWrites } from './storage-suite/broken-writes.ts'
-import { hooksFor } from './storage-suite/journal-storage.ts'
+import { hooksFor, JournalStorage } from './storage-suite/journal-storage.ts'
 import { plainHooks } from './storage-suite/plain-storage.ts'
 import { brokenDiscovery } from './transport-suite/broken-discovery.ts'
 import { brokenReports } from './transport-suite/broken-reports.ts'
@@ -30,6 +31,7 @@ const storages = [
   ...brokenWrites,
   ...brokenCaches,
   ...brokenReplays,
+  ...brokenQueries,
   ...brokenContents,
   ...brokenSnapshots,
   ...brokenDisks,
@@ -46,6 +48,21 @@ const loaders = brokenLoaders.map(([bug, load, detectedBy]): BrokenImplementatio
   (test) => storageSuite({ test, ...plainHooks('Storage', load), seeds: [1] }),
   detectedBy,
 ])
+
+const hookThatNeverCrashes: BrokenImplementation = [
+  'a crashDuring hook that never crashes',
+  (test) =>
+    storageSuite({
+      test,
+      ...hooksFor(() => new JournalStorage()),
+      crashDuring(storage, batch) {
+        storage.append(batch)
+        return null
+      },
+      seeds: [1],
+    }),
+  'writes entries and a hard state atomically',
+]
 
 const transports = [...brokenTransports, ...brokenReports, ...brokenRequests, ...brokenDiscovery].map(
   ([bug, Broken, detectedBy]): BrokenImplementation => [
@@ -64,4 +81,9 @@ const transports = [...brokenTransports, ...brokenReports, ...brokenRequests, ..
   ],
 )
 
-export const brokenImplementations: readonly BrokenImplementation[] = [...storages, ...loaders, ...transports]
+export const brokenImplementations: readonly BrokenImplementation[] = [
+  ...storages,
+  ...loaders,
+  hookThatNeverCrashes,
+  ...transports,
+]

@@ -1,11 +1,18 @@
 /** Tests of restarts with the lengths and indexes that a log reaches only after some time in production. */
 
 import type { Entry, LogIndex, Term } from '../../core/types.ts'
+import type { AsyncStorage } from '../../storage/storage.ts'
+import { assertEqual } from '../assert.ts'
 import type { StorageCase } from './fixture.ts'
 import { bytes, entry, joint, snapshotAt, write } from './helpers.ts'
 
 function entriesFrom(first: LogIndex, length: number, term: Term): Entry[] {
   return Array.from({ length }, (_, i) => entry(first + i, term))
+}
+
+/** A storage without a cache has the same wrong bounds after a restart, so a restart alone shows nothing. */
+function assertBounds(storage: AsyncStorage, first: LogIndex, last: LogIndex): void {
+  assertEqual('[firstIndex(), lastIndex()]', [storage.firstIndex(), storage.lastIndex()], [first, last])
 }
 
 /** Returns a test of the indexes at which a key gets another digit, and so may overflow or sort wrongly. */
@@ -23,6 +30,7 @@ function crossesPowersOf(base: number): StorageCase {
         })
         await storage.writeConfState(joint, power + 1)
         await write(storage, {})
+        assertBounds(storage, power - 2, power + 2)
         storage = await fixture.reopenUnchanged(storage)
       }
     },
@@ -41,6 +49,7 @@ export const largeLogCases: readonly StorageCase[] = [
       await write(storage, { snapshot: snapshotAt(994_000, 1) })
       for (let term = 1; term <= 4; term++)
         await write(storage, { entries: entriesFrom(storage.lastIndex() + 1, 3000, term) })
+      assertBounds(storage, 994_001, 1_006_000)
       await fixture.reopenUnchanged(storage)
     },
   },
@@ -56,14 +65,17 @@ export const largeLogCases: readonly StorageCase[] = [
       storage = await fixture.reopenUnchanged(storage)
 
       await write(storage, { entries: [entry(2400, 2)] })
+      assertBounds(storage, 1, 2400)
       storage = await fixture.reopenUnchanged(storage)
 
       await storage.writeSnapshot(1200, joint, bytes('own'))
       storage.compact(1100)
       await write(storage, {})
+      assertBounds(storage, 1101, 2400)
       storage = await fixture.reopenUnchanged(storage)
 
       await write(storage, { snapshot: snapshotAt(1201, 2) })
+      assertBounds(storage, 1202, 1201)
       await fixture.reopenUnchanged(storage)
     },
   },

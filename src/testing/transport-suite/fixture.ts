@@ -76,9 +76,9 @@ export class Peer implements ClusterTransportHandler {
   }
 
   /** Returns a payload of `size` bytes, or fewer if the transport declares a lower limit. */
-  payload(size: number): Uint8Array {
+  payload(size: number, seed: number = size): Uint8Array {
     const { maxMessageBytes = Infinity } = this.transport
-    return patternBytes(Math.ceil(Math.min(size, maxMessageBytes - messageOverhead)))
+    return patternBytes(Math.ceil(Math.min(size, maxMessageBytes - messageOverhead)), seed)
   }
 
   send(messages: readonly TransportMessage[]): void {

@@ -2,6 +2,7 @@
 
 import type { ConfState, LogIndex, Snapshot, WriteBatch } from 'quorate-raft'
 import { promiseTry } from '../../../src/common/async.ts'
+import { payloadSize } from '../../../src/core/entry-size.ts'
 import { type BrokenStorage, JournalStorage, type JournalRecord } from './journal-storage.ts'
 
 class ForgetsAll extends JournalStorage {
@@ -183,6 +184,44 @@ class JournalsCompactionLate extends QueuesOnlyBatches {
     super.compact(index)
     const records = this.records.splice(-1)
     queueMicrotask(() => this.records.push(...records))
+  }
+}
+
+/** As if it compressed large entries in the background. */
+class QueuesOnlyLargeBatches extends QueuesOnlyBatches {
+  override write = async (batch: WriteBatch) => {
+    if (batch.entries.some((entry) => payloadSize(entry) > 4096)) await Promise.resolve()
+    this.append(batch)
+  }
+}
+
+/** Only `reopen` replays the records after the durable ones, so they stand for what is written on close. */
+class WritesConfStateOnClose extends JournalStorage {
+  readonly #onClose = new Set<JournalRecord>()
+
+  override saveConfState(confState: ConfState, index: LogIndex): void {
+    const { length } = this.records
+    super.saveConfState(confState, index)
+    for (const record of this.records.slice(length)) this.#onClose.add(record)
+  }
+
+  protected override sync(): void {
+    const synced = this.records.filter((record) => !this.#onClose.has(record))
+    this.records = [...synced, ...this.#onClose]
+    this.durable = synced.length
+  }
+}
+
+/** Skips the sync of an empty batch unless an earlier batch needs it, and overlooks the other writes. */
+class TracksOnlyUnsyncedBatches extends JournalStorage {
+  #hasUnsyncedBatch = false
+
+  override append(batch: WriteBatch): void {
+    const isEmpty = batch.hardState === null && batch.snapshot === null && batch.entries.length === 0
+    if (isEmpty && !this.#hasUnsyncedBatch) return
+
+    super.append(batch)
+    this.#hasUnsyncedBatch = !batch.mustSync
   }
 }
 
@@ -380,5 +419,20 @@ export const brokenDisks: readonly BrokenStorage[] = [
     'ignores a lone hard state after a restart',
     IgnoresHardStateAfterRestart,
     'writes the term and vote atomically',
+  ],
+  [
+    'lets a small batch overtake a large one',
+    QueuesOnlyLargeBatches,
+    'does not let a small write overtake a large one',
+  ],
+  [
+    'writes a saved configuration only when it is closed',
+    WritesConfStateOnClose,
+    'keeps a saved configuration after a power loss',
+  ],
+  [
+    'does not sync a saved configuration for an empty batch',
+    TracksOnlyUnsyncedBatches,
+    'keeps a saved configuration after a power loss',
   ],
 ]

@@ -1,6 +1,7 @@
 /** Storages with a deliberately broken snapshot store. */
 
 import type { SnapshotRef } from 'quorate-raft'
+import { pieceSize, split } from '../pieces.ts'
 import { type Chunks, JournalSnapshotStore } from './journal-snapshot-store.ts'
 import { type BrokenStorage, JournalStorage } from './journal-storage.ts'
 
@@ -14,9 +15,30 @@ class ReusesReadBuffer extends JournalSnapshotStore {
   }
 }
 
+function readsPiecesIntoOneBuffer(size: number): new () => JournalSnapshotStore {
+  return class extends JournalSnapshotStore {
+    override async *read(ref: SnapshotRef): AsyncGenerator<Uint8Array> {
+      const chunks: Uint8Array[] = []
+      for await (const chunk of super.read(ref)) chunks.push(chunk)
+
+      const buffer = new Uint8Array(size)
+      for (const piece of split(Buffer.concat(chunks), size)) {
+        buffer.set(piece)
+        yield buffer.subarray(0, piece.length)
+      }
+    }
+  }
+}
+
 class KeepsCallerBuffers extends JournalSnapshotStore {
   protected override copy(chunk: Uint8Array): Uint8Array {
     return chunk
+  }
+}
+
+class KeepsLargeCallerBuffers extends JournalSnapshotStore {
+  protected override copy(chunk: Uint8Array): Uint8Array {
+    return chunk.length < pieceSize ? super.copy(chunk) : chunk
   }
 }
 
@@ -72,6 +94,19 @@ class RestartsNumbering extends JournalSnapshotStore {
   }
 }
 
+/** Writes over the start of an existing file, and leaves its length unchanged. */
+class OverwritesAfterRestart extends JournalSnapshotStore {
+  #count = 0
+
+  override async save(chunks: Chunks): Promise<SnapshotRef> {
+    const ref = await super.save(chunks)
+    const overwritten = this.files.get(this.#count++)?.[0]
+    const written = this.files.get(ref[0]!)?.[0]
+    if (written !== undefined) overwritten?.set(written.subarray(0, overwritten.length))
+    return ref
+  }
+}
+
 class InMemoryOnly extends JournalSnapshotStore {
   override survivors(): Map<number, Uint8Array[]> {
     return new Map()
@@ -81,6 +116,20 @@ class InMemoryOnly extends JournalSnapshotStore {
 class NotSynced extends JournalSnapshotStore {
   override survivors(event: 'reopen' | 'crash'): Map<number, Uint8Array[]> {
     return event === 'crash' ? new Map<number, Uint8Array[]>() : super.survivors(event)
+  }
+}
+
+/** As if it synced its directory before the rename, so that only the next `save` makes a file durable. */
+class SyncsTooEarly extends JournalSnapshotStore {
+  #synced = new Map<number, Uint8Array[]>()
+
+  override save(chunks: Chunks): Promise<SnapshotRef> {
+    this.#synced = new Map(this.files)
+    return super.save(chunks)
+  }
+
+  override survivors(event: 'reopen' | 'crash'): Map<number, Uint8Array[]> {
+    return event === 'crash' ? this.#synced : super.survivors(event)
   }
 }
 
@@ -100,6 +149,23 @@ const stores: readonly (readonly [string, new () => JournalSnapshotStore, string
   ['prunes by age', KeepsNewest, 'prunes all snapshots except the given one'],
   ['keeps snapshots only in memory', InMemoryOnly, 'keeps a saved snapshot across a restart'],
   ['does not sync', NotSynced, 'keeps a saved snapshot after a power loss'],
+  ['syncs before it renames', SyncsTooEarly, 'keeps a saved snapshot after a power loss'],
+  ['overwrites a file after a restart', OverwritesAfterRestart, 'keeps a saved snapshot across a restart'],
+  [
+    'copies only small chunks',
+    KeepsLargeCallerBuffers,
+    'consumes each snapshot chunk before pulling the next',
+  ],
+  [
+    'reads pieces of 60,000 bytes into one buffer',
+    readsPiecesIntoOneBuffer(60_000),
+    'reads each saved snapshot from the snapshot store',
+  ],
+  [
+    'reads pieces of 64 KiB into one buffer',
+    readsPiecesIntoOneBuffer(pieceSize),
+    'reads each saved snapshot from the snapshot store',
+  ],
 ]
 
 export const brokenSnapshotStores: readonly BrokenStorage[] = stores.map(([bug, Store, detectedBy]) => [

@@ -1,6 +1,8 @@
 /** Deliberately broken storages that mishandle snapshots, configurations or compaction. */
 
+import { deflateSync, inflateSync } from 'node:zlib'
 import type { ConfState, Entry, LogIndex, Snapshot, StoredConfState, Term, WriteBatch } from 'quorate-raft'
+import { sortPiecesAsText } from '../pieces.ts'
 import { type BrokenStorage, JournalStorage } from './journal-storage.ts'
 
 class DefaultSnapshot extends JournalStorage {
@@ -235,6 +237,51 @@ class CompactionGoesBack extends JournalStorage {
   }
 }
 
+/** Lets a subclass alter the data of a snapshot as it is read. */
+abstract class ReadsData extends JournalStorage {
+  override snapshot(): Snapshot | 'temporarily-unavailable' {
+    const snapshot = super.snapshot()
+    return typeof snapshot === 'string' ? snapshot : { ...snapshot, data: this.read(snapshot.data) }
+  }
+
+  protected abstract read(data: Uint8Array): Uint8Array
+}
+
+function sortsPieces(size: number): new () => JournalStorage {
+  return class extends ReadsData {
+    protected read(data: Uint8Array): Uint8Array {
+      return sortPiecesAsText(data, size)
+    }
+  }
+}
+
+class SortsCompressedPieces extends ReadsData {
+  protected read(data: Uint8Array): Uint8Array {
+    return inflateSync(sortPiecesAsText(deflateSync(data, { level: 1 })))
+  }
+}
+
+function reusesBuffer(allocate: (size: number) => Uint8Array): new () => JournalStorage {
+  return class extends ReadsData {
+    #buffer: Uint8Array | undefined
+
+    protected read(data: Uint8Array): Uint8Array {
+      this.#buffer ??= allocate(2 ** 20)
+      this.#buffer.set(data)
+      return this.#buffer.subarray(0, data.length)
+    }
+  }
+}
+
+class TruncatesCreatedSnapshot extends JournalStorage {
+  override createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
+    return super.createSnapshot(index, confState, data.subarray(0, 65_535))
+  }
+}
+
+const largeSnapshot = 'round-trips empty, binary and 1 MiB snapshot data'
+const earlierValues = 'does not mutate values that it returned earlier'
+
 export const brokenSnapshots: readonly BrokenStorage[] = [
   ['has a snapshot when empty', DefaultSnapshot, 'has no snapshot when empty'],
   [
@@ -313,5 +360,18 @@ export const brokenSnapshots: readonly BrokenStorage[] = [
     'moves the compaction point backward',
     CompactionGoesBack,
     'compact has no effect on an already compacted index',
+  ],
+  ...[60_000, 2 ** 16].map((size): BrokenStorage => [
+    `sorts the ${size}-byte pieces of a snapshot as text`,
+    sortsPieces(size),
+    largeSnapshot,
+  ]),
+  ['sorts the pieces of a compressed snapshot as text', SortsCompressedPieces, largeSnapshot],
+  ['reads every snapshot into one Uint8Array', reusesBuffer((size) => new Uint8Array(size)), earlierValues],
+  ['reads every snapshot into one Buffer', reusesBuffer((size) => Buffer.alloc(size)), earlierValues],
+  [
+    'keeps 64 KiB of a created snapshot',
+    TruncatesCreatedSnapshot,
+    'keeps a created snapshot across a restart, without a later batch',
   ],
 ]

@@ -1,6 +1,7 @@
 /** Deliberately broken transports that mishandle requests. */
 
 import type { NodeId } from 'quorate-raft'
+import { ReassemblyBuffer, swapPieces } from '../pieces.ts'
 import { type BrokenTransport, FakeTransport } from './fake-transport.ts'
 
 class TruncatesRequests extends FakeTransport {
@@ -77,22 +78,60 @@ class KeepsFailedRequests extends FakeTransport {
   }
 }
 
+class ReturnsRequest extends FakeTransport {
+  override async request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    await super.request(to, request, signal)
+    return request
+  }
+}
+
+class SwapsFrames extends FakeTransport {
+  override async request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    return swapPieces(await super.request(to, swapPieces(request), signal))
+  }
+}
+
+class UsesRequestLength extends FakeTransport {
+  override async request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    return (await super.request(to, request, signal)).subarray(0, request.length)
+  }
+}
+
+class ReusesBufferForLargeRequests extends FakeTransport {
+  readonly #buffer = new ReassemblyBuffer()
+
+  override request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    return super.request(to, this.#buffer.join(request), signal)
+  }
+}
+
+class ReusesBufferForLargeResponses extends FakeTransport {
+  readonly #buffer = new ReassemblyBuffer()
+
+  override async request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    return this.#buffer.join(await super.request(to, request, signal))
+  }
+}
+
+const concurrent = 'matches concurrent requests of up to 1.1 MiB with their responses'
+const responseBuffer = 'does not reuse the buffer of a response'
 const handlerThrows = 'fails a request whose handler throws, without retrying it'
 const pending = 'fails a pending request when it is aborted or the sender stops'
 
 export const brokenRequests: readonly BrokenTransport[] = [
-  [
-    'truncates requests',
-    TruncatesRequests,
-    'matches concurrent requests of up to 1.1 MiB with their responses',
-  ],
+  ['truncates requests', TruncatesRequests, concurrent],
+  ['returns the request as its response', ReturnsRequest, concurrent],
+  ['swaps two frames of each request and response', SwapsFrames, concurrent],
+  ['reassembles every large request in one buffer', ReusesBufferForLargeRequests, concurrent],
+  ['reassembles every large response in one buffer', ReusesBufferForLargeResponses, responseBuffer],
+  ['truncates a response to the length of its request', UsesRequestLength, responseBuffer],
   [
     'sends one request at a time',
     SerializesRequests,
     'completes a request while an earlier one is being handled',
   ],
   ['leaks abort listeners', LeaksListeners, 'stops listening to the signal of a settled request'],
-  ['reuses its response buffer', ReusesResponseBuffer, 'does not reuse the buffer of a response'],
+  ['reuses its response buffer', ReusesResponseBuffer, responseBuffer],
   [
     'repeats a request after it reconnects',
     KeepsFailedRequests,

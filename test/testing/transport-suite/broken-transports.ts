@@ -2,6 +2,7 @@
 
 import type { Entry, PeerMessage, TransportMessage } from 'quorate-raft'
 import { decodeMessage, encodeMessage } from 'quorate-raft/codec'
+import { ReassemblyBuffer, swapPieces } from '../pieces.ts'
 import { type BrokenTransport, FakeTransport } from './fake-transport.ts'
 
 /** Corrupts messages in transit. */
@@ -88,6 +89,13 @@ class TruncatesAppends extends Corrupting {
   }
 }
 
+class SwapsSnapshotFrames extends Corrupting {
+  protected corrupt(message: PeerMessage): PeerMessage {
+    if (message.type !== 'MsgSnap') return message
+    return { ...message, snapshot: { ...message.snapshot, data: swapPieces(message.snapshot.data) } }
+  }
+}
+
 class OverwritesSender extends Corrupting {
   protected corrupt(message: PeerMessage): PeerMessage {
     return { ...message, from: this.self }
@@ -171,6 +179,18 @@ class ReusesReceiveBuffer extends FakeTransport {
   }
 }
 
+function reusesReassemblyBuffer(type: PeerMessage['type']): typeof FakeTransport {
+  return class extends FakeTransport {
+    readonly #buffer = new ReassemblyBuffer()
+
+    override receive(message: PeerMessage): void {
+      super.receive(
+        message.type === type ? decodeMessage(this.#buffer.join(encodeMessage(message))) : message,
+      )
+    }
+  }
+}
+
 class HintsFromSend extends FakeTransport {
   protected override enqueue(message: PeerMessage): void {
     if (!this.network.running.has(message.to)) this.handler?.exited?.(message.to)
@@ -245,4 +265,10 @@ export const brokenTransports: readonly BrokenTransport[] = [
     'preserves the original sender of a forwarded message',
   ],
   ['reports a failure for an empty send', FailsOnEmptySend, 'does nothing for an empty array of messages'],
+  ['swaps two frames of a snapshot', SwapsSnapshotFrames, 'delivers a 1 MiB snapshot intact'],
+  ...(['MsgApp', 'MsgSnap'] as const).map((type): BrokenTransport => [
+    `reassembles every large ${type} in one buffer`,
+    reusesReassemblyBuffer(type),
+    'does not reuse the buffer of a received message',
+  ]),
 ]
