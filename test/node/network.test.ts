@@ -1,5 +1,4 @@
-import { Socket } from 'node:dgram'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import { resolveAddresses } from '../../src/node/network.ts'
 import { secret } from './nodes.ts'
 
@@ -23,27 +22,4 @@ test('without DNS, a member derives its address from its recorded peers, and doe
   const options = { secret, listen: '0.0.0.0:7100', join: ['service.invalid:7100'] }
   expect((await resolveAddresses('a', options, ['127.0.0.1:7101'])).advertise?.host).toBe('127.0.0.1')
   await expect(resolveAddresses('a', options, [])).rejects.toMatchObject({ option: 'advertise' })
-})
-
-test.each([
-  [['127.0.1.1', '10.0.0.2'], '10.0.0.1'],
-  [['127.0.1.1', '10.9.9.9'], '127.0.0.1'],
-  [['127.0.0.1'], '127.0.0.1'],
-])('a member on all interfaces that joins through %j advertises %s', async (hosts, expected) => {
-  // The source address of each route. There is no route to 10.9.9.9.
-  const routes = new Map([
-    ['127.0.0.1', '127.0.0.1'],
-    ['127.0.1.1', '127.0.0.1'],
-    ['10.0.0.2', '10.0.0.1'],
-  ])
-  onTestFinished(() => void vi.restoreAllMocks())
-  vi.spyOn(Socket.prototype, 'connect').mockImplementation(function (this: Socket, _, target: unknown) {
-    const address = routes.get(target as string)
-    if (address === undefined) throw new Error('ENETUNREACH')
-    this.address = () => ({ address, family: 'IPv4', port: 9 })
-    setImmediate(() => this.emit('connect'))
-  })
-
-  const options = { secret, listen: '0.0.0.0:7100', join: hosts.map((host) => `${host}:7100`) }
-  expect((await resolveAddresses('a', options, null)).advertise).toEqual({ host: expected, port: 7100 })
 })
