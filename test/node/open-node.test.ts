@@ -191,11 +191,13 @@ test('releases the port and the directory when the node fails, then calls `onSto
 
 test('releases the directory although the transport fails to stop', async () => {
   const a = await Member.create('a')
+  const onStopped = vi.fn<() => void>()
   const node = await openNode({
     name: a.name,
     directory: a.directory,
     stateMachine: counter(),
     logger: false,
+    onStopped,
     transport(tcp) {
       const stop = tcp.stop.bind(tcp)
       tcp.stop = () => stop().then(() => Promise.reject(new Error('the broker is gone')))
@@ -205,6 +207,7 @@ test('releases the directory although the transport fails to stop', async () => 
   await node.propose(5, { timeoutMs: 30_000 })
 
   await expect(node.stop()).rejects.toThrow('the broker is gone')
+  expect(onStopped).toHaveBeenCalledOnce()
   expect(await (await a.open()).read(null)).toBe(5)
 })
 
