@@ -3,7 +3,6 @@
 import { emptyConfState } from '../../core/conf-state.ts'
 import type { PeerMessage, ProposedEntry } from '../../core/messages.ts'
 import type { ConfState, Entry, NodeId, Snapshot } from '../../core/types.ts'
-import { patternBytes } from '../assert.ts'
 
 const maxSafe = Number.MAX_SAFE_INTEGER
 
@@ -14,7 +13,7 @@ const proposals: readonly ProposedEntry[] = [
   { type: 'EntryNormal', data: null },
   { type: 'EntryNormal', data: noBytes },
   { type: 'EntryNormal', data: everyByte },
-  { type: 'EntryNormal', data: patternBytes(200).subarray(50, 150) },
+  { type: 'EntryNormal', data: Uint8Array.from({ length: 200 }, (_, i) => 7 * i).subarray(50, 150) },
   { type: 'EntryConfChange', change: { version: 1, type: 'AddNode', nodeId: maxSafe, context: null } },
   { type: 'EntryConfChange', change: { version: 1, type: 'UpdateNode', nodeId: 0, context: noBytes } },
   { type: 'EntryConfChange', change: { version: 1, type: 'AddLearnerNode', nodeId: 3, context: everyByte } },
