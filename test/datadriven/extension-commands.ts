@@ -19,7 +19,7 @@ const commands: ReadonlyMap<string, Command> = new Map<string, Command>([
 const nodeOptions: ReadonlyMap<string, NodeOption> = new Map<string, NodeOption>([
   ['max-uncommitted-size', ({ options }, value) => (options.maxUncommittedSize = parseLimit(value))],
   ['priority', ({ options }, value) => (options.priority = parseUint(value))],
-  ['coalesce', ({ deviations }, value) => (deviations.coalesceAppends = parseBool(value))],
+  // Lets a script contrast this deviation with the behavior of etcd/raft.
   ['requests-after-persist', ({ deviations }, value) => (deviations.durableVoteRequests = parseBool(value))],
 ])
 

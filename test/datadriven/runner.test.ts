@@ -7,7 +7,6 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
-import { withDeviations } from '../../src/core/deviations.ts'
 import { nodeOptionNames } from '../../tools/etcd/conformance/add-nodes.ts'
 import {
   confChangeCommandNames,
@@ -32,11 +31,7 @@ const scripts = readdirSync(folder, { recursive: true, encoding: 'utf8' })
 function handlerFor(name: string): Handler {
   if (name.startsWith('confchange/')) return confChangeHandler()
   if (name.startsWith('quorum/')) return quorumHandler()
-  // A script enables these two with `coalesce` and `requests-after-persist`.
-  return interactionHandler(
-    withDeviations({ coalesceAppends: false, durableVoteRequests: false }),
-    extensions,
-  )
+  return interactionHandler({}, extensions)
 }
 
 function rewrite(name: string, text: string): void {

@@ -214,8 +214,11 @@ test('committed entries are delivered once even if the apply queue is stalled', 
 })
 
 // A node that won before persisting its term could send entries, crash, and win the same term again.
-test('without durableVoteRequests, a node cannot lead the same term twice', () => {
-  const c = new Cluster({ asyncStorageWrites: true, ...withDeviations({ durableVoteRequests: false }) })
+test.each([
+  ['after the write', {}],
+  ['before the write, as in etcd/raft', withDeviations({ durableVoteRequests: false })],
+])('a node cannot lead the same term twice if it requests votes %s', (_, options) => {
+  const c = new Cluster({ asyncStorageWrites: true, ...options })
   c.stalled(1).add('appends')
   const stopDropping = c.drop((m) => m.to === 3 && m.type === 'MsgApp')
   c.node(1).campaign()

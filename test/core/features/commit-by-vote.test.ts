@@ -1,12 +1,12 @@
 import { seededRandom } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
-import { etcdCompat, withDeviations } from '../../../src/core/deviations.ts'
+import { etcdCompat } from '../../../src/core/deviations.ts'
 import { Cluster, type ClusterOptions } from '../../support/cluster.ts'
 import { confChange } from '../../support/entries.ts'
 
 const preVoteAndCheckQuorum = { preVote: true, checkQuorum: true } as const
 /** Sends one entry per message, so that a test can drop individual entries. */
-const oneEntryPerMessage = { maxSizePerMsg: 0, ...withDeviations({ coalesceAppends: false }) } as const
+const oneEntryPerMessage = { maxSizePerMsg: 0 } as const
 
 /** A vote request from node 2 in term 2, which reports entry 3 as committed. */
 const voteRequestFields = {

@@ -4,7 +4,6 @@
  */
 
 import { expect, test } from 'vitest'
-import { withDeviations } from '../../../src/core/deviations.ts'
 import { Cluster } from '../../support/cluster.ts'
 import { confChange } from '../../support/entries.ts'
 
@@ -31,7 +30,7 @@ test('a removed voter rejects a candidate that lacks an entry committed while th
 })
 
 test('a removed voter rejects a candidate that lacks an entry committed in the same Ready as the removal', () => {
-  const c = new Cluster(withDeviations({ coalesceAppends: false }))
+  const c = new Cluster({ maxSizePerMsg: 0 })
   c.elect(1)
   c.proposeChange(1, confChange('RemoveNode', 3))
   c.propose(1, 'committed')
@@ -42,12 +41,15 @@ test('a removed voter rejects a candidate that lacks an entry committed in the s
   c.deliver((m) => m.to === 3)
   for (const id of [2, 3]) while (c.process(id));
   c.take((m) => m.from === 2)
+  // The leader sends a heartbeat between the two acknowledgments, while its commit index is 3.
+  c.deliver((m) => m.type === 'MsgAppResp' && !m.reject && m.match === 3)
+  c.node(1).tick()
   c.deliver((m) => m.to === 1)
   expect(c.status(1).commit).toBe(4)
   while (c.process(1));
   expect(c.applied(1)).toEqual(['committed'])
   // Node 3 learns only that entry 3 is committed.
-  c.deliver((m) => m.to === 3 && m.type === 'MsgApp' && m.commit === 3)
+  c.deliver((m) => m.to === 3 && m.type === 'MsgHeartbeat' && m.commit === 3)
   while (c.process(3));
   expect(c.status(3)).toMatchObject({ commit: 3, lastIndex: 4, confState: { voters: [1, 2] } })
 
@@ -60,13 +62,7 @@ test('a removed voter rejects a candidate that lacks an entry committed in the s
 
 test('a removed voter with the longest log does not block an election', () => {
   // Node 4 is removed and has the longest log. The leader crashes before nodes 2 and 3 learn of the removal.
-  const c = new Cluster({
-    voters: 4,
-    preVote: true,
-    checkQuorum: true,
-    ...withDeviations({ coalesceAppends: false }),
-    maxSizePerMsg: 0,
-  })
+  const c = new Cluster({ voters: 4, preVote: true, checkQuorum: true, maxSizePerMsg: 0 })
   c.elect(1)
   c.drop((m) => m.to === 2 && m.type === 'MsgApp' && m.entries.length > 0)
   c.drop((m) => m.to === 3 && m.type === 'MsgApp' && (m.commit >= 3 || m.entries.some((e) => e.index > 3)))

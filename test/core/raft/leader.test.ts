@@ -1,6 +1,5 @@
 import type { Message } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
-import { withDeviations } from '../../../src/core/deviations.ts'
 import { stepLeader } from '../../../src/core/raft/leader.ts'
 import type { RoleMessage } from '../../../src/core/raft/role.ts'
 import { bytes, entriesOf } from '../../support/entries.ts'
@@ -9,11 +8,7 @@ import { type FixtureOptions, leaderFixture, drainOutbox } from '../../support/r
 
 /** Returns a leader whose no-op at index 4 is in flight to nodes 2 and 3, which both match index 3. */
 function setup(options: FixtureOptions = {}) {
-  const fixture = leaderFixture({
-    log: entriesOf([1, 1], 2),
-    ...withDeviations({ coalesceAppends: false }),
-    ...options,
-  })
+  const fixture = leaderFixture({ log: entriesOf([1, 1], 2), ...options })
   const { raft, leader, events } = fixture
   for (const id of [2, 3]) {
     leader.progress.get(id)?.maybeUpdate(3)

@@ -1,6 +1,5 @@
 import type { Message } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
-import { withDeviations } from '../../../src/core/deviations.ts'
 import { handleAppendResponse } from '../../../src/core/raft/replication.ts'
 import { bytes, entriesOf, text } from '../../support/entries.ts'
 import { message, rejection } from '../../support/messages.ts'
@@ -28,8 +27,8 @@ function ack(match: number, from = 2): Message {
   return message('MsgAppResp', { from, session: null, match })
 }
 
-test('without coalescing, a paused follower receives the commit index after its acknowledgment', () => {
-  const testNode = new TestNode(withDeviations({ coalesceAppends: false })).elect()
+test('a paused follower receives the commit index after its acknowledgment', () => {
+  const testNode = new TestNode().elect()
   testNode.takeSent()
   // Node 2 is paused in StateProbe while node 3 completes the quorum.
   testNode.step(ack(2, 3))
@@ -40,29 +39,22 @@ test('without coalescing, a paused follower receives the commit index after its 
 })
 
 describe('a full in-flight window', () => {
-  test.each([true, false])(
-    'blocks appends until an acknowledgment arrives (coalesced: %s)',
-    (coalesceAppends) => {
-      const testNode = leader({
-        ...withDeviations({ coalesceAppends }),
-        maxSizePerMsg: 0,
-        maxInflightMsgs: 2,
-      })
-      for (const command of ['a', 'b', 'c', 'd', 'e']) testNode.node.propose(bytes(command))
-      testNode.stabilize()
-      expect(appendsToNode2(testNode)).toEqual(['2+[a] commit 2', '3+[b] commit 2'])
+  test('blocks appends until an acknowledgment arrives', () => {
+    const testNode = leader({ maxSizePerMsg: 0, maxInflightMsgs: 2 })
+    for (const command of ['a', 'b', 'c', 'd', 'e']) testNode.node.propose(bytes(command))
+    testNode.stabilize()
+    expect(appendsToNode2(testNode)).toEqual(['2+[a] commit 2', '3+[b] commit 2'])
 
-      testNode.step(ack(4))
-      expect(appendsToNode2(testNode).map((sent) => sent.replace(/ commit.*/, ''))).toEqual(
-        expect.arrayContaining(['4+[c]', '5+[d]']),
-      )
-      expect(testNode.node.status().progress[1]).toMatchObject({
-        match: 4,
-        next: 7,
-        inflight: { full: true },
-      })
-    },
-  )
+    testNode.step(ack(4))
+    expect(appendsToNode2(testNode).map((sent) => sent.replace(/ commit.*/, ''))).toEqual(
+      expect.arrayContaining(['4+[c]', '5+[d]']),
+    )
+    expect(testNode.node.status().progress[1]).toMatchObject({
+      match: 4,
+      next: 7,
+      inflight: { full: true },
+    })
+  })
 })
 
 describe('a follower in StateProbe', () => {
