@@ -12,8 +12,6 @@ interface SimRaftOptions {
   readonly checkQuorum: boolean
   readonly readOnly: 'safe' | 'lease-based'
   readonly asyncStorageWrites: boolean
-  /** A switch of core/deviations.ts. */
-  readonly coalesceAppends: boolean
   readonly disableProposalForwarding: boolean
   readonly disableConfChangeValidation: boolean
   readonly maxSizePerMsg: number
@@ -143,7 +141,6 @@ function randomRaftOptions(rng: Rng, electionTick: number): SimRaftOptions {
     checkQuorum,
     readOnly: checkQuorum && rng.below(2) === 0 ? 'lease-based' : 'safe',
     asyncStorageWrites: rng.below(2) === 0,
-    coalesceAppends: rng.below(3) > 0,
     disableProposalForwarding: rng.below(4) === 0,
     disableConfChangeValidation: rng.below(6) === 0,
     maxSizePerMsg,
@@ -172,7 +169,6 @@ export function faultFreeConfig(seed: number): SimConfig {
       checkQuorum: true,
       readOnly: 'safe',
       asyncStorageWrites: false,
-      coalesceAppends: true,
       disableProposalForwarding: false,
       disableConfChangeValidation: false,
       maxSizePerMsg: 4_096,

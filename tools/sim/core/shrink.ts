@@ -96,7 +96,6 @@ function* shortenRecovery(shrinker: Shrinker<SimResult>): Reduction<SimResult> {
 function* simplifyOptions(shrinker: Shrinker<SimResult>): Reduction<SimResult> {
   const simplest = {
     asyncStorageWrites: false,
-    coalesceAppends: true,
     disableProposalForwarding: false,
     disableConfChangeValidation: false,
     readOnly: 'safe',

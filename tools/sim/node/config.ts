@@ -218,7 +218,7 @@ export interface Config extends NetworkConfig {
    * Whether the nodes have names and addresses and join by themselves, or have ids that the operator assigns.
    */
   readonly isNamed: boolean
-  /** Whether all options and limits of the nodes and their storage have their defaults. */
+  /** Whether all options and limits of the nodes and their storage have their defaults, except `leases`. */
   readonly hasDefaults: boolean
   /** Whether the faults begin with the first process. Otherwise they begin once the cluster has formed. */
   readonly disturbsFormation: boolean
@@ -391,7 +391,7 @@ const defaultsTimeScale = 2
 
 /**
  * Keeps the fault kinds, and replaces the settings with those of a named member on TCP that is given no
- * options.
+ * options other than `leases`.
  */
 function withDefaults(config: Config): Config {
   const faults = { ...config.faults }
@@ -409,8 +409,8 @@ function withDefaults(config: Config): Config {
     maxMessageBytes: 16 * 2 ** 20,
     maxDataBytes: null,
     limits: defaultLimits,
-    // The checks read these two options.
-    node: { electionTimeoutMs: 1_000, timeoutMs: 10_000 },
+    // The two timeouts are the defaults. They are given because the checks read them.
+    node: { electionTimeoutMs: 1_000, timeoutMs: 10_000, leases: config.node.leases },
   }
 }
 

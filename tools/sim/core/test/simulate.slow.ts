@@ -1,3 +1,8 @@
-import { testSeeds } from './seeds.ts'
+import { test } from 'vitest'
+import { checkSeed } from './seeds.ts'
 
-testSeeds(6, 200)
+const seeds = Array.from({ length: 200 }, (_, i) => i + 1)
+
+test.each(seeds)('a simulated cluster satisfies every invariant with seed %d', (seed) => {
+  checkSeed(seed)
+})

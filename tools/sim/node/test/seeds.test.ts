@@ -4,11 +4,16 @@ import { checkRun } from './seeds.ts'
 
 describe('a simulated cluster satisfies every invariant', () => {
   test.each([
-    ['async', 1],
-    ['disk', 2],
-  ] as const)('with the %s state machine', async (machine, seed) => {
-    const { calls } = await checkRun(configOf(seed, 2, machine))
+    ['async', 1, { hasDefaults: false }],
+    ['disk', 18, { hasDefaults: true, node: { leases: true } }],
+  ] as const)('with the %s state machine', async (machine, seed, settings) => {
+    const { calls, config, faults } = await checkRun(configOf(seed, 2, machine))
     expect(calls.succeeded).toBeGreaterThan(0)
+
+    // A change to the simulator can give a seed a run that tests little. Choose another seed then.
+    expect(config).toMatchObject(settings)
+    expect(config.voters).toBeGreaterThanOrEqual(3)
+    expect(faults.size).toBeGreaterThanOrEqual(3)
   })
 })
 
