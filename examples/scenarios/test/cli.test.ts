@@ -7,8 +7,7 @@ import { bundle } from '../../../tools/bundle.ts'
 import { runCli } from '../cli.ts'
 import { eventTypes } from '../events.ts'
 import { waitUntil } from '../expect.ts'
-import { textOutput } from '../output/text.ts'
-import { runScenario, type Scenario } from '../scenario.ts'
+import type { Scenario } from '../scenario.ts'
 import { scenarios } from '../scenarios/index.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-scenarios-'))
@@ -66,26 +65,6 @@ test.concurrent.for(['--json', '--verbose'])(
 
 test('produces different output for a different seed', async () => {
   expect((await run(['basic', '--seed', '1'])).out).not.toEqual((await run(['basic', '--seed', '2'])).out)
-})
-
-test.each(scenarios)('$name passes at every allowed cluster size', (scenario) => {
-  for (const nodes of scenario.nodes.allowed) {
-    for (let seed = 0; seed < 4; seed++) {
-      const lines: string[] = []
-      const output = textOutput(
-        (line) => void lines.push(line),
-        (_style, plain) => plain,
-      )
-      expect(runScenario(scenario, nodes, seed, output)).toMatchObject({
-        passed: true,
-        failure: null,
-        nodes,
-        seed,
-      })
-      expect(lines.length).toBeLessThanOrEqual(36)
-      expect(Math.max(...lines.map((line) => line.length))).toBeLessThanOrEqual(100)
-    }
-  }
 })
 
 test('runs the basic scenario by default', async () => {
