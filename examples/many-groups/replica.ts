@@ -56,6 +56,6 @@ export class Replica {
       const position = state === 'StateReplicate' ? match : next - 1
       if (position >= oldest) index = Math.min(index, position)
     }
-    if (index >= this.#storage.firstIndex()) this.#storage.compact(index)
+    this.#storage.compact(index)
   }
 }

@@ -23,14 +23,12 @@ export class Requests {
   readonly #pending = new Map<string, { readIndex: LogIndex; finish(outcome: Outcome): void }>()
 
   /** Passes a new request ID to `submit`, and waits for the result of that request. */
-  async run(
-    submit: (id: string) => { dropped?: string | undefined; refused?: string | undefined },
-  ): Promise<Result> {
+  async run(submit: (id: string) => { dropped?: string | undefined }): Promise<Result> {
     if (this.#pending.size >= maxPending) throw new RequestError(503, 'Too many requests are in progress')
     // A counter would repeat after a restart, and an old entry would then acknowledge a new request.
     const id = randomUUID()
-    const { dropped, refused } = submit(id)
-    if (dropped ?? refused) throw new RequestError(503, `Not accepted: ${dropped ?? refused}`)
+    const { dropped } = submit(id)
+    if (dropped) throw new RequestError(503, `Not accepted: ${dropped}`)
     // Raft does not report a lost message. A second proposal could be applied in addition to the first.
     const timer = setTimeout(
       () => this.finish(id, new RequestError(504, 'The outcome is unknown')),

@@ -83,5 +83,5 @@ export async function compact(
     const position = state === 'StateReplicate' ? match : next - 1
     if (position >= oldest) index = Math.min(index, position)
   }
-  if (index >= storage.firstIndex()) storage.compact(index)
+  storage.compact(index)
 }

@@ -6,7 +6,6 @@ import {
   type Entry,
   type LogIndex,
   type MemStorage,
-  MessageError,
   type NodeId,
   type PeerMessage,
   type ProposeResult,
@@ -54,12 +53,7 @@ export class DemoNode {
 
   /** Processes a message from a peer. */
   step(message: PeerMessage): void {
-    try {
-      this.#raw.step(message)
-    } catch (error) {
-      // A late message from a removed member is harmless.
-      if (!(error instanceof MessageError && error.code === 'ERR_UNKNOWN_PEER')) throw error
-    }
+    this.#raw.step(message)
   }
 
   campaign(): void {

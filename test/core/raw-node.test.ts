@@ -279,18 +279,18 @@ test('accepts a Uint8Array from another realm', () => {
 })
 
 // Buffer.prototype.slice returns a view, so a naive copy would alias the caller's memory.
-test('proposeConfChange and bootstrap copy a Buffer context', () => {
+test('proposeConfChange copies a Buffer context', () => {
   const address = Buffer.from('10.0.0.4')
   const testNode = new TestNode().elect().acknowledge()
   testNode.node.proposeConfChange({ version: 1, type: 'AddLearnerNode', nodeId: 4, context: address })
-  const emptyNode = new RawNode({ id: 1, storage: new MemStorage() })
-  emptyNode.bootstrap([{ id: 1, context: address }])
   address.fill(0)
 
-  const changes = [...testNode.node.ready().entries, ...emptyNode.ready().entries].map((logged) =>
-    logged.type === 'EntryConfChange' ? Buffer.from(logged.change.context ?? []).toString() : logged.type,
-  )
-  expect(changes).toEqual(['10.0.0.4', '10.0.0.4'])
+  const changes = testNode.node
+    .ready()
+    .entries.map((logged) =>
+      logged.type === 'EntryConfChange' ? Buffer.from(logged.change.context ?? []).toString() : logged.type,
+    )
+  expect(changes).toEqual(['10.0.0.4'])
 })
 
 test('propose rejects a detached buffer but accepts an empty one', () => {

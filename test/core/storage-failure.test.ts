@@ -89,7 +89,6 @@ const methodCalls: readonly ((testNode: TestNode) => unknown)[] = [
   ({ node }) => node.forgetLeader(),
   ({ node }) => node.reportUnreachable(2),
   ({ node }) => node.reportSnapshot(2, 'finish'),
-  ({ node }) => node.bootstrap([]),
   ({ node }) => node.status(),
 ]
 

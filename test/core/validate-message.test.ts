@@ -1,4 +1,4 @@
-import { MemStorage, type Message, MessageError } from 'quorate-raft'
+import { MemStorage, type Message, MessageError, type TraceEvent } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { describeValue } from '../../src/core/errors.ts'
 import { bytes, confState, entry, snapshotAt } from '../support/entries.ts'
@@ -73,24 +73,51 @@ describe('senders', () => {
   })
 
   test.each(['MsgAppResp', 'MsgHeartbeatResp', 'MsgVoteResp', 'MsgPreVoteResp', 'MsgReadIndexResp'] as const)(
-    'accepts %s only from voters and learners',
+    'ignores and traces a %s from a non-member, even with a later term',
     (type) => {
-      for (const testNode of [new TestNode({ learners: [4] }), new TestNode({ learners: [4] }).elect()]) {
-        expect(() => testNode.step(message(type, { from: 4 }))).not.toThrow()
-        expect(() => testNode.step(message(type, { from: 9 }))).toThrow(
-          expect.objectContaining({ code: 'ERR_UNKNOWN_PEER', value: 9 }),
-        )
+      for (const role of ['follower', 'leader']) {
+        const events: TraceEvent[] = []
+        const testNode = new TestNode({ trace: (event) => events.push(event) })
+        if (role === 'leader') testNode.elect()
+        const { node } = testNode
+        const before = node.status()
+
+        expect(node.step(message(type, { from: 9, term: 7 }))).toBeNull()
+
+        expect(node.status()).toEqual(before)
+        expect(node.hasReady()).toBe(false)
+        expect(events.at(-1)).toMatchObject({
+          type: 'messageIgnored',
+          from: 9,
+          message: type,
+          reason: 'not-a-member',
+        })
       }
     },
   )
+
+  test('accepts responses from learners', () => {
+    for (const testNode of [new TestNode({ learners: [4] }), new TestNode({ learners: [4] }).elect()]) {
+      testNode.step(message('MsgAppResp', { from: 4, term: 7 }))
+      expect(testNode.node.status().term).toBe(7)
+    }
+  })
 
   test('accepts responses from outgoing voters (thesis §4.3)', () => {
     const joint = confState({ voters: [1, 2], votersOutgoing: [1, 5] })
     const testNode = new TestNode()
     testNode.step(message('MsgSnap', { snapshot: { ...snapshotAt(5, 1), confState: joint } }))
-    expect(() => testNode.step(message('MsgVoteResp', { from: 5 }))).not.toThrow()
-    expect(() => testNode.step(message('MsgVoteResp', { from: 3 }))).toThrow(MessageError)
+
+    testNode.step(message('MsgVoteResp', { from: 5, term: 7 }))
+    testNode.step(message('MsgVoteResp', { from: 3, term: 8 }))
+
+    expect(testNode.node.status().term).toBe(7)
   })
+})
+
+test('rejects a message whose type cannot be converted to a string', () => {
+  const type: unknown = Object.create(null)
+  expect(() => new TestNode().step({ type } as Message)).toThrow(MessageError)
 })
 
 test.each(['MsgVote', 'MsgPreVote'] as const)('rejects a %s that describes an impossible log', (type) => {
@@ -490,14 +517,6 @@ const invalidEnvelopes: readonly Row[] = [
       new RegExp(`Expected a ${type} for node 1`),
       { value: to },
     ]),
-  ),
-  ...(['MsgAppResp', 'MsgHeartbeatResp', 'MsgVoteResp', 'MsgPreVoteResp', 'MsgReadIndexResp'] as const).map(
-    (type): Row => [
-      `${type} from a non-member`,
-      malformed(type, { from: 9 }),
-      new RegExp(`Expected a ${type} from a member of the configuration`),
-      { code: 'ERR_UNKNOWN_PEER' },
-    ],
   ),
   ['MsgProp without entries', malformed('MsgProp', { entries: [] }), /at least one entry/],
   [

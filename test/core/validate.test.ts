@@ -688,40 +688,4 @@ describe('bootstrap', () => {
     expect(() => MemStorage.bootstrap(members)).toThrow(UsageError)
     expect(() => MemStorage.bootstrap(members)).toThrow(pattern)
   })
-
-  const emptyNode = (): TestNode => new TestNode({ storage: new MemStorage() })
-  const invalidPeers: readonly (readonly [string, unknown, RegExp])[] = [
-    ...invalidIds.map(
-      (id) => [`the id ${describeValue(id)}`, [{ id: 1 }, { id }], /`peers\[\]\.id` to be/] as const,
-    ),
-    ...[null, undefined, 5, {}, []].map(
-      (peers) =>
-        [`peers that are ${describeValue(peers)}`, peers, /`peers` to be an array of at least one/] as const,
-    ),
-    ['a null peer', [null], /peers\[\]\.id/],
-    ['a sparse array', Array(1), /peers\[\]\.id/],
-    ['a null context', [{ id: 1, context: null }], /`peers\[\]\.context` to be a Uint8Array, got null/],
-    ['a duplicate peer', [{ id: 1 }, { id: 2 }, { id: 1 }], /free of duplicates/],
-    ['a string context', [{ id: 1, context: 'x' }], /`peers\[\]\.context` to be a Uint8Array/],
-  ]
-  test.each(invalidPeers)('RawNode rejects %s', (_, peers, pattern) => {
-    const testNode = emptyNode()
-    const before = testNode.node.status()
-    const thrown = catchError(() => testNode.node.bootstrap(peers as never))
-
-    expect(thrown).toBeInstanceOf(UsageError)
-    expect(thrown.message).toMatch(pattern)
-    expect(testNode.node.status()).toEqual(before)
-    expect(testNode.node.hasReady()).toBe(false)
-    testNode.node.bootstrap([{ id: 1 }])
-    expect(testNode.stabilize().confState.voters).toEqual([1])
-  })
-
-  test('RawNode rejects a storage that has a log or a term', () => {
-    for (const role of ['follower', 'candidate', 'leader'] as const) {
-      const act: InvalidCall['act'] = ({ node }) => node.bootstrap([{ id: 1 }])
-      const pattern = /storage is not empty \(term \d, last index \d\)/
-      expectRejected({ act, error: UsageError, code: 'ERR_ALREADY_BOOTSTRAPPED', pattern }, role)
-    }
-  })
 })

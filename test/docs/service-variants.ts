@@ -105,9 +105,6 @@ export const mistakes: Record<string, Edit[]> = {
     [create, '$&; this.members = storage.confState().confState'],
   ],
   'passes the stored commit index as applied': [option('applied: storage.hardState()?.commit')],
-  'bootstraps whenever its storage is empty': [
-    [create, '$&; if (storage.lastIndex() === 0) this.raw.bootstrap([1, 2, 3].map((id) => ({ id })))'],
-  ],
   'counts only commands in its applied index': [
     ...ownApplied,
     inRestore('this.#applied = snapshot.index'),

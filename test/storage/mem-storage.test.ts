@@ -137,7 +137,6 @@ describe('compact', () => {
 
   test.each([
     ['an index beyond the snapshot', 7, 'ERR_INVALID_ARGUMENT', /at most the snapshot index, 6, got 7/],
-    ['a compacted index', 3, 'ERR_COMPACTED', /index 3: the log is already compacted to 3/],
     ['an index beyond the log', 9, 'ERR_UNAVAILABLE', /Index 9 is not in the log, which ends at 7/],
     ['NaN', NaN, 'ERR_INVALID_ARGUMENT', /got NaN/],
     ['a fractional index', 4.5, 'ERR_INVALID_ARGUMENT', /got 4.5/],

@@ -12,7 +12,6 @@ import {
   type Entry,
   MemStorage,
   type Message,
-  MessageError,
   type NodeId,
   type PeerMessage,
   type RawNode,
@@ -286,13 +285,9 @@ export class Cluster {
     this.#reportSnapshot(message, 'failure')
   }
 
-  /** Steps a message into its recipient, bypassing the network. Ignores responses from nonmembers. */
+  /** Steps a message into its recipient, bypassing the network. */
   step(message: Message): void {
-    try {
-      this.server(message.to).call((node) => node.step(message))
-    } catch (error) {
-      if (!(error instanceof MessageError && error.code === 'ERR_UNKNOWN_PEER')) throw error
-    }
+    this.server(message.to).call((node) => node.step(message))
   }
 
   #reportSnapshot({ type, from, to }: PeerMessage, status: 'finish' | 'failure'): void {

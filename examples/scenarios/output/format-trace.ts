@@ -1,6 +1,6 @@
 /** Formats trace events for the verbose log. */
 
-import type { RoleName, TraceEvent } from 'quorate-raft'
+import type { ConfChangeRefusal, RoleName, TraceEvent } from 'quorate-raft'
 import { formatEntry } from '../trace-events.ts'
 
 type EventOf<Type extends TraceEvent['type']> = Extract<TraceEvent, { readonly type: Type }>
@@ -10,6 +10,14 @@ export const electionReasons = {
   campaign: 'campaign requested',
   transfer: 'leadership transfer',
 } as const
+
+/** The reasons for which the leader drops only membership changes. */
+const changeRefusals: ReadonlySet<string> = new Set<ConfChangeRefusal>([
+  'conf-change-in-progress',
+  'already-joint',
+  'not-joint',
+  'invalid-conf-change',
+])
 
 /**
  * Returns the log line for an event, or `null` if another event's line covers it.
@@ -50,9 +58,10 @@ export function formatTrace(event: TraceEvent, role: RoleName): string | null {
     case 'committed':
       return `committed index ${event.to}`
     case 'proposalDropped':
-      return `dropped a proposal: ${event.reason}`
     case 'confChangeRefused':
-      return `rejected a membership change: ${event.reason}`
+      return changeRefusals.has(event.reason)
+        ? `rejected a membership change: ${event.reason}`
+        : `dropped a proposal: ${event.reason}`
     case 'configChanged':
       return formatConfig(event)
     case 'snapshotSent':

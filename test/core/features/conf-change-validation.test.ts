@@ -9,11 +9,31 @@ function electedCluster(options = {}): Cluster {
   return c
 }
 
-test('a refused change is replaced by a no-op entry', () => {
+test('a refused local change appends nothing and causes no Ready', () => {
+  const c = electedCluster()
+  c.proposeChange(1, confChange('RemoveNode', 5))
+  c.stabilize(1)
+
+  expect(c.proposeChange(1, confChange('RemoveNode', 4))).toEqual({ dropped: 'conf-change-in-progress' })
+
+  expect(c.status(1).lastIndex).toBe(3)
+  expect(c.node(1).hasReady()).toBe(false)
+  expect(c.trace(1).at(-1)).toMatchObject({ type: 'proposalDropped', reason: 'conf-change-in-progress' })
+})
+
+test('a leader reports its transfer rather than the change in progress', () => {
+  const c = electedCluster()
+  c.proposeChange(1, confChange('RemoveNode', 5))
+  c.node(1).transferLeadership(2)
+
+  expect(c.proposeChange(1, confChange('RemoveNode', 4))).toEqual({ dropped: 'transferring' })
+})
+
+test('a refused forwarded change is replaced by a no-op entry', () => {
   const c = electedCluster()
   c.proposeChange(1, confChange('RemoveNode', 5))
 
-  expect(c.proposeChange(1, confChange('RemoveNode', 4))).toEqual({ refused: 'conf-change-in-progress' })
+  expect(c.proposeChange(2, confChange('RemoveNode', 4))).toEqual({ forwarded: 1 })
   c.stabilize()
 
   expect(c.entries(2).at(-1)).toEqual({ type: 'EntryNormal', index: 4, term: 1, data: null })
@@ -34,23 +54,23 @@ test.each([
 ] as const)('outside a joint configuration an invalid change is refused as %s (%#)', (reason, change) => {
   const c = electedCluster()
 
-  expect(c.proposeChange(1, change)).toMatchObject({ refused: reason })
+  expect(c.proposeChange(1, change)).toMatchObject({ dropped: reason })
   c.stabilize()
 
-  expect(c.status(1).confState).toMatchObject({ voters: [1, 2, 3], votersOutgoing: [] })
+  expect(c.status(1)).toMatchObject({ lastIndex: 2, confState: { voters: [1, 2, 3], votersOutgoing: [] } })
 })
 
 test('a new change is accepted once the previous one is skipped', () => {
   const c = electedCluster()
   c.onConfChange = (node, entry) => node.skipConfChange(entry)
 
-  expect(c.proposeChange(1, confChange('RemoveNode', 5))).not.toHaveProperty('refused')
+  expect(c.proposeChange(1, confChange('RemoveNode', 5))).toHaveProperty('index')
   expect(c.proposeChange(1, confChange('RemoveNode', 4))).toMatchObject({
-    refused: 'conf-change-in-progress',
+    dropped: 'conf-change-in-progress',
   })
   c.stabilize()
 
-  expect(c.proposeChange(1, confChange('RemoveNode', 4))).not.toHaveProperty('refused')
+  expect(c.proposeChange(1, confChange('RemoveNode', 4))).toHaveProperty('index')
 })
 
 test('with disableConfChangeValidation, an invalid change is appended and fails when applied', () => {

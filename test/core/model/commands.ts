@@ -240,7 +240,7 @@ function compact(server: Server, trailing: number): void {
   server.createSnapshot()
   // The node's applied index lags behind the state machine's until the node is notified.
   const compactTo = Math.min(appliedIndex, server.node.status().applied) - trailing
-  if (compactTo >= storage.firstIndex()) storage.compact(compactTo)
+  storage.compact(compactTo)
 }
 
 function isolate(cluster: Cluster, ids: readonly NodeId[]): void {

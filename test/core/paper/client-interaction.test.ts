@@ -1,4 +1,4 @@
-import { type ConfChangeEntry, type ConfChangeType, MemStorage, type NodeId } from 'quorate-raft'
+import { type ConfChangeEntry, type ConfChangeType, type NodeId } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { bytes, confChange, text } from '../../support/entries.ts'
@@ -114,7 +114,7 @@ const changeWithAddress = (type: ConfChangeType, nodeId: NodeId, address: string
  * applies.
  */
 function clusterWithDirectories(): { c: Cluster; directories: Map<NodeId, Map<NodeId, string>> } {
-  const c = new Cluster({ voters: 1, storages: new Map([[1, new MemStorage()]]) })
+  const c = new Cluster({ voters: 1 })
   const directories = new Map<NodeId, Map<NodeId, string>>()
   c.onConfChange = (node, entry: ConfChangeEntry) => {
     const directory = directories.get(node.id) ?? new Map<NodeId, string>()
@@ -126,9 +126,9 @@ function clusterWithDirectories(): { c: Cluster; directories: Map<NodeId, Map<No
     }
     return node.applyConfChange(entry)
   }
-  c.node(1).bootstrap([{ id: 1, context: bytes('one:1') }])
-  c.stabilize()
   c.elect(1)
+  c.proposeChange(1, changeWithAddress('UpdateNode', 1, 'one:1'))
+  c.stabilize()
   for (const [id, address] of [
     [2, 'two:1'],
     [3, 'three:1'],

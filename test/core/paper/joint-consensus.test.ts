@@ -222,13 +222,13 @@ test('other changes are rejected during a joint transition (thesis §4.3)', () =
   const c = electedCluster()
   c.proposeChange(1, confChangeV2('explicit', ['AddNode', 4], ['RemoveNode', 2]))
   expect(c.proposeChange(1, confChange('RemoveNode', 3))).toMatchObject({
-    refused: 'conf-change-in-progress',
+    dropped: 'conf-change-in-progress',
   })
   c.stabilize()
 
-  expect(c.proposeChange(1, confChange('RemoveNode', 3))).toMatchObject({ refused: 'already-joint' })
+  expect(c.proposeChange(1, confChange('RemoveNode', 3))).toMatchObject({ dropped: 'already-joint' })
   expect(c.proposeChange(1, confChangeV2('explicit', ['AddNode', 5]))).toMatchObject({
-    refused: 'already-joint',
+    dropped: 'already-joint',
   })
   c.stabilize()
 

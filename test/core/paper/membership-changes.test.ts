@@ -105,11 +105,11 @@ test('a change is rejected until the previous change is applied (thesis §4.1)',
   c.elect(1)
   c.proposeChange(1, confChange('RemoveNode', 5))
 
-  expect(c.proposeChange(1, confChange('RemoveNode', 4))).toEqual({ refused: 'conf-change-in-progress' })
+  expect(c.proposeChange(1, confChange('RemoveNode', 4))).toEqual({ dropped: 'conf-change-in-progress' })
   c.stabilize()
   expect(c.status(1).confState.voters).toEqual([1, 2, 3, 4])
 
-  expect(c.proposeChange(1, confChange('RemoveNode', 4))).toEqual({ index: 5, term: 1 })
+  expect(c.proposeChange(1, confChange('RemoveNode', 4))).toEqual({ index: 4, term: 1 })
   c.stabilize()
   expect(c.status(1).confState.voters).toEqual([1, 2, 3])
 })
@@ -122,12 +122,12 @@ test('a new leader rejects changes until it has applied the entries from previou
   c.elect(1)
 
   expect(c.proposeChange(1, confChange('RemoveNode', 3))).toMatchObject({
-    refused: 'conf-change-in-progress',
+    dropped: 'conf-change-in-progress',
   })
 
   held.release()
   c.stabilize()
-  expect(c.proposeChange(1, confChange('RemoveNode', 3))).not.toHaveProperty('refused')
+  expect(c.proposeChange(1, confChange('RemoveNode', 3))).toHaveProperty('index')
 })
 
 test('a pending entry commits when a removal shrinks the quorum (thesis §4.1)', () => {
@@ -151,11 +151,24 @@ test('a pending entry commits when a removal shrinks the quorum (thesis §4.1)',
   expect(c.status(1)).toMatchObject({ commit: 4, confState: { voters: [1, 2, 3] } })
 })
 
+test('the leader ignores the late acknowledgment of a follower that it has removed (thesis §4.1)', () => {
+  const c = new Cluster()
+  c.elect(1)
+  const late = c.hold((m) => m.from === 3)
+  c.proposeChange(1, confChange('RemoveNode', 3))
+  c.stabilize()
+
+  late.release()
+  c.stabilize()
+
+  expect(c.trace(1).at(-1)).toMatchObject({ type: 'messageIgnored', from: 3, reason: 'not-a-member' })
+})
+
 test('the last voter cannot be removed (thesis §4.1)', () => {
   const c = new Cluster({ voters: 1 })
   c.elect(1)
 
-  expect(c.proposeChange(1, confChange('RemoveNode', 1))).toMatchObject({ refused: 'invalid-conf-change' })
+  expect(c.proposeChange(1, confChange('RemoveNode', 1))).toMatchObject({ dropped: 'invalid-conf-change' })
   c.stabilize()
 
   expect(c.status(1)).toMatchObject({ role: 'leader', confState: { voters: [1] } })
@@ -164,12 +177,12 @@ test('the last voter cannot be removed (thesis §4.1)', () => {
 /** Adds an empty server as a learner and promotes it once it has caught up. */
 function addServer(c: Cluster, leader: number, id: number): void {
   c.join(id, leader)
-  expect(c.proposeChange(leader, confChange('AddNode', id))).not.toHaveProperty('refused')
+  expect(c.proposeChange(leader, confChange('AddNode', id))).toHaveProperty('index')
   c.stabilize()
 }
 
 function removeServer(c: Cluster, leader: number, id: number): void {
-  expect(c.proposeChange(leader, confChange('RemoveNode', id))).not.toHaveProperty('refused')
+  expect(c.proposeChange(leader, confChange('RemoveNode', id))).toHaveProperty('index')
   c.stabilize()
 }
 
@@ -233,19 +246,8 @@ describe('replacing a server in a three-node cluster (thesis §4.4)', () => {
 })
 
 describe('a cluster bootstrapped with a single server (thesis §4.4)', () => {
-  /** Bootstraps node 1 with `MemStorage.bootstrap` or `RawNode.bootstrap`. */
-  function bootstrap(method: 'storage' | 'node'): Cluster {
-    const storages = new Map([
-      [1, method === 'storage' ? MemStorage.bootstrap({ voters: [1] }) : new MemStorage()],
-    ])
-    const c = new Cluster({ voters: 1, storages })
-    if (method === 'node') c.node(1).bootstrap([{ id: 1 }])
-    c.stabilize()
-    return c
-  }
-
-  test.each(['storage', 'node'] as const)('commits without peers (%s bootstrap)', (method) => {
-    const c = bootstrap(method)
+  test('commits without peers', () => {
+    const c = new Cluster({ voters: 1 })
     c.tick(1, 19)
     c.stabilize()
     c.propose(1, 'x')
@@ -255,28 +257,25 @@ describe('a cluster bootstrapped with a single server (thesis §4.4)', () => {
     expect(c.applied(1)).toEqual(['x'])
   })
 
-  test.each(['storage', 'node'] as const)(
-    'replicates its configuration to servers that join with empty logs (%s bootstrap)',
-    (method) => {
-      const c = bootstrap(method)
-      c.elect(1)
-      c.propose(1, 'x')
-      for (const id of [2, 3]) {
-        c.add(id)
-        expect(c.status(id)).toMatchObject({ lastIndex: 0, confState: { voters: [] } })
-        expect(c.proposeChange(1, confChange('AddNode', id))).not.toHaveProperty('refused')
-        c.stabilize()
-        expect(c.status(id).confState).toEqual(c.status(1).confState)
-      }
+  test('replicates its configuration to servers that join with empty logs', () => {
+    const c = new Cluster({ voters: 1 })
+    c.elect(1)
+    c.propose(1, 'x')
+    for (const id of [2, 3]) {
+      c.add(id)
+      expect(c.status(id)).toMatchObject({ lastIndex: 0, confState: { voters: [] } })
+      expect(c.proposeChange(1, confChange('AddNode', id))).toHaveProperty('index')
+      c.stabilize()
+      expect(c.status(id).confState).toEqual(c.status(1).confState)
+    }
 
-      c.crash(1)
-      c.elect(3)
-      expect(c.applied(2)).toEqual(['x'])
-    },
-  )
+    c.crash(1)
+    c.elect(3)
+    expect(c.applied(2)).toEqual(['x'])
+  })
 
   test('is not disrupted by an empty server that was never added', () => {
-    const c = bootstrap('storage')
+    const c = new Cluster({ voters: 1 })
     c.add(2)
     c.tick(2, 500)
     c.stabilize()

@@ -22,11 +22,11 @@ const joint = confState({ voters: [1, 2, 3], votersOutgoing: [1, 2] })
 describe('a leader (§5.3)', () => {
   test('assigns consecutive indexes and the current term to proposals', () => {
     const { raft, leader, events } = leaderFixture({ log: entriesOf([4, 4], 2) })
-    const refused = proposeOnLeader(raft, leader, [command('a'), command('b')])
+    const dropped = proposeOnLeader(raft, leader, [command('a'), command('b')])
     const entries = raft.log.entriesFrom(5, Infinity)
 
     expect(entries).toEqual([entry(5, 4, 'a'), entry(6, 4, 'b')])
-    expect(refused).toEqual([])
+    expect(dropped).toBeNull()
     expect(events).toEqual([{ node: 1, term: 4, type: 'entriesAppended', entries, truncatedFrom: null }])
   })
 
@@ -45,8 +45,7 @@ describe('a proposal', () => {
   ) => {
     const fixture = leaderFixture({ maxUncommittedSize: 20 })
     prepare(fixture)
-    const result = proposeOnLeader(fixture.raft, fixture.leader, proposed)
-    const reason = typeof result === 'string' ? result : null
+    const reason = proposeOnLeader(fixture.raft, fixture.leader, proposed)
     // A proposal is appended entirely or not at all.
     expect(fixture.raft.log.lastIndex).toBe(reason === null ? 2 + proposed.length : 2)
     expect(
@@ -77,10 +76,10 @@ describe('a membership change', () => {
     const { raft, leader, events } = leaderFixture(options)
     raft.config = config
     leader.pendingConfIndex = pending
-    const refused = proposeOnLeader(raft, leader, proposed)
+    const dropped = proposeOnLeader(raft, leader, proposed)
     const entries = raft.log.entriesFrom(3, Infinity)
-    if (typeof refused === 'string' || typeof entries === 'string')
-      throw new Error('the proposal was dropped')
+    if (dropped !== null || typeof entries === 'string') throw new Error('the proposal was dropped')
+    const refused = events.filter(({ type }) => type === 'confChangeRefused')
     return { types: entries.map(({ type }) => type), refused, entries, leader, events }
   }
 
@@ -104,7 +103,7 @@ describe('a membership change', () => {
     ],
   ] as const)('is replaced by a no-op %s', (_, proposed, state, reason) => {
     const { refused, entries, leader, events } = propose(proposed, state)
-    expect(refused).toEqual([{ index: 3, reason }])
+    expect(refused).toMatchObject([{ index: 3, reason }])
     expect(entries).toEqual([entry(3, 1, null)])
     expect(leader.pendingConfIndex).toBe('pending' in state ? state.pending : 1)
     expect(typesOf(events)).toEqual(['confChangeRefused', 'entriesAppended'])
@@ -118,7 +117,7 @@ describe('a membership change', () => {
       command('b'),
     ])
     expect(types).toEqual(['EntryNormal', 'EntryConfChange', 'EntryNormal', 'EntryNormal'])
-    expect(refused).toEqual([{ index: 5, reason: 'conf-change-in-progress' }])
+    expect(refused).toMatchObject([{ index: 5, reason: 'conf-change-in-progress' }])
     expect(leader.pendingConfIndex).toBe(4)
   })
 
@@ -131,9 +130,7 @@ describe('a membership change', () => {
 
   // Guards against quadratic copying of the rejections.
   test('is rejected after the first in a batch of 40,000 changes', () => {
-    const { raft, leader } = leaderFixture()
     const changes = Array.from({ length: 40_000 }, (_, i) => v1('AddNode', i + 4))
-    const refused = proposeOnLeader(raft, leader, changes)
-    expect(refused).toHaveLength(39_999)
+    expect(propose(changes).refused).toHaveLength(39_999)
   })
 })

@@ -17,7 +17,7 @@ export const step = (raw: RawNode, message: MsgAppResp) =>
 export const refusals = (raw: RawNode) => [raw.campaign(), raw.transferLeadership(2)] as const
 export function change(raw: RawNode, ...args: Parameters<RawNode['proposeConfChange']>) {
   const result = raw.proposeConfChange(...args)
-  return result.refused === undefined ? { accepted: result } : { refused: result }
+  return result.dropped === undefined ? { accepted: result } : { dropped: result }
 }
 export const apply = (machine: StateMachine<number, string>) => machine.apply.bind(machine)
 export const info = (logger: Logger) => logger.info.bind(logger)

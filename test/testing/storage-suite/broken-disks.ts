@@ -179,11 +179,14 @@ class QueuesOnlyBatches extends JournalStorage {
   writeMetadata = (data: Uint8Array) => promiseTry(() => this.saveMetadata(data))
 }
 
-class JournalsCompactionLate extends QueuesOnlyBatches {
+/** Rewrites its journal in the background, from a copy that lacks the writes that were pending. */
+class CompactsStaleJournal extends QueuesOnlyBatches {
   override compact(index: LogIndex): void {
     super.compact(index)
-    const records = this.records.splice(-1)
-    queueMicrotask(() => this.records.push(...records))
+    const copy = [...this.records]
+    const replaceJournal = () => this.records.splice(0, Infinity, ...copy)
+    // The second microtask runs after the batches that are queued in this turn.
+    queueMicrotask(() => queueMicrotask(replaceJournal))
   }
 }
 
@@ -375,8 +378,8 @@ export const brokenDisks: readonly BrokenStorage[] = [
   ],
   ['lets a snapshot overtake a batch', QueuesOnlyBatches, 'applies overlapping writes in call order'],
   [
-    'journals a compaction after a later snapshot',
-    JournalsCompactionLate,
+    'loses the writes that overlap a compaction',
+    CompactsStaleJournal,
     'compacts while a later snapshot is being written',
   ],
   ['never syncs', NeverSyncs, 'keeps a synced batch after a power loss'],

@@ -66,10 +66,6 @@ class CompactsOnCreate extends JournalStorage {
     super.compact(index)
     return snapshot
   }
-
-  override compact(index: LogIndex): void {
-    if (index >= this.firstIndex()) super.compact(index)
-  }
 }
 
 class SnapshotUsesCurrentTerm extends JournalStorage {
@@ -181,7 +177,7 @@ class CompactionLosesConfState extends JournalStorage {
 
 class CompactsTooLittle extends JournalStorage {
   override compact(index: LogIndex): void {
-    if (index - 1 >= this.firstIndex()) super.compact(index - 1)
+    super.compact(index - 1)
   }
 }
 
@@ -221,6 +217,13 @@ class FullCompactionLosesTerm extends JournalStorage {
 
   override term(index: LogIndex): Term | 'compacted' | 'unavailable' {
     return this.#isEmpty && index === this.lastIndex() ? 'compacted' : super.term(index)
+  }
+}
+
+class RefusesStaleCompaction extends JournalStorage {
+  override compact(index: LogIndex): void {
+    if (index < this.firstIndex()) throw new Error(`Index ${index} is already compacted`)
+    super.compact(index)
   }
 }
 
@@ -355,6 +358,11 @@ export const brokenSnapshots: readonly BrokenStorage[] = [
     'loses the last term of a fully compacted log',
     FullCompactionLosesTerm,
     'appends after the whole log is compacted',
+  ],
+  [
+    'throws for an index that is already compacted',
+    RefusesStaleCompaction,
+    'compact has no effect on an already compacted index',
   ],
   [
     'moves the compaction point backward',

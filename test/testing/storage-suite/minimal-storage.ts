@@ -92,9 +92,7 @@ export function asynchronousStorage(
     writeMetadata: (data) => write('itself', (log) => log.saveMetadata(data)),
     compact(index) {
       apply((log) => log.compact(index), visible)
-      void write('nothing', (log) => {
-        if (index >= log.firstIndex()) log.compact(index)
-      })
+      void write('nothing', (log) => log.compact(index))
     },
   }
 }

@@ -105,6 +105,7 @@ function plainStorage(disk: { synced: Stored }): Storage {
       disk.synced = { ...disk.synced, metadata }
     },
     compact(index) {
+      if (index <= state.compacted.index) return
       if (index > (state.snapshot?.index ?? 0)) throw new Error(`No snapshot covers entry ${index}`)
       const compacted = { index, term: storedTermAt(state, index) }
       state = { ...state, compacted, entries: state.entries.slice(index - state.compacted.index) }

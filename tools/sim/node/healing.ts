@@ -104,7 +104,7 @@ export class Healing {
     for (let round = 0; round < 3; round++) {
       const storage = await computer.disk.open()
       const index = computer.disk.image?.snapshot?.index ?? 0
-      if (index >= storage.firstIndex()) storage.compact(index)
+      storage.compact(index)
       await storage.writeMetadata(storage.metadata() as Uint8Array)
       await storage.close()
     }

@@ -124,12 +124,10 @@ export const remove: Command = {
 
 /** Proposes a membership change and returns its index. @throws InputError if the leader rejects it */
 function proposeOrThrow(session: Session, leader: DemoNode, type: ConfChangeType, nodeId: NodeId): LogIndex {
-  const { index, refused, dropped } = propose(session, leader, type, nodeId)
+  const { index, dropped } = propose(session, leader, type, nodeId)
   if (index !== undefined) return index
   const reason =
-    refused === 'conf-change-in-progress'
-      ? 'another change is in progress'
-      : (refused ?? dropped ?? 'not the leader')
+    dropped === 'conf-change-in-progress' ? 'another change is in progress' : (dropped ?? 'not the leader')
   throw new InputError(`node ${leader.id} rejected the membership change: ${reason}`)
 }
 
@@ -155,8 +153,7 @@ function waitForJoin(session: Session, id: NodeId, learnerOnly: boolean): Pendin
       if (learnerOnly) return [`node ${id} has caught up as a learner (tick ${session.cluster.now})`]
       // Propose the promotion again only if a different entry was applied at its index.
       if (promotionIndex !== undefined && applied < promotionIndex) return null
-      const { index, refused } = propose(session, leader, 'AddNode', id)
-      if (refused === undefined) promotionIndex = index
+      promotionIndex = propose(session, leader, 'AddNode', id).index
       return null
     },
     onTimeout: () => [`timed out waiting for node ${id} to join`],

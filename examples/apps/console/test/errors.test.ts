@@ -74,9 +74,14 @@ test.each(['submit x', 'read x', 'transfer 3', 'add', 'remove 3'])(
 
 test('rejects removing the last voter and adding a tenth node', async () => {
   expect((await runConsole('remove 1', 1)).out.at(-1)).toMatch(
-    /^! line 1: node 1 rejected the membership change: /,
+    /^! line 1: node 1 rejected the membership change: invalid-conf-change$/,
   )
   expect((await runConsole('add', 9)).out.at(-1)).toBe('! line 1: there are 9 nodes, which is the maximum')
+})
+
+test('explains a membership change that overlaps another', async () => {
+  const { out } = await runConsole('remove 2 ; remove 3')
+  expect(out).toContain('! line 1: node 1 rejected the membership change: another change is in progress')
 })
 
 test('converges after any sequence of commands', async () => {

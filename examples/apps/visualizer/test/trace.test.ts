@@ -55,6 +55,21 @@ describe('a trace', () => {
     expect(descriptions.filter((text) => /undefined|\[object|NaN/.test(text))).toEqual([])
   })
 
+  test('explains a refused membership change', () => {
+    const source = new SimSource(defaultRecording(7))
+    source.advance(3 * second)
+    source.act({ kind: 'change', transition: 'auto', changes: [] })
+
+    expect(source.trace.records.map(describeRecord)).toContainEqual(
+      expect.objectContaining({
+        topic: 'member',
+        text: expect.stringContaining(
+          'rejects the membership change: the configuration is not joint',
+        ) as string,
+      }),
+    )
+  })
+
   test('of the default run starts during an election', () => {
     const { flights } = run.trace.view(firstElectionTime(defaultRecording(7)))
     expect(flights.some(({ message }) => message.type === 'MsgVote')).toBe(true)

@@ -1,6 +1,6 @@
 /** Describes trace records and actions in one sentence, for the caption and the event list. */
 
-import type { TraceEvent } from 'quorate-raft'
+import type { ConfChangeRefusal, TraceEvent } from 'quorate-raft'
 import type { Action } from '../../../../tools/sim/core/index.ts'
 import { formatEntries, formatMessage } from '../stage/format-message.ts'
 import { styleOf } from '../stage/message-style.ts'
@@ -235,12 +235,7 @@ const eventFormatters: EventFormatters = {
     notable('log', event.node, `${nodeName(event.node)} advances its commit index to ${event.to} (§5.4.2)`),
   configChanged: (event) =>
     routine('member', event.node, `${nodeName(event.node)}: ${formatConfig(event.confState)}`),
-  confChangeRefused: (event) =>
-    notable(
-      'member',
-      event.node,
-      `${nodeName(event.node)} rejects the membership change: ${formatReason(event.reason)}`,
-    ),
+  confChangeRefused: describeDroppedProposal,
   snapshotSent: (event) =>
     notable(
       'log',
@@ -259,8 +254,21 @@ const eventFormatters: EventFormatters = {
       event.node,
       `${nodeName(event.node)} aborts the transfer to ${nodeName(event.target)}: ${transferFailures[event.reason]}`,
     ),
-  proposalDropped: (event) =>
-    notable('log', event.node, `${nodeName(event.node)} drops a proposal: ${formatReason(event.reason)}`),
+  proposalDropped: describeDroppedProposal,
+}
+
+/** The reasons for which the leader drops only membership changes. */
+const changeRefusals: ReadonlySet<string> = new Set<ConfChangeRefusal>([
+  'conf-change-in-progress',
+  'already-joint',
+  'not-joint',
+  'invalid-conf-change',
+])
+
+function describeDroppedProposal({ node, reason }: { node: number; reason: string }): Description {
+  return changeRefusals.has(reason)
+    ? notable('member', node, `${nodeName(node)} rejects the membership change: ${formatReason(reason)}`)
+    : notable('log', node, `${nodeName(node)} drops a proposal: ${formatReason(reason)}`)
 }
 
 function describeTraceEvent(event: TraceEvent): Description {

@@ -130,9 +130,11 @@ describe('received messages', () => {
     h.commit()
     const message = h.send(heartbeat)
     h.model.received(2, message)
-    expect(violationOf(() => h.model.handled(2, message, 'ERR_UNKNOWN_PEER'))).toBeNull()
+    expect(violationOf(() => h.model.handled(2, message, 'ERR_INVALID_MESSAGE'))).toBeNull()
     h.model.received(2, message)
     h.emit(2, { type: 'committed', term: 2, from: 1, to: 2 })
-    expect(violationOf(() => h.model.handled(2, message, 'ERR_UNKNOWN_PEER'))).toMatch(/after changing state/)
+    expect(violationOf(() => h.model.handled(2, message, 'ERR_INVALID_MESSAGE'))).toMatch(
+      /after changing state/,
+    )
   })
 })
