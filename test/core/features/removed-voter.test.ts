@@ -26,6 +26,7 @@ test('a removed voter rejects a candidate that lacks an entry committed while th
   c.crash(1)
   c.node(2).campaign()
   c.stabilize(2, 3)
+  expect(c.sentOf('MsgVoteResp').at(-1)).toMatchObject({ from: 3, to: 2, reject: true })
   expect(c.role(2)).not.toBe('leader')
 })
 
@@ -57,6 +58,7 @@ test('a removed voter rejects a candidate that lacks an entry committed in the s
   c.inFlight = []
   c.node(2).campaign()
   c.stabilize(2, 3)
+  expect(c.sentOf('MsgVoteResp').at(-1)).toMatchObject({ from: 3, to: 2, reject: true })
   expect(c.role(2)).not.toBe('leader')
 })
 
