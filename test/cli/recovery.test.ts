@@ -57,3 +57,24 @@ test.each([
   expect((await quorate('recover', member.directory, '--yes')).code).toBe(1)
   expect(await quorate('inspect', member.directory)).toEqual(inspected)
 })
+
+test('the offline commands say when to delete a lock that they cannot check', async () => {
+  const member = await Member.create('a')
+  const { directory } = member
+  await (await member.open()).stop()
+  const lock = join(directory, 'raft', 'LOCK.9')
+  writeFileSync(lock, JSON.stringify({ host: 'another-server', pid: 1, bootId: null, token: 'x' }))
+
+  for (const args of [
+    ['inspect', directory],
+    ['recover', directory, '--yes'],
+    ['restore', 'app.backup', directory, '--name', 'a', '--yes'],
+  ]) {
+    const { code, error } = await quorate(...args)
+    expect(code).toBe(2)
+    expect(error).toMatch(/cannot be checked.*LOCK\.9.*Stop the holder.*Only then delete the lock file/)
+  }
+
+  rmSync(lock)
+  expect((await quorate('recover', directory, '--yes')).code).toBe(0)
+})

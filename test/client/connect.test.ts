@@ -1,5 +1,6 @@
 /** Clients on real sockets, and in real processes. */
 
+import { createHook } from 'node:async_hooks'
 import { writeFileSync } from 'node:fs'
 import { connect as connectTcp, type Socket } from 'node:net'
 import { join } from 'node:path'
@@ -7,7 +8,7 @@ import { Duplex } from 'node:stream'
 import { connect as connectTls, type TLSSocket } from 'node:tls'
 import { connect, type ConnectOptions } from 'quorate-raft/client'
 import { defineMachine, locks, type MachineNode, map } from 'quorate-raft/machines'
-import type { TlsFiles } from 'quorate-raft/node'
+import { openNode, type TlsFiles } from 'quorate-raft/node'
 import { TcpTransport } from 'quorate-raft/tcp'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { encodeMessage } from '../../src/client/protocol.ts'
@@ -17,7 +18,7 @@ import { TransportContext } from '../../src/transport/tcp/context.ts'
 import { dial, type DialResult } from '../../src/transport/tcp/dial.ts'
 import { encodeHeader, FrameReader, FrameType } from '../../src/transport/tcp/framing.ts'
 import { resolveTcpOptions } from '../../src/transport/tcp/options.ts'
-import { freeAddress, Member, type Options, secret } from '../node/nodes.ts'
+import { freeAddress, Member, type Options, secret, unsyncedFileSystem } from '../node/nodes.ts'
 import { bundleProgram } from '../support/bundle.ts'
 import { TestCa } from '../support/certificates.ts'
 import { quorate } from '../support/command.ts'
@@ -83,6 +84,8 @@ describe('connect', () => {
     [{ endpoints: [] }, 'ERR_INVALID_OPTION'],
     [{ endpoints: '127.0.0.1:1' }, 'ERR_INVALID_OPTION'],
     [{ endpoints: ['no port'] }, 'ERR_INVALID_OPTION'],
+    [{ endpoints: ['127.0.0.1:7100,127.0.0.1:7101'] }, 'ERR_INVALID_OPTION'],
+    [{ endpoints: ['user@127.0.0.1:7100'] }, 'ERR_INVALID_OPTION'],
     [{ machines: {} }, 'ERR_INVALID_OPTION'],
     [{ timeoutMs: 0 }, 'ERR_INVALID_OPTION'],
     [{ secrett: secret }, 'ERR_INVALID_OPTION'],
@@ -98,6 +101,55 @@ describe('connect', () => {
     for (const options of [{}, { secret: `${secret}!` }, { secret, cluster: 'other' }])
       await expect(connectTo(member, options)).rejects.toMatchObject({ code: 'ERR_TRANSPORT_HANDSHAKE' })
     expect((await connectTo(member, { secret })).member).toBe('a')
+  })
+
+  test('and openNode use a secret that is a getter of a class', async () => {
+    class Config {
+      readonly machines = machines
+      readonly logger = false
+      get secret(): string {
+        return secret
+      }
+    }
+    const member = await Member.create('a')
+    const { name, directory, address } = member
+    const wal = { segmentSize: 65_536, fileSystem: unsyncedFileSystem }
+    const node = await openNode(Object.assign(new Config(), { name, directory, listen: address, wal }))
+    onTestFinished(() => node.stop())
+
+    await expect(connectTo(member)).rejects.toMatchObject({ code: 'ERR_TRANSPORT_HANDSHAKE' })
+    const client = await connect(Object.assign(new Config(), { endpoints: [address] }))
+    await client.close()
+  })
+
+  test.each([
+    ['endpoints', ['192.0.2.1:7100']],
+    ['secret', ['invalid']],
+    ['machines', { values: 'invalid' }],
+  ] as const)('is unaffected by a change within `%s` after the call', async (option, change) => {
+    const { member } = await startMember({ secret })
+    const options = { endpoints: [member.address], secret: [secret], machines: { ...machines } }
+    const connecting = connectTo(member, options)
+    Object.assign(options[option], change)
+    expect((await connecting).member).toBe('a')
+  })
+
+  test('leaves no timer behind, not even an unreferenced timer', async () => {
+    const endpoints = [await freeAddress()]
+    const timers = new Map<number, string>()
+    const hook = createHook({
+      init(id, type) {
+        if (type !== 'Timeout') return
+        const { stack = '' } = new Error('timer')
+        // The test runner has timers too.
+        if (!stack.includes('node_modules')) timers.set(id, stack)
+      },
+      destroy: (id) => void timers.delete(id),
+    }).enable()
+    onTestFinished(() => void hook.disable())
+
+    await expect(connect({ endpoints, machines, timeoutMs: 50 })).rejects.toThrow('Cannot connect')
+    await expect.poll(() => [...timers.values()]).toEqual([])
   })
 
   test('is refused by a member with 1,024 clients, until one of them closes', async () => {

@@ -46,7 +46,7 @@ describe('after an abort, a request with ifAvailable', () => {
     const claimMs = await client.request('a', () => cluster.time.now - startedAt)
 
     // The signal allows for a claim, but not for a claim and the release of an earlier request.
-    async function tryLocks(count: number): Promise<string[]> {
+    async function tryLocks(count: number): Promise<(string | null)[]> {
       const outcomes = []
       for (let i = 0; i < count; i++) {
         const signal = timeout(cluster, 1.6 * claimMs)

@@ -1,7 +1,7 @@
 /** Modes, queries, forced releases and the order of requests. Leases are tested in leases.test.ts. */
 
 import { type HeldLock, type Lock, type LockMode, locks, type LocksClient } from 'quorate-raft/machines'
-import { describe, expect } from 'vitest'
+import { describe, expect, vi } from 'vitest'
 import { RefusedError } from '../../src/common/errors.ts'
 import { range } from '../cluster/helpers.ts'
 import type { NodeCluster } from '../support/node-cluster.ts'
@@ -71,6 +71,18 @@ describe('exclusive locks', () => {
     expect(granted.every(([, token], i) => token > (granted[i - 1]?.[1] ?? held.token))).toBe(true)
     await expect(on(1).request('a', () => Promise.reject(new Error('failed')))).rejects.toThrow('failed')
     expect(await on(2).query()).toEqual({ held: [], pending: [] })
+  })
+
+  callerTest('with ifAvailable, call the callback only if the lock is free', async (_, start) => {
+    const { on } = await startLocks(start)
+    const work = vi.fn<() => string>(() => 'done')
+
+    const held = await on(1).acquire('a')
+    expect(await on(3).request('a', { ifAvailable: true }, work)).toBeNull()
+    expect(work).not.toHaveBeenCalled()
+
+    await held.release()
+    expect(await on(3).request('a', { ifAvailable: true }, work)).toBe('done')
   })
 
   for (const ifAvailable of [false, true])
@@ -169,9 +181,9 @@ describe('shared locks', () => {
       const { on } = await startLocks(start)
       await queue(cluster, on, requests)
       const modes = (['exclusive', 'shared'] as const).map((mode) =>
-        on(3).request('a', { mode, ifAvailable: true }, (lock) => lock?.mode ?? []),
+        on(3).request('a', { mode, ifAvailable: true }, (lock) => lock.mode),
       )
-      expect((await Promise.all(modes)).flat()).toEqual(available)
+      expect((await Promise.all(modes)).filter((mode) => mode !== null)).toEqual(available)
     })
 })
 

@@ -9,6 +9,7 @@ import { TcpTransport } from 'quorate-raft/tcp'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type Contents, DiskMachine } from '../support/disk-machine.ts'
 import { until } from '../support/recorder.ts'
+import { temporaryDirectory } from '../support/temporary.ts'
 import {
   counter,
   bootstrapCluster,
@@ -38,6 +39,9 @@ test.each<[string, object, RegExp]>([
   ['an invalid logger', { logger: () => {} }, /`logger`/],
   ['a port as the address', { listen: 7000 }, /`listen` to be "host:port"/],
   ['a URL as an address', { join: ['http://127.0.0.1:7000'] }, /`join\[0\]` to be "host:port"/],
+  ['two addresses in one string', { join: ['a:7000,b:7000'] }, /`join\[0\]` to be "host:port"/],
+  ['an address with a user', { members: { a: 'user@a:7000' } }, /`members.a` to be "host:port"/],
+  ['a Map as `members`', { members: new Map([['a', '127.0.0.1:7000']]) }, /`members` to be an object/],
   ['a join address without a port', { join: ['localhost'] }, /`join\[0\]` to be "host:port"/],
   ['a string as `join`', { join: '127.0.0.1:7000' }, /`join` to be an array/],
   ['a list as `members`', { members: ['127.0.0.1:7000'] }, /`members` to be an object/],
@@ -89,6 +93,61 @@ test.each<[string, object, RegExp]>([
   expect(String(error)).toMatch(reason)
   expect(inspect(error, { depth: 9 })).not.toContain('horse')
   expect(readdirSync(a.directory)).toEqual([])
+})
+
+describe('the options', () => {
+  test('can be reused for another node while the first node starts', async () => {
+    const [first, second] = [counter(), counter()]
+    const wal = { segmentSize: 65_536, fileSystem: unsyncedFileSystem }
+    const options = { name: 'a', logger: false, wal } as const
+    const nodes = await Promise.all(
+      [first, second].map((stateMachine) =>
+        openNode(Object.assign(options, { stateMachine, directory: temporaryDirectory() })),
+      ),
+    )
+    for (const node of nodes) onTestFinished(() => node.stop())
+
+    expect((await nodes[0]!.propose(1)).result).toBe(1)
+    expect((await nodes[1]!.propose(10)).result).toBe(10)
+  })
+
+  test.each([
+    ['members', {}, { b: 'invalid' }],
+    ['join', [], ['invalid']],
+    ['secret', [secret], ['invalid']],
+    ['tcp', {}, { maxMessageBytes: -1 }],
+    ['autopilot', {}, { voterTimeoutMs: -1 }],
+    ['snapshots', {}, { everyEntries: -1 }],
+    ['codecs', {}, { command: 'invalid' }],
+    ['raft', {}, { trace: 'invalid' }],
+  ])('are unaffected by a change within `%s` after the call', async (option, value, change) => {
+    const opening = (await Member.create('a')).open({ [option]: value })
+    Object.assign(value, change)
+    await expect(opening).resolves.toBeDefined()
+  })
+
+  test('are unaffected by a change within `tcp.backoff` after the call', async () => {
+    const backoff = { min: 10, max: 50 }
+    const opening = (await Member.create('a')).open({ tcp: { backoff } })
+    backoff.min = -1
+    await expect(opening).resolves.toBeDefined()
+  })
+
+  test('are unaffected by a change within `tls` after the call', async () => {
+    const tls = { ca: 'first.pem', cert: 'cert.pem', key: 'key.pem' }
+    const opening = (await Member.create('a')).open({ tls })
+    tls.ca = 'second.pem'
+    await expect(opening).rejects.toMatchObject({ value: expect.stringContaining('first.pem') as string })
+  })
+
+  test('include the getters of a nested object', async () => {
+    class WalConfig {
+      get segmentSize(): number {
+        return 1
+      }
+    }
+    await expect((await Member.create('a')).open({ wal: new WalConfig() })).rejects.toThrow('`segmentSize`')
+  })
 })
 
 test('listens on all interfaces and advertises another address', async () => {

@@ -24,7 +24,9 @@ import type {
   Transport,
 } from 'quorate-raft'
 import { type ClusterTransport, RaftNode, type StateMachine } from 'quorate-raft/cluster'
+import type { LocksClient } from 'quorate-raft/machines'
 import { openNode } from 'quorate-raft/node'
+import type { TcpTransport } from 'quorate-raft/tcp'
 import type { Role } from '../../src/core/raft/role.ts'
 import type { ProgressState } from '../../src/core/tracker/progress.ts'
 
@@ -194,3 +196,16 @@ void RaftNode.start({ id: 1, stateMachine, storage, transport: plain })
 void openNode({ name: 'a', directory: 'data', stateMachine, transport: complete })
 // @ts-expect-error -- the node of `openNode` is named
 void openNode({ name: 'a', directory: 'data', stateMachine, transport: minimal })
+
+// TCP
+declare const tcp: TcpTransport
+tcp.releasePeer(nodeId)
+// @ts-expect-error -- only the transport itself removes a peer
+void tcp.removePeer
+
+// Locks
+declare const locks: LocksClient
+void (locks.request('a', { ifAvailable: false }, ({ token }) => token) satisfies Promise<number>)
+void (locks.request('a', { ifAvailable: true }, ({ token }) => token) satisfies Promise<number | null>)
+// @ts-expect-error -- the result is `null` if the lock is taken
+void (locks.request('a', { ifAvailable: true }, () => 1) satisfies Promise<number>)

@@ -43,22 +43,31 @@ const prefix = fc
 
 const prefixedBody = fc.tuple(prefix, body).map((parts) => Buffer.concat(parts))
 
+type Frame = readonly [type: FrameType, payload: Uint8Array]
+
 /** Mostly frames of the `allowed` types, because any other type closes the connection. */
-function framesOf(...allowed: readonly FrameType[]): fc.Arbitrary<Buffer> {
+function framesOf(...allowed: readonly FrameType[]): fc.Arbitrary<Frame[]> {
   const type = fc.oneof(
     { weight: 20, arbitrary: fc.constantFrom(...allowed) },
     { weight: 1, arbitrary: fc.nat(10) as fc.Arbitrary<FrameType> },
   )
-  const anyFrame = fc.tuple(type, fc.oneof(body, prefixedBody)).map((parts) => frame(...parts))
-  const keepalive = fc
-    .tuple(
-      fc.constant(allowed.includes(FrameType.response) ? FrameType.pong : FrameType.ping),
-      fc.uint8Array({ maxLength: 4 }),
-    )
-    .map((parts) => frame(...parts))
-  return fc
-    .array(fc.oneof({ weight: 6, arbitrary: anyFrame }, keepalive), { maxLength: 12 })
-    .map((frames) => Buffer.concat(frames))
+  const anyFrame = fc.tuple(type, fc.oneof(body, prefixedBody))
+  const keepalive = fc.tuple(
+    fc.constant(allowed.includes(FrameType.response) ? FrameType.pong : FrameType.ping),
+    fc.uint8Array({ maxLength: 4 }),
+  )
+  return fc.array(fc.oneof({ weight: 6, arbitrary: anyFrame }, keepalive), { maxLength: 12 })
+}
+
+/** Adds `lastRequestId` to the id of each response, so that small ids match the requests that follow. */
+function encodeFrames(frames: readonly Frame[], lastRequestId = 0): Buffer {
+  const encoded = frames.map(([type, payload]) => {
+    const bytes = Buffer.from(payload)
+    if (type === FrameType.response && bytes.length >= 4)
+      bytes.writeUInt32LE((bytes.readUInt32LE() + lastRequestId) % 2 ** 32)
+    return frame(type, bytes)
+  })
+  return Buffer.concat(encoded)
 }
 
 /** Writes the bytes, then waits until the other side has read them or closed the connection. */
@@ -93,7 +102,7 @@ export async function fuzzListener(numRuns: number): Promise<void> {
       const socket = connect(node.port, '127.0.0.1')
       socket.write(encodeHello({ ...hello, stream }))
       await once(socket, 'data')
-      await writeAndClose(socket, frames)
+      await writeAndClose(socket, encodeFrames(frames))
       await expectServing()
       for (const { type, from, to } of node.recorder.received.splice(0)) {
         deliveredOn.add(stream)
@@ -133,14 +142,18 @@ export async function fuzzDialer(numRuns: number): Promise<void> {
   const node = await startNode(1, options)
   const { transport, recorder } = node
   const expectServing = await startHonestPeer(node)
+  let lastRequestId = 0
   const outcomes = new Set<string>()
   const before = retainedBytes()
   await fc.assert(
-    fc.asyncProperty(framesOf(FrameType.response), async (bytes) => {
-      frames = bytes
+    fc.asyncProperty(framesOf(FrameType.response), async (responses) => {
+      frames = encodeFrames(responses, lastRequestId)
+      // A change of the address closes the connections of the previous run, and ends their backoff.
+      transport.setPeer(2, local(1))
       transport.setPeer(2, address)
       transport.send([heartbeat(1, 2), snap(1, 2, new Uint8Array(10))])
       const requests = [1, 2].map((byte) => transport.request(2, Uint8Array.of(byte)))
+      lastRequestId += requests.length
       for (const result of await Promise.allSettled(requests)) {
         outcomes.add(result.status)
         // A timeout would mean that the closed connection went unnoticed.
@@ -148,7 +161,7 @@ export async function fuzzDialer(numRuns: number): Promise<void> {
           expect(String(result.reason)).toMatch(/^TransportError: (?!.*timed out)/)
       }
       await until(() => recorder.snapshots.length > 0, 'a snapshot report')
-      transport.removePeer(2)
+      transport.releasePeer(2)
       await expectServing()
       expect(recorder.snapshots.splice(0)).toHaveLength(1)
       expect(recorder.received).toEqual([])

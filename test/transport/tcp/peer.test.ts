@@ -120,7 +120,7 @@ describe('unreachable peers', () => {
 })
 
 describe('addresses', () => {
-  test('applies setPeer and removePeer while running', async () => {
+  test('applies setPeer while running', async () => {
     const [node1, node2] = await startPair()
     node1.transport.send([heartbeat(1, 2, 1)])
     await until(() => node2.recorder.heartbeatTerms.length > 0, 'a message')
@@ -131,12 +131,6 @@ describe('addresses', () => {
       node1.transport.send([heartbeat(1, 2, 5)])
       return moved.recorder.heartbeatTerms.includes(5)
     }, 'a message at the new address')
-    node1.transport.removePeer(2)
-    expect(node1.transport.status()).toEqual([])
-    node1.recorder.unreachables.length = 0
-    node1.transport.send([heartbeat(1, 2, 6)])
-    await until(() => node1.recorder.unreachables.includes(2), 'a report')
-    expect(moved.recorder.heartbeatTerms).not.toContain(6)
   })
 
   test('does not redial a released peer after it disconnects', async () => {
