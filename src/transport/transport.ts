@@ -31,6 +31,8 @@ export interface TransportHandler {
  * Delivers messages between nodes on a best-effort basis. Raft tolerates lost, duplicated, delayed and
  * reordered messages (§5: "servers retry RPCs"), but not corrupted or misrouted ones.
  *
+ * - Only complete messages may be delivered. An encoded message that is cut between two fields can still
+ *   decode, and a refused vote then becomes a granted vote. `transportSuite` does not check this rule.
  * - A MsgProp must be delivered at most once, because the leader appends every copy. If the transport can
  *   repeat a message, as a broker or a client that retries does, set `disableProposalForwarding` on every
  *   `RawNode`, or deduplicate commands in the application. A `RaftNode` sends no MsgProp.
