@@ -1,20 +1,13 @@
 /** Runs one test of a machine's behavior through the leader, through a follower and through a client. */
 
 import type { MachineClients, MachineNode, Machines } from 'quorate-raft/machines'
-import { inject, test } from 'vitest'
+import { test } from 'vitest'
 import type { VirtualClock } from '../../tools/sim/common/env/virtual-clock.ts'
 import { connectTo } from '../client/cluster.ts'
 import { NodeCluster, type NodeOptions } from '../support/node-cluster.ts'
 import { start } from './cluster.ts'
 
 export type CallerKind = 'leader' | 'follower' | 'client'
-
-declare module 'vitest' {
-  interface ProvidedContext {
-    /** `npm test` runs one kind, and `npm run test:all` runs all. */
-    callerKinds: CallerKind[]
-  }
-}
 
 /** A process that calls machines: a member or a client. */
 export interface Caller<M extends Machines> {
@@ -55,7 +48,7 @@ export function callerTest(
   title: string,
   body: (cluster: NodeCluster, start: StartCallers, kind: CallerKind) => Promise<void>,
 ): void {
-  for (const kind of inject('callerKinds')) {
+  for (const kind of ['leader', 'follower', 'client'] as const) {
     test(`${title} (${kind})`, () => {
       const cluster = new NodeCluster()
       const startCallers: StartCallers = async (machines, options) => {
