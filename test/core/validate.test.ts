@@ -33,7 +33,6 @@ import {
 } from '../../src/core/validate.ts'
 import { bytes, confState, entry, snapshotAt } from '../support/entries.ts'
 import { catchError, expectRejected, type InvalidCall } from '../support/invalid-input.ts'
-import { TestNode } from '../support/test-node.ts'
 
 const maxSafe = Number.MAX_SAFE_INTEGER
 const invalidNumbers = [-1, 0.5, NaN, Infinity, maxSafe + 1, '1', 1n, null, undefined, {}, [1], true]

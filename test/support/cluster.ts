@@ -156,13 +156,13 @@ export class Cluster {
     return this.server(id).call((node) => node.proposeConfChange(change))
   }
 
-  read(id: NodeId, context: string) {
-    this.observer?.readRequested(context)
-    return this.server(id).call((node) => node.readIndex(bytes(context)))
+  read(id: NodeId, context: string, requireQuorum = false) {
+    this.observer?.readRequested(this.server(id), context, requireQuorum)
+    return this.server(id).call((node) => node.readIndex(bytes(context), requireQuorum))
   }
 
   tick(id: NodeId, times = 1): void {
-    for (let i = 0; i < times; i++) this.server(id).call((node) => node.tick())
+    for (let i = 0; i < times; i++) this.server(id).tick()
   }
 
   /**
@@ -196,7 +196,12 @@ export class Cluster {
   /** Processes all pending work on `ids`, then delivers their messages. Returns false if they were idle. */
   round(ids: readonly NodeId[] = [...this.#servers.keys()]): boolean {
     let progressed = false
-    for (const id of ids) while (this.process(id)) progressed = true
+    for (const id of ids) {
+      for (let jobs = 1; this.process(id); jobs++) {
+        if (jobs > 10_000) throw new Error(`server ${id} never runs out of Readys`)
+        progressed = true
+      }
+    }
     return this.deliver((m) => ids.includes(m.to)) > 0 || progressed
   }
 
@@ -287,7 +292,7 @@ export class Cluster {
 
   /** Steps a message into its recipient, bypassing the network. */
   step(message: Message): void {
-    this.server(message.to).call((node) => node.step(message))
+    this.server(message.to).step(message)
   }
 
   #reportSnapshot({ type, from, to }: PeerMessage, status: 'finish' | 'failure'): void {

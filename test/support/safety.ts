@@ -1,256 +1,314 @@
 /**
- * Checks the five properties of figure 3 after every call to a node. Also checks that reads are linearizable,
- * that a server persists before it responds, and that it votes once per term. Uses only traces, status,
- * storage and messages.
+ * Checks each rule of Raft at the moment that it applies: when a server votes, wins, appends, acknowledges,
+ * commits, restores a snapshot or answers a read. A broken rule thus fails a test at once, although it might
+ * take several more faults to make two servers disagree.
+ *
+ * The rules are in safety/rules, one per function. This file says when each rule applies, and records what the
+ * rules need to know. It uses only traces, status, storage and messages.
  */
 
-import type { Entry, LogIndex, NodeId, PeerMessage, RoleName, Snapshot, Term, TraceEvent } from 'quorate-raft'
+import type {
+  Entry,
+  LogIndex,
+  MsgApp,
+  MsgAppResp,
+  MsgSnap,
+  MsgVote,
+  NodeId,
+  PeerMessage,
+  Snapshot,
+  Status,
+  Term,
+  TraceEvent,
+  WriteBatch,
+} from 'quorate-raft'
 import { text } from './entries.ts'
-import { type Observer, type Server, snapshotCommands } from './server.ts'
-
-/** The term and content of the entry at one index. */
-interface EntrySummary {
-  readonly term: Term
-  readonly content: string
-}
-
-/**
- * A copy of a server's state, rebuilt from its trace. Includes unpersisted entries. `base` is the snapshot
- * index.
- */
-interface TracedState {
-  base: LogIndex
-  baseTerm: Term
-  entries: Entry[]
-  commit: LogIndex
-  role: RoleName
-}
+import { History } from './safety/history.ts'
+import { Leadership, type Read } from './safety/leadership.ts'
+import { formatId, LogCopy } from './safety/log-copy.ts'
+import { ObservedNode } from './safety/observed-node.ts'
+import * as commits from './safety/rules/commits.ts'
+import * as durability from './safety/rules/durability.ts'
+import * as elections from './safety/rules/elections.ts'
+import * as membership from './safety/rules/membership.ts'
+import * as reads from './safety/rules/reads.ts'
+import * as replication from './safety/rules/replication.ts'
+import * as snapshots from './safety/rules/snapshots.ts'
+import * as terms from './safety/rules/terms.ts'
+import type { Observer, Server } from './server.ts'
 
 export class SafetyChecker implements Observer {
-  /**
-   * The highest commit index on any server so far. The bootstrap snapshot at index 1 starts out committed.
-   */
-  #highestCommit: LogIndex = 1
-  readonly #states = new Map<NodeId, TracedState>()
-  readonly #leaders = new Map<Term, NodeId>()
-  readonly #votes = new Map<string, NodeId>()
-  /**
-   * Maps each `index@term` to the previous entry's term and its own content. Log Matching follows by
-   * induction.
-   */
-  readonly #fingerprints = new Map<string, string>()
-  readonly #committed = new Map<LogIndex, EntrySummary & { readonly commitTerm: Term }>([
-    [1, { term: 1, content: '-', commitTerm: 0 }],
-  ])
-  readonly #minReadIndexes = new Map<string, LogIndex>()
+  #history: History | null = null
+  readonly #nodes = new Map<NodeId, ObservedNode>()
   /** Thrown after the current call returns, because a trace listener must not throw. */
   #violation: unknown = null
 
   started(server: Server): void {
-    const { storage } = server
-    const base = storage.firstIndex() - 1
-    const stored = storage.entries(base + 1, storage.lastIndex() + 1, Infinity)
-    const state: TracedState = {
-      base,
-      baseTerm: storage.term(base) as Term,
-      entries: typeof stored === 'string' ? [] : [...stored],
-      commit: base,
-      role: 'follower',
-    }
-    this.#states.set(server.id, state)
-    this.#onCommit(server, state, server.node.status().commit)
+    // The first server to start is an initial member.
+    this.#history ??= new History(server.storage.confState().confState)
+    const node = new ObservedNode(server, this.#history)
+
+    // A lease outlasts a restart. A server without a stored term cannot have sent the response that grants it.
+    const previous = this.#nodes.get(server.id)
+    if (previous !== undefined && node.stored.term > 0) node.leaseGrantedAt = previous.leaseGrantedAt
+    this.#nodes.set(server.id, node)
+
+    onCommit(node, server.node.status().commit)
     this.called(server)
   }
 
+  received(server: Server, message: PeerMessage): void {
+    const node = this.#nodeOf(server)
+    node.message = message
+    if (message.type === 'MsgReadIndex') node.leadership?.addRead(readOf(node, text(message.context)))
+
+    // A message of an earlier term proves nothing (§5.1).
+    if (!('term' in message) || message.term < node.term) return
+    if (message.type === 'MsgReadIndexResp') node.answeredReads.add(readOf(node, text(message.context)))
+    if (message.type === 'MsgHeartbeat' && node.usesLeases) node.leaseGrantedAt = server.ticks
+
+    if (message.term > node.term) return
+    if (message.type === 'MsgVoteResp' && !message.reject) node.receivedVotes.add(message.from)
+    node.leadership?.received(message)
+  }
+
   traced(server: Server, event: TraceEvent): void {
-    const state = this.#states.get(server.id)
-    if (state === undefined) return // The node is still being constructed.
     try {
-      this.#onEvent(server, state, event)
+      onEvent(this.#nodeOf(server), event)
     } catch (error) {
       this.#violation ??= error
     }
   }
 
-  #onEvent(server: Server, state: TracedState, event: TraceEvent): void {
-    if (event.type === 'entriesAppended') this.#onAppend(server, state, event.entries, event.truncatedFrom)
-    else if (event.type === 'committed') this.#onCommit(server, state, event.to)
-    else if (event.type === 'snapshotRestored') this.#onSnapshot(server, state, event.index)
-    else if (event.type === 'roleChanged') {
-      state.role = event.to
-      if (event.to === 'leader') this.#onElected(server, state, event.term)
-    }
-  }
-
-  /** Verifies that the trace accounts for the node's status. */
   called(server: Server): void {
     if (this.#violation instanceof Error) throw this.#violation
-    const state = this.#stateOf(server)
-    const { lastIndex, commit, role } = server.node.status()
-    if (lastIndex !== lastIndexOf(state))
-      throwViolation(server, `has last index ${lastIndex}, traced ${lastIndexOf(state)}`)
-    if (commit !== state.commit) throwViolation(server, `has commit ${commit}, traced ${state.commit}`)
-    if (role !== state.role) throwViolation(server, `is ${role}, traced as ${state.role}`)
+    const node = this.#nodeOf(server)
+    const status = server.node.status()
+
+    assertTraceIsComplete(node, status)
+    terms.remembersTermAndVote(node, status)
+    terms.leadsOnlyItsTerm(node)
+    membership.usesCommittedConfiguration(node, status)
+    if (node.role === 'candidate') membership.campaignsInLatestConfiguration(node)
+
+    const { leadership } = node
+    if (leadership !== undefined) {
+      replication.countsOnlyAcknowledgments(node, leadership, status)
+      durability.countsItselfAfterWrite(node, status)
+      confirmReads(node, leadership)
+    }
+    if (node.message !== null) onHandled(node, node.message)
+  }
+
+  writing(server: Server, batch: WriteBatch): void {
+    const node = this.#nodeOf(server)
+    durability.syncsPersistentState(node, batch)
+    if (batch.mustSync)
+      node.syncedCommit = Math.max(node.syncedCommit, (batch.hardState ?? node.stored).commit)
   }
 
   sent(server: Server, message: PeerMessage): void {
-    const { type } = message
-    if (type === 'MsgVoteResp' && !message.reject) this.#onVote(server, message.term, message.to)
-    if (type === 'MsgVote') this.#onVote(server, message.term, server.id)
-    if (type !== 'MsgAppResp' && type !== 'MsgVoteResp') return
-    const { storage } = server
-    const persistedTerm = storage.hardState()?.term ?? 0
-    if (persistedTerm < message.term)
-      throwViolation(server, `sends ${type} before persisting term ${message.term}`)
-    // A later term may have replaced the acknowledged entries before they were written, which is safe.
-    const isCurrent = persistedTerm === message.term
-    if (isCurrent && type === 'MsgAppResp' && !message.reject && storage.lastIndex() < message.match)
-      throwViolation(
-        server,
-        `acknowledges index ${message.match} but has persisted only ${storage.lastIndex()}`,
-      )
+    const node = this.#nodeOf(server)
+    if (!('term' in message)) return
+    node.leadershipOf(message.term)?.sent(message, { tick: server.ticks, reads: node.history.reads.size })
+
+    if (message.type === 'MsgVote') {
+      elections.reportsItsLastEntry(node, message)
+      durability.storesVoteFirst(node, message.term, node.id)
+    } else if (message.type === 'MsgVoteResp') {
+      durability.storesTermFirst(node, message)
+      if (!message.reject) durability.storesVoteFirst(node, message.term, message.to)
+    } else if (message.type === 'MsgAppResp') {
+      onAppendResponse(node, message)
+    } else if (message.type === 'MsgHeartbeat') {
+      commits.heartbeatCommitsOnlyMatch(node, message)
+    } else if (message.type === 'MsgHeartbeatResp' && node.usesLeases) {
+      durability.storesTermFirst(node, message)
+    } else if (message.type === 'MsgReadIndexResp') {
+      onReadAnswered(node, readOf(node, text(message.context)), message.index)
+    }
   }
 
   applied(server: Server, entry: Entry): void {
-    const summary = this.#committed.get(entry.index)
-    if (summary === undefined)
-      return throwViolation(server, `applies entry ${entry.index}, which is not committed`)
-    if (summary.term !== entry.term || summary.content !== contentOf(entry))
-      throwViolation(
-        server,
-        `applies ${formatEntry(entry)} at ${entry.index}, but ${summary.content}@${summary.term} was committed (State Machine Safety)`,
-      )
+    const node = this.#nodeOf(server)
+    commits.stateMachineSafety(node, entry)
+    durability.appliesOnlyStoredEntries(node, entry)
+    durability.syncsCommitBeforeChange(node, entry)
   }
 
   restored(server: Server, snapshot: Snapshot): void {
-    const expected: string[] = []
-    for (let index = 1; index <= snapshot.index; index++) {
-      const content = this.#committed.get(index)?.content ?? '-'
-      if (content.startsWith('=')) expected.push(content.slice(1))
-    }
-    const actual = snapshotCommands(snapshot)
-    if (actual.join() !== expected.join())
-      throwViolation(
-        server,
-        `restores [${actual.join()}] at ${snapshot.index}, but [${expected.join()}] was committed`,
-      )
+    snapshots.equalsCommittedPrefix(this.#nodeOf(server), snapshot)
   }
 
-  readRequested(context: string): void {
-    this.#minReadIndexes.set(context, this.#highestCommit)
+  readRequested(server: Server, context: string, requireQuorum: boolean): void {
+    const { history, leadership } = this.#nodeOf(server)
+    const read = {
+      context,
+      reader: server.id,
+      serial: history.reads.size,
+      minIndex: history.commit,
+      requireQuorum,
+    }
+    history.reads.set(context, read)
+    leadership?.addRead(read)
   }
 
   readConfirmed(server: Server, context: string, index: LogIndex): void {
-    const minIndex = this.#minReadIndexes.get(context) ?? 0
-    if (index < minIndex)
-      throwViolation(server, `serves "${context}" at index ${index}, but ${minIndex} was already committed`)
+    const node = this.#nodeOf(server)
+    const read = readOf(node, context)
+    // Without a valid response from a leader, the node has answered the read itself.
+    if (!node.answeredReads.has(read)) onReadAnswered(node, read, index)
+    reads.linearizability(node, read, index)
   }
 
-  #onElected(server: Server, state: TracedState, term: Term): void {
-    const other = this.#leaders.get(term)
-    if (other !== undefined) throwViolation(server, `leads term ${term}, as did ${other} (Election Safety)`)
-    this.#leaders.set(term, server.id)
-    for (const [index, summary] of this.#committed) {
-      if (summary.commitTerm >= term || index <= state.base) continue
-      if (summaryAt(state, index)?.term !== summary.term)
-        throwViolation(
-          server,
-          `leads term ${term} without the committed entry ${index} (Leader Completeness)`,
-        )
-    }
-  }
-
-  #onAppend(
-    server: Server,
-    state: TracedState,
-    entries: readonly Entry[],
-    truncatedFrom: LogIndex | null,
-  ): void {
-    const first = entries[0]?.index ?? 0
-    const last = lastIndexOf(state)
-    if (state.role === 'leader' && (truncatedFrom !== null || first !== last + 1))
-      throwViolation(server, `changes its log at ${first} as leader (Leader Append-Only)`)
-    if (first > last + 1 || first <= state.base || (truncatedFrom ?? last + 1) !== first)
-      throwViolation(
-        server,
-        `appends at index ${first} with last index ${last} and truncatedFrom ${truncatedFrom}`,
-      )
-    if (first <= state.commit) throwViolation(server, `replaces the committed entry ${first}`)
-    state.entries.length = first - 1 - state.base
-    for (const entry of entries) {
-      const fingerprint = `${summaryAt(state, entry.index - 1)?.term ?? state.baseTerm} ${contentOf(entry)}`
-      const key = `${entry.index}@${entry.term}`
-      const known = this.#fingerprints.get(key)
-      if (known !== undefined && known !== fingerprint)
-        throwViolation(server, `has ${fingerprint} at ${key}, another log has ${known} (Log Matching)`)
-      this.#fingerprints.set(key, fingerprint)
-      state.entries.push(entry)
-    }
-  }
-
-  #onCommit(server: Server, state: TracedState, to: LogIndex): void {
-    const { term } = server.node.status()
-    for (let index = state.commit + 1; index <= to; index++) {
-      const summary = summaryAt(state, index)
-      if (summary === undefined) return throwViolation(server, `commits ${index}, which it does not hold`)
-      const known = this.#committed.get(index)
-      if (known === undefined) this.#committed.set(index, { ...summary, commitTerm: term })
-      else if (known.term !== summary.term || known.content !== summary.content)
-        throwViolation(
-          server,
-          `commits ${summary.content}@${summary.term} at ${index}, but ${known.content}@${known.term} was committed (State Machine Safety)`,
-        )
-    }
-    state.commit = Math.max(state.commit, to)
-    this.#highestCommit = Math.max(this.#highestCommit, to)
-  }
-
-  #onSnapshot(server: Server, state: TracedState, index: LogIndex): void {
-    const summary = this.#committed.get(index)
-    if (summary === undefined)
-      return throwViolation(server, `restores a snapshot at ${index}, which is not committed`)
-    if (state.role !== 'follower') throwViolation(server, `restores a snapshot as ${state.role}`)
-    state.base = index
-    state.baseTerm = summary.term
-    state.entries = []
-    state.commit = index
-  }
-
-  #onVote(server: Server, term: Term, candidate: NodeId): void {
-    const key = `${server.id} in term ${term}`
-    const other = this.#votes.get(key)
-    if (other !== undefined && other !== candidate)
-      throwViolation(server, `votes for ${candidate} in term ${term}, after ${other} (§5.2)`)
-    this.#votes.set(key, candidate)
-  }
-
-  #stateOf(server: Server): TracedState {
-    const state = this.#states.get(server.id)
-    if (state === undefined) throw new Error(`server ${server.id} was never started`)
-    return state
+  #nodeOf(server: Server): ObservedNode {
+    const node = this.#nodes.get(server.id)
+    if (node === undefined) throw new Error(`server ${server.id} was never started`)
+    return node
   }
 }
 
-function lastIndexOf(state: TracedState): LogIndex {
-  return state.base + state.entries.length
+function onEvent(node: ObservedNode, event: TraceEvent): void {
+  if (event.type === 'termChanged') onTermChange(node, event.term)
+  else if (event.type === 'roleChanged') node.role = event.to
+  else if (event.type === 'configChanged') node.configuration = event.confState
+  else if (event.type === 'electionStarted' && !event.preVote) onCampaign(node)
+  else if (event.type === 'voteGranted' && !event.preVote) onVote(node, node.message as MsgVote)
+  else if (event.type === 'leaderElected') onElected(node)
+  else if (event.type === 'entriesAppended') for (const entry of event.entries) onAppend(node, entry)
+  else if (event.type === 'committed') onCommit(node, event.to)
+  else if (event.type === 'snapshotRestored') onSnapshot(node, node.message as MsgSnap)
+  else if (event.type === 'messageIgnored' || event.type === 'voteIgnored') node.message = null
 }
 
-function summaryAt(state: TracedState, index: LogIndex): EntrySummary | undefined {
-  const entry = state.entries[index - state.base - 1]
-  if (entry !== undefined) return { term: entry.term, content: contentOf(entry) }
-  return index === state.base ? { term: state.baseTerm, content: '?' } : undefined
+function onHandled(node: ObservedNode, message: PeerMessage): void {
+  terms.adoptsLaterTerm(node)
+  terms.followsLatestLeader(node)
+
+  if ((message.type === 'MsgApp' || message.type === 'MsgSnap') && message.term === node.term) {
+    const end =
+      message.type === 'MsgApp' ? message.prevLogIndex + message.entries.length : message.snapshot.index
+    node.verifiedIndexes.push(Math.max(end, node.commit))
+  }
+  node.message = null
 }
 
-/** Returns a comparable form of an entry's payload. Only commands start with "=". */
-function contentOf(entry: Entry): string {
-  if (entry.type === 'EntryNormal') return entry.data === null ? '-' : `=${text(entry.data)}`
-  return entry.change === null ? 'leave' : JSON.stringify(entry.change)
+function onTermChange(node: ObservedNode, term: Term): void {
+  terms.onlyIncreases(node, term)
+
+  node.term = term
+  node.vote = null
+  node.receivedVotes.clear()
 }
 
-function formatEntry(entry: Entry): string {
-  return `${contentOf(entry)}@${entry.term}`
+function onCampaign(node: ObservedNode): void {
+  elections.votesOncePerTerm(node, node.id)
+  membership.campaignsOnlyAsVoter(node)
+  reads.honorsLease(node)
+
+  node.vote = node.id
+  node.campaigns.set(node.term, node.log.last)
 }
 
-function throwViolation(server: Server, violation: string): never {
-  throw new Error(`server ${server.id} ${violation}`)
+function onVote(node: ObservedNode, request: MsgVote): void {
+  terms.actsOnlyOnCurrentTerm(node)
+  elections.votesOncePerTerm(node, request.from)
+  elections.votesForUpToDateLog(node, request)
+  reads.honorsLease(node)
+
+  node.vote = request.from
+}
+
+function onElected(node: ObservedNode): void {
+  elections.winsWithQuorum(node)
+  durability.storesVoteFirst(node, node.term, node.id)
+  membership.campaignsInLatestConfiguration(node)
+  elections.electionSafety(node)
+  elections.leaderCompleteness(node)
+
+  node.history.leaderships.set(node.term, new Leadership(node.id, node.log.clone()))
+}
+
+function onAppend(node: ObservedNode, entry: Entry): void {
+  if (node.role === 'leader') {
+    replication.leaderAppendOnly(node, entry)
+    membership.oneChangeAtATime(node, entry)
+  } else {
+    terms.actsOnlyOnCurrentTerm(node)
+    replication.consistencyCheck(node, node.message as MsgApp)
+    replication.truncatesOnlyOnConflict(node, entry)
+    replication.keepsCommittedEntries(node, entry)
+  }
+  replication.logMatching(node, entry)
+
+  node.history.entries.set(formatId(entry), { entry, previousTerm: node.log.term(entry.index - 1) })
+  node.log.append(entry)
+  node.leadership?.log.append(entry)
+}
+
+function onAppendResponse(node: ObservedNode, response: MsgAppResp): void {
+  durability.storesTermFirst(node, response)
+  // A response with match index 0 only tells a deposed leader the current term.
+  if (!response.reject && response.match === 0) return
+
+  const verified = node.verifiedIndexes.shift() ?? 0
+  if (response.reject) return
+  replication.acknowledgesOnlyVerifiedEntries(node, response.match, verified)
+  durability.storesEntriesFirst(node, response.term, response.match)
+}
+
+function onCommit(node: ObservedNode, index: LogIndex): void {
+  const { history, leadership } = node
+  if (leadership === undefined) {
+    commits.commitsOnlyVerifiedEntries(node, index)
+  } else {
+    commits.commitsWithQuorum(node, leadership, index)
+    commits.commitsOnlyOwnTerm(node, index)
+    while (history.commit < index) history.recordCommit(node.log.entry(history.commit + 1)!, node.term)
+  }
+
+  for (let next = node.commit + 1; next <= index; next++) commits.agreesWithCommittedLog(node, next)
+  node.commit = Math.max(node.commit, index)
+}
+
+function onSnapshot(node: ObservedNode, { snapshot }: MsgSnap): void {
+  terms.actsOnlyOnCurrentTerm(node)
+  snapshots.restoresOnlyAsFollower(node)
+  snapshots.restoresOnlyNewerSnapshot(node, snapshot)
+  snapshots.keepsMatchingLog(node, snapshot)
+
+  node.log = new LogCopy({ index: snapshot.index, term: snapshot.term })
+  node.commit = snapshot.index
+}
+
+function onReadAnswered(node: ObservedNode, read: Read, index: LogIndex): void {
+  reads.readsAfterFirstCommit(node, read, index)
+  reads.confirmsLeadership(node, read, index)
+}
+
+/**
+ * Records which reads the leader may answer by now. The checker sees an answer only in a later Ready, when
+ * the lease or the configuration that justified the answer may be gone.
+ */
+function confirmReads(node: ObservedNode, leadership: Leadership): void {
+  for (const [read, state] of leadership.reads) {
+    if (state === 'waiting' && reads.hasProofOfLeadership(node, leadership, read))
+      leadership.reads.set(read, 'confirmed')
+  }
+}
+
+function readOf(node: ObservedNode, context: string): Read {
+  const read = node.history.reads.get(context)
+  if (read === undefined) throw new Error(`server ${node.id} handles "${context}", which was never requested`)
+  return read
+}
+
+/** A change that the node did not trace would escape the rules. */
+function assertTraceIsComplete(node: ObservedNode, { role, lastIndex, commit }: Status): void {
+  if (role === node.role && lastIndex === node.log.last.index && commit === node.commit) return
+  throw node.violation(
+    'Every change is traced',
+    `is ${role} with last index ${lastIndex} and commit index ${commit}, ` +
+      `but its trace shows ${node.role}, ${node.log.last.index} and ${node.commit}`,
+  )
 }

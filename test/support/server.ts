@@ -30,13 +30,17 @@ export type NodeOptions = Partial<Omit<RaftOptions, 'id' | 'storage' | 'trace'>>
 /** Hooks through which a checker such as SafetyChecker observes the servers. */
 export interface Observer {
   started(server: Server): void
+  /** Runs before the node handles a message from a peer. */
+  received(server: Server, message: PeerMessage): void
   traced(server: Server, event: TraceEvent): void
   /** Runs after each {@link Server.call}. */
   called(server: Server): void
+  /** Runs before a batch is written. */
+  writing(server: Server, batch: WriteBatch): void
   sent(server: Server, message: PeerMessage): void
   applied(server: Server, entry: Entry): void
   restored(server: Server, snapshot: Snapshot): void
-  readRequested(context: string): void
+  readRequested(server: Server, context: string, requireQuorum: boolean): void
   readConfirmed(server: Server, context: string, index: LogIndex): void
 }
 
@@ -49,7 +53,7 @@ interface Environment {
 
 /** `appends` and `applies` are used only with `asyncStorageWrites`. */
 const queueNames = ['ready', 'appends', 'applies'] as const
-type QueueName = (typeof queueNames)[number]
+export type QueueName = (typeof queueNames)[number]
 
 /**
  * The remaining steps of a Ready or storage request. A crash, tick or message can occur between any two
@@ -79,13 +83,16 @@ export class Server {
   /** The state machine: all applied commands, in order. */
   applied: string[] = []
   appliedIndex: LogIndex = 0
+  /** The options of the last start. */
+  options: NodeOptions = {}
+  /** The number of calls to {@link tick}, across restarts. */
+  ticks = 0
   #appliedConfState: ConfState | null = null
   readonly #env: Environment
   readonly #queues: Record<QueueName, Job[]> = { ready: [], appends: [], applies: [] }
   #node: RawNode | null = null
   /** The internal state of the node, which the `invariants` option receives. */
   #raft: Raft | null = null
-  #isAsync = false
   #syncedHardState: HardState | null = null
 
   constructor(id: NodeId, storage: MemStorage, env: Environment) {
@@ -96,6 +103,10 @@ export class Server {
 
   get isUp(): boolean {
     return this.#node !== null
+  }
+
+  get #isAsync(): boolean {
+    return this.options.asyncStorageWrites ?? false
   }
 
   get node(): RawNode {
@@ -123,9 +134,10 @@ export class Server {
       return options.invariants?.(state) ?? (() => {})
     }
     this.#node = new RawNode({ ...options, id, storage, trace, invariants })
-    this.#isAsync = options.asyncStorageWrites ?? false
+    this.options = options
     this.#syncedHardState = storage.hardState()
     this.reads = []
+    this.#env.observer?.started(this)
 
     const snapshot = storage.snapshot()
     if (options.applied !== undefined) this.appliedIndex = options.applied
@@ -134,7 +146,6 @@ export class Server {
       this.appliedIndex = 0
       this.#appliedConfState = null
     } else this.#restore(snapshot)
-    this.#env.observer?.started(this)
   }
 
   /** Stops the node and discards all queued work. */
@@ -166,6 +177,17 @@ export class Server {
     } finally {
       this.#env.observer?.called(this)
     }
+  }
+
+  tick(): void {
+    this.ticks++
+    this.call((node) => node.tick())
+  }
+
+  step(message: Message): void {
+    const isFromStorage = message.type === 'MsgStorageAppendResp' || message.type === 'MsgStorageApplyResp'
+    if (!isFromStorage) this.#env.observer?.received(this, message)
+    this.call((node) => node.step(message))
   }
 
   /** Completes one job from each queue that is not stalled. Returns false if there was none. */
@@ -208,7 +230,7 @@ export class Server {
   }
 
   #takeReady(): boolean {
-    if (!this.isUp || this.#queues.ready.length > 0 || !this.call((node) => node.hasReady())) return false
+    if (!this.isUp || this.#queues.ready.length > 0 || !this.node.hasReady()) return false
     this.#queues.ready.push(this.#readySteps(this.call((node) => node.ready())))
     return true
   }
@@ -236,7 +258,7 @@ export class Server {
     if (append !== null)
       this.#queues.appends.push([
         () => {
-          this.#persist({ ...append, mustSync: append.responses.length > 0 })
+          this.#persist(append)
           if (append.snapshot !== null) this.#restore(append.snapshot)
         },
         () => this.#respond(append.responses),
@@ -246,6 +268,7 @@ export class Server {
   }
 
   #persist(batch: WriteBatch): void {
+    this.#env.observer?.writing(this, batch)
     this.storage.append(batch)
     if (batch.mustSync) this.#syncedHardState = this.storage.hardState()
   }

@@ -3,8 +3,30 @@
 import fc from 'fast-check'
 import type { ConfChange, ConfChangeTransition, ConfChangeType, NodeId } from 'quorate-raft'
 import type { Cluster } from '../../support/cluster.ts'
-import type { Server } from '../../support/server.ts'
+import type { QueueName } from '../../support/server.ts'
+import {
+  compact,
+  deliverSingly,
+  idsInMask,
+  isolate,
+  restart,
+  selectServer,
+  settle,
+  tickAll,
+} from './actions.ts'
 import type { ModelConfig } from './config.ts'
+import {
+  type Compete,
+  compete,
+  type Diverge,
+  diverge,
+  type Failover,
+  failover,
+  type Lag,
+  lag,
+  readEverywhere,
+  replay,
+} from './situations.ts'
 
 /**
  * Server and message selectors are taken modulo the number available. A server selector above 9 picks the
@@ -25,14 +47,23 @@ export type Command =
     }
   /** Replaces all voters with the servers in the bit mask. */
   | { readonly type: 'replace'; readonly mask: number; readonly transition: 'auto' | 'explicit' }
-  /** Partitions the leader, which keeps appending while the other side may elect a new one. */
-  | { readonly type: 'diverge'; readonly mask: number; readonly count: number; readonly times: number }
-  | { readonly type: 'transfer' | 'unreachable'; readonly server: number; readonly to: number }
-  | { readonly type: 'read' | 'campaign' | 'restart' | 'forgetLeader'; readonly server: number }
-  | { readonly type: 'crash'; readonly server: number; readonly powerLoss: boolean }
+  /** Starts a leadership transfer after a round of heartbeats. During the transfer, all servers read. */
+  | { readonly type: 'transfer'; readonly server: number; readonly to: number; readonly deliveries: number }
+  | { readonly type: 'unreachable'; readonly server: number; readonly to: number }
+  | { readonly type: 'read'; readonly server: number; readonly requireQuorum: boolean }
+  | { readonly type: 'campaign' | 'restart' | 'forgetLeader'; readonly server: number }
+  /** A `reboot` is a crash with an immediate restart. */
+  | { readonly type: 'crash' | 'reboot'; readonly server: number; readonly powerLoss: boolean }
+  /** Until the next `heal`, the queue advances only on `process` commands. */
+  | { readonly type: 'stall'; readonly server: number; readonly queue: QueueName }
+  | { readonly type: 'replay'; readonly server: number; readonly age: number }
   | { readonly type: 'compact'; readonly server: number; readonly trailing: number }
   | { readonly type: 'partition'; readonly mask: number }
   | { readonly type: 'heal' }
+  | Diverge
+  | Failover
+  | Lag
+  | Compete
 
 const anyServer = fc.nat(19)
 const anyMessage = fc.nat(40)
@@ -75,17 +106,23 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     }),
     transition: fc.constantFrom('v1' as const, 'auto' as const, 'implicit' as const, 'explicit' as const),
   }),
-  weighted(3, {
-    type: fc.constantFrom('transfer' as const, 'unreachable' as const),
+  weighted(4, {
+    type: fc.constant('transfer' as const),
     server: anyServer,
     to: fc.nat(6),
+    deliveries: fc.nat(3),
   }),
-  weighted(6, { type: fc.constant('read' as const), server: anyServer }),
+  weighted(2, { type: fc.constant('unreachable' as const), server: anyServer, to: fc.nat(6) }),
+  weighted(6, { type: fc.constant('read' as const), server: anyServer, requireQuorum: fc.boolean() }),
   weighted(3, {
     type: fc.constantFrom('campaign' as const, 'campaign' as const, 'forgetLeader' as const),
     server: anyServer,
   }),
-  weighted(4, { type: fc.constant('crash' as const), server: anyServer, powerLoss: fc.boolean() }),
+  weighted(7, {
+    type: fc.constantFrom('crash' as const, 'reboot' as const),
+    server: anyServer,
+    powerLoss: fc.boolean(),
+  }),
   weighted(7, { type: fc.constant('restart' as const), server: anyServer }),
   weighted(5, { type: fc.constant('compact' as const), server: anyServer, trailing: fc.nat(3) }),
   weighted(3, {
@@ -104,6 +141,33 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     count: fc.integer({ min: 1, max: 4 }),
     times: fc.integer({ min: 0, max: 9 }),
   }),
+  weighted(5, {
+    type: fc.constant('failover' as const),
+    mask: fc.nat(127),
+    count: fc.nat(4),
+    withChange: fc.boolean(),
+    heals: fc.boolean(),
+  }),
+  weighted(5, {
+    type: fc.constant('lag' as const),
+    follower: fc.nat(6),
+    receivesEntries: fc.boolean(),
+    withChanges: fc.boolean(),
+    rounds: fc.nat(5),
+  }),
+  weighted(3, {
+    type: fc.constant('compete' as const),
+    candidates: fc.array(fc.nat(3), { minLength: 2, maxLength: 4 }),
+    mask: fc.nat(127),
+    deliveries: fc.constantFrom(0, 0, 1, 3, 6),
+    withRestarts: fc.boolean(),
+  }),
+  weighted(8, { type: fc.constant('replay' as const), server: anyServer, age: fc.nat(6) }),
+  weighted(4, {
+    type: fc.constant('stall' as const),
+    server: anyServer,
+    queue: fc.constantFrom('appends' as const, 'applies' as const),
+  }),
 )
 
 /** The oldest messages beyond this limit are lost. */
@@ -112,41 +176,13 @@ const maxInFlight = 300
 /** Runs one command. `serial` makes its proposals and reads unique. Throws on a safety violation. */
 export function perform(cluster: Cluster, config: ModelConfig, command: Command, serial: number): void {
   if ('server' in command) performOnServer(cluster, config, command, serial)
-  else performOnCluster(cluster, command, serial)
+  else performOnCluster(cluster, config, command, serial)
   while (cluster.inFlight.length > maxInFlight) cluster.lose(cluster.inFlight.shift()!)
-}
-
-/**
- * Restarts a server if it is down. A durable state machine resumes if the stored log covers its applied
- * index.
- */
-export function restart(
-  cluster: Cluster,
-  config: ModelConfig,
-  { id, isUp, storage, appliedIndex }: Server,
-): void {
-  if (isUp) return
-  const resumes =
-    config.servers[id - 1]!.durableStateMachine &&
-    appliedIndex >= storage.firstIndex() - 1 &&
-    appliedIndex <= (storage.hardState()?.commit ?? 0)
-  cluster.restart(id, resumes ? { applied: appliedIndex } : {})
-}
-
-/** Ticks all running servers `ticks` times, with at most `rounds` rounds of processing after each tick. */
-export function tickAll(cluster: Cluster, ticks: number, rounds: number): void {
-  for (let i = 0; i < ticks; i++) {
-    for (const { id, isUp } of cluster.servers) if (isUp) cluster.tick(id)
-    settle(cluster, rounds)
-  }
-}
-
-function settle(cluster: Cluster, rounds: number): void {
-  for (let i = 0; i < rounds; i++) if (!cluster.round()) return
 }
 
 function performOnCluster(
   cluster: Cluster,
+  config: ModelConfig,
   command: Exclude<Command, { server: number }>,
   serial: number,
 ): void {
@@ -174,8 +210,18 @@ function performOnCluster(
     case 'diverge':
       diverge(cluster, command, serial)
       break
+    case 'failover':
+      failover(cluster, command, serial)
+      break
+    case 'lag':
+      lag(cluster, command, serial)
+      break
+    case 'compete':
+      compete(cluster, config, command, serial)
+      break
     case 'heal':
       cluster.heal()
+      for (const { stalled } of cluster.servers) stalled.clear()
       break
   }
 }
@@ -207,49 +253,38 @@ function performOnServer(
       cluster.proposeChange(server.id, toConfChange(cluster, command))
       return
     case 'transfer':
+      tickAll(cluster, 1, 4)
       server.call((node) => node.transferLeadership(selectServer(cluster, command.to).id))
+      deliverSingly(cluster, command.deliveries)
+      readEverywhere(cluster, serial)
       return
     case 'unreachable':
       server.call((node) => node.reportUnreachable(selectServer(cluster, command.to).id))
       return
     case 'read':
-      cluster.read(server.id, `read ${serial}`)
+      cluster.read(server.id, `read ${serial}`, command.requireQuorum)
       return
     case 'campaign':
-      if (!config.leaseReads) server.call((node) => node.campaign())
+      server.call((node) => node.campaign())
       return
     case 'forgetLeader':
       server.call((node) => node.forgetLeader())
       return
     case 'crash':
+    case 'reboot':
       server.crash()
       if (command.powerLoss && !config.servers[server.id - 1]!.durableStateMachine) server.discardUnsynced()
+      if (command.type === 'reboot') restart(cluster, config, server)
+      return
+    case 'stall':
+      server.stalled.add(command.queue)
+      return
+    case 'replay':
+      replay(cluster, server, command.age)
       return
     case 'compact':
       compact(server, command.trailing)
   }
-}
-
-/**
- * Snapshots the state machine if possible, and compacts all but `trailing` of the entries that the snapshot
- * covers.
- */
-function compact(server: Server, trailing: number): void {
-  const { storage, appliedIndex } = server
-  if (appliedIndex > (storage.hardState()?.commit ?? 0) || appliedIndex <= storage.confState().index) return
-  server.createSnapshot()
-  // The node's applied index lags behind the state machine's until the node is notified.
-  const compactTo = Math.min(appliedIndex, server.node.status().applied) - trailing
-  storage.compact(compactTo)
-}
-
-function isolate(cluster: Cluster, ids: readonly NodeId[]): void {
-  const others = cluster.servers.map(({ id }) => id).filter((id) => !ids.includes(id))
-  cluster.partition(ids, others)
-}
-
-function idsInMask({ servers }: Cluster, mask: number): NodeId[] {
-  return servers.map(({ id }) => id).filter((id) => (mask >> (id - 1)) & 1)
 }
 
 function replaceVoters(cluster: Cluster, voters: readonly NodeId[], transition: 'auto' | 'explicit'): void {
@@ -261,26 +296,6 @@ function replaceVoters(cluster: Cluster, voters: readonly NodeId[], transition: 
     ...leaving.map((nodeId) => ({ type: 'RemoveNode', nodeId }) as const),
   ]
   cluster.proposeChange(leader.id, { version: 2, transition, changes, context: null })
-}
-
-function diverge(cluster: Cluster, command: Extract<Command, { type: 'diverge' }>, serial: number): void {
-  const leader = cluster.leader()
-  if (leader === undefined) return
-  isolate(cluster, [leader.id, ...idsInMask(cluster, command.mask)])
-  for (let i = 0; i < command.count; i++) cluster.propose(leader.id, `${serial}.${i}`)
-  tickAll(cluster, command.times, 4)
-  const newLeader = cluster.leader()
-  if (newLeader !== undefined && newLeader !== leader) cluster.propose(newLeader.id, `${serial}.other`)
-  settle(cluster, 4)
-  // A read on the old leader must not miss entries that the other side has committed.
-  if (leader.isUp) cluster.read(leader.id, `read ${serial}`)
-  settle(cluster, 1)
-  cluster.heal()
-}
-
-function selectServer(cluster: Cluster, selector: number): Server {
-  const leader = selector > 9 ? cluster.leader() : undefined
-  return leader ?? cluster.servers[selector % cluster.servers.length]!
 }
 
 function handleMessage(cluster: Cluster, action: 'deliver' | 'drop' | 'duplicate', selector: number): void {

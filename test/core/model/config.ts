@@ -2,7 +2,6 @@
 
 import fc from 'fast-check'
 import { seededRandom } from 'quorate-raft'
-import { withDeviations } from '../../../src/core/deviations.ts'
 import { Cluster } from '../../support/cluster.ts'
 import { SafetyChecker } from '../../support/safety.ts'
 import type { NodeOptions } from '../../support/server.ts'
@@ -11,10 +10,9 @@ const maxServers = 7
 
 interface ServerConfig {
   readonly options: NodeOptions
-  readonly coalesceAppends: boolean
   /** The state machine survives crashes, so the node restarts with the `applied` option. */
   readonly durableStateMachine: boolean
-  /** The apply queue advances only on `process` commands, so this server's configuration can lag. */
+  /** The apply queue is stalled at first, so this server's configuration can lag. */
   readonly slowApply: boolean
 }
 
@@ -26,7 +24,7 @@ export interface ModelConfig {
   readonly preVote: boolean
   readonly checkQuorum: boolean
   readonly stepDownOnRemoval: boolean
-  /** Leases assume equal clock rates, so this disables the `tick` and `campaign` commands. */
+  /** Leases assume equal clock rates, so this disables the `tick` command. */
   readonly leaseReads: boolean
   readonly seed: number
   readonly startWithElection: boolean
@@ -43,7 +41,6 @@ const anyServerConfig: fc.Arbitrary<ServerConfig> = fc.record({
     maxInflightBytes: fc.constantFrom(Infinity, Infinity, 40),
     priority: fc.constantFrom(0, 0, 0, 1, -1),
   }),
-  coalesceAppends: fc.boolean(),
   durableStateMachine: fc.boolean(),
   slowApply: fc.boolean(),
 })
@@ -55,7 +52,7 @@ export const anyConfig: fc.Arbitrary<ModelConfig> = fc.record({
   preVote: fc.boolean(),
   checkQuorum: fc.boolean(),
   stepDownOnRemoval: fc.boolean(),
-  leaseReads: fc.constantFrom(false, false, false, true),
+  leaseReads: fc.constantFrom(false, false, true),
   seed: fc.nat(),
   startWithElection: fc.boolean(),
   servers: fc.array(anyServerConfig, { minLength: maxServers, maxLength: maxServers }),
@@ -64,9 +61,8 @@ export const anyConfig: fc.Arbitrary<ModelConfig> = fc.record({
 export function createCluster(config: ModelConfig): Cluster {
   const { voters, learners, spares, leaseReads, servers } = config
   const ids = Array.from({ length: Math.min(voters + learners + spares, maxServers) }, (_, i) => i + 1)
-  const nodeOptions = servers.map(({ options, coalesceAppends }, i) => ({
+  const nodeOptions = servers.map(({ options }, i) => ({
     ...options,
-    ...withDeviations({ coalesceAppends }),
     // The window must fit one full message.
     maxInflightBytes: Math.max(options.maxSizePerMsg ?? 0, options.maxInflightBytes ?? 0),
     random: seededRandom(config.seed + i + 1),

@@ -7,7 +7,8 @@
 import fc from 'fast-check'
 import type { ConfState, NodeId } from 'quorate-raft'
 import type { Cluster } from '../../support/cluster.ts'
-import { anyCommand, type Command, perform, restart, tickAll } from './commands.ts'
+import { restart, tickAll } from './actions.ts'
+import { anyCommand, type Command, perform } from './commands.ts'
 import { anyConfig, createCluster, type ModelConfig } from './config.ts'
 
 /** Long enough for several split votes. */
@@ -27,6 +28,13 @@ const optionalCommands: Command['type'][] = [
   'diverge',
   'run',
   'transfer',
+  'reboot',
+  'stall',
+  'replay',
+  'failover',
+  'lag',
+  'compete',
+  'heal',
 ]
 
 export function checkModel(defaultRuns: number): void {

@@ -1,4 +1,4 @@
-import { type ConfChangeEntry, type ConfChangeType, type NodeId } from 'quorate-raft'
+import type { ConfChangeEntry, ConfChangeType, NodeId } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { bytes, confChange, text } from '../../support/entries.ts'

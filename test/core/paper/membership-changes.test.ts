@@ -3,7 +3,6 @@
  * appended.
  */
 
-import { MemStorage } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { confChange, confChangeV2 } from '../../support/entries.ts'

@@ -1,0 +1,75 @@
+import type { LogIndex, NodeId, PeerMessage } from 'quorate-raft'
+import type { LogCopy } from './log-copy.ts'
+
+/** A read that a client has requested. */
+export interface Read {
+  readonly context: string
+  /** The server that the client has asked. */
+  readonly reader: NodeId
+  /** The number of reads that were requested before this read. */
+  readonly serial: number
+  /** The highest commit index of any server at the time of the request. */
+  readonly minIndex: LogIndex
+  /** The client does not accept a lease as proof of leadership. */
+  readonly requireQuorum: boolean
+}
+
+/** The time at which a leader sent a message. */
+export interface SendTime {
+  /** The leader's clock. */
+  readonly tick: number
+  /** The number of reads that had been requested. Unlike the clock, it orders a message against each read. */
+  readonly reads: number
+}
+
+/** What the leader of one term has sent and received. */
+export class Leadership {
+  readonly id: NodeId
+  /** The leader's log. Changes after the leader has stepped down do not affect this copy. */
+  readonly log: LogCopy
+  /** The reads that have reached the leader. A read is confirmed once the leader has proof of its leadership. */
+  readonly reads = new Map<Read, 'waiting' | 'confirmed'>()
+  hasSentTimeoutNow = false
+  readonly #acknowledgedIndexes = new Map<NodeId, LogIndex>()
+  readonly #acknowledgedRounds = new Map<NodeId, number>()
+  /** When each round of heartbeats was first sent. */
+  readonly #rounds = new Map<number, SendTime>()
+
+  constructor(id: NodeId, log: LogCopy) {
+    this.id = id
+    this.log = log
+  }
+
+  /** Records a message that the leader has sent with its term. */
+  sent(message: PeerMessage, time: SendTime): void {
+    if (message.type === 'MsgTimeoutNow') this.hasSentTimeoutNow = true
+    if (message.type !== 'MsgHeartbeat' || typeof message.context !== 'number') return
+    if (!this.#rounds.has(message.context)) this.#rounds.set(message.context, time)
+  }
+
+  /** Records a message that the leader has received with its term. */
+  received(message: PeerMessage): void {
+    if (message.type === 'MsgAppResp' && !message.reject)
+      keepHighest(this.#acknowledgedIndexes, message.from, message.match)
+    if (message.type === 'MsgHeartbeatResp' && typeof message.context === 'number')
+      keepHighest(this.#acknowledgedRounds, message.from, message.context)
+  }
+
+  addRead(read: Read): void {
+    if (!this.reads.has(read)) this.reads.set(read, 'waiting')
+  }
+
+  /** Returns the highest index that a follower has acknowledged. */
+  acknowledgedIndex(follower: NodeId): LogIndex {
+    return this.#acknowledgedIndexes.get(follower) ?? 0
+  }
+
+  /** Returns when the leader sent the latest heartbeat that a follower has acknowledged. */
+  acknowledgedHeartbeat(follower: NodeId): SendTime {
+    return this.#rounds.get(this.#acknowledgedRounds.get(follower) ?? 0) ?? { tick: -Infinity, reads: 0 }
+  }
+}
+
+function keepHighest(values: Map<NodeId, number>, id: NodeId, value: number): void {
+  values.set(id, Math.max(values.get(id) ?? 0, value))
+}

@@ -1,0 +1,82 @@
+import type { EntryId, HardState, LogIndex, NodeId, PeerMessage, RoleName, Term } from 'quorate-raft'
+import type { Server } from '../server.ts'
+import type { Configuration } from './configuration.ts'
+import type { History } from './history.ts'
+import type { Leadership, Read } from './leadership.ts'
+import { LogCopy } from './log-copy.ts'
+
+/** A node from its start to its crash, as the checker has rebuilt it from its storage, trace and messages. */
+export class ObservedNode {
+  readonly id: NodeId
+  readonly server: Server
+  readonly history: History
+
+  role: RoleName = 'follower'
+  term: Term
+  vote: NodeId | null
+  log: LogCopy
+  commit: LogIndex
+  /** The commit index that would survive a power loss. */
+  syncedCommit: LogIndex
+  /** The configuration in which the node counts quorums. */
+  configuration: Configuration
+
+  /** The message that the node is handling, unless the node has traced that it ignores the message. */
+  message: PeerMessage | null = null
+  /** The peers whose votes for the current term have reached the node. */
+  readonly receivedVotes = new Set<NodeId>()
+  /** The node's last entry when it became a candidate, by term. */
+  readonly campaigns = new Map<Term, EntryId>()
+  /** For each MsgApp or MsgSnap that awaits its response, the highest index that the node may acknowledge. */
+  readonly verifiedIndexes: LogIndex[] = []
+  /** The forwarded reads whose response reached the node before it had entered a later term. */
+  readonly answeredReads = new Set<Read>()
+  /** The tick at which the node last extended a leader's lease. */
+  leaseGrantedAt = -Infinity
+
+  constructor(server: Server, history: History) {
+    this.id = server.id
+    this.server = server
+    this.history = history
+    this.term = this.stored.term
+    this.vote = this.stored.vote
+    this.log = LogCopy.fromStorage(server.storage)
+    this.commit = this.log.base.index
+    this.syncedCommit = server.node.status().commit
+    this.configuration = server.node.status().confState
+  }
+
+  get stored(): HardState {
+    return this.server.storage.hardState() ?? { term: 0, vote: null, commit: 0 }
+  }
+
+  get usesLeases(): boolean {
+    return this.server.options.readOnly === 'lease-based'
+  }
+
+  get electionTick(): number {
+    return this.server.options.electionTick ?? 10
+  }
+
+  /** Returns the record of `term` if this server has won that term. */
+  leadershipOf(term: Term): Leadership | undefined {
+    const leadership = this.history.leaderships.get(term)
+    return leadership?.id === this.id ? leadership : undefined
+  }
+
+  /** The record of the current term, if the node is the leader. */
+  get leadership(): Leadership | undefined {
+    return this.role === 'leader' ? this.leadershipOf(this.term) : undefined
+  }
+
+  /** Returns whether the storage has the entry that `log` has at `index`, or a snapshot that covers it. */
+  hasStored(log: LogCopy, index: LogIndex): boolean {
+    const term = this.server.storage.term(index)
+    return term === 'compacted' || term === log.term(index)
+  }
+
+  /** Returns the error for a broken rule. */
+  violation(rule: string, action: string): Error {
+    return new Error(`${rule}: server ${this.id} ${action}`)
+  }
+}

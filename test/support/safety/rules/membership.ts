@@ -1,0 +1,54 @@
+/**
+ * Quorums overlap only between consecutive configurations, so no server may decide anything in a configuration
+ * that is two changes behind (thesis §4.1). In this core, a change takes effect when it is applied (ADR 0004).
+ */
+
+import type { Entry, Status } from 'quorate-raft'
+import { formatVoters, haveSameVoters } from '../configuration.ts'
+import type { ObservedNode } from '../observed-node.ts'
+
+/** A leader appends a change only after it has applied all earlier changes, including those of past leaders. */
+export function oneChangeAtATime(node: ObservedNode, entry: Entry): void {
+  if (entry.type === 'EntryNormal') return
+  const pending = firstUnappliedChange(node)
+  if (pending === undefined) return
+  throw node.violation(
+    'One configuration change at a time (thesis §4.1)',
+    `appends a change at index ${entry.index} before it has applied the change at ${pending.index}`,
+  )
+}
+
+/** A candidate that has not applied a committed change would count its votes in an outdated configuration. */
+export function campaignsInLatestConfiguration(node: ObservedNode): void {
+  const pending = firstUnappliedChange(node)
+  if (pending === undefined || pending.index > node.commit) return
+  throw node.violation(
+    'Apply committed changes before an election (thesis §4.1, ADR 0004)',
+    `is a candidate, but has not applied the committed change at index ${pending.index}`,
+  )
+}
+
+/** Learners and removed servers receive the log at most, and take no part in elections. */
+export function campaignsOnlyAsVoter(node: ObservedNode): void {
+  const { id, configuration } = node
+  if (configuration.voters.includes(id) || configuration.votersOutgoing.includes(id)) return
+  throw node.violation(
+    'Only voters campaign (thesis §4.2.1)',
+    `campaigns, but the voters are ${formatVoters(configuration)}`,
+  )
+}
+
+/** A server's configuration results from its snapshot and the changes that it has applied since. */
+export function usesCommittedConfiguration(node: ObservedNode, { applied, confIndex }: Status): void {
+  const index = Math.max(applied, confIndex, node.log.base.index)
+  const expected = node.history.configurationAt(index)
+  if (haveSameVoters(node.configuration, expected)) return
+  throw node.violation(
+    'The log determines the configuration (§6)',
+    `has the voters ${formatVoters(node.configuration)} at index ${index} instead of ${formatVoters(expected)}`,
+  )
+}
+
+function firstUnappliedChange({ log, server }: ObservedNode): Entry | undefined {
+  return log.entriesAfter(server.node.status().confIndex).find(({ type }) => type !== 'EntryNormal')
+}
