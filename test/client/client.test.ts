@@ -262,6 +262,20 @@ describe('a client', () => {
     },
   )
 
+  clusterTest('ends its pending calls at once if its cluster is replaced during close()', async (cluster) => {
+    await start(cluster, machines)
+    const { client } = await connectTo(cluster, machines, [2])
+    const status = cluster.node(1).status()
+    await cluster.restart(2)
+    cluster.node(2).status = () => ({ ...status, clusterId: 'other' })
+
+    const pending = failure(client.machines.counter.total())
+    await client.close({ timeoutMs: 60_000 })
+
+    expect(await pending).toMatchObject({ reason: 'cluster-replaced' })
+    await expect(client.stopped).rejects.toMatchObject({ reason: 'cluster-replaced' })
+  })
+
   clusterTest('waits for its own cluster if another has taken over one address', async (cluster) => {
     await start(cluster, machines)
     const { client } = await connectTo(cluster, machines, [2, 3])

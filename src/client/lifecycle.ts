@@ -1,0 +1,151 @@
+/**
+ * The phase of a client, from its first connection to its teardown.
+ *
+ * ```text
+ * Phase       Event                                                      Next phase
+ * ──────────  ─────────────────────────────────────────────────────────  ──────────
+ * connecting  a member serves the client                                 serving
+ *             the timeout passes                                         stopped
+ * serving     `close` has waited for the jobs, and given up the locks    draining
+ *             the client of a machine cannot be created                  stopped
+ * draining    the pending calls have ended, or their time is over        stopped
+ * any         a permanent failure, such as a revoked name                stopped
+ * ```
+ *
+ * A client that has lost its member is still `serving` while the link looks for another member.
+ */
+
+import { deferred, settlesWithin } from '../common/async.ts'
+import { RefusedError, withoutFix } from '../common/errors.ts'
+import { type StopBudget, stopBudget } from '../common/stop-budget.ts'
+import { StopHooks } from '../common/stop-hooks.ts'
+import type { Cancellation } from '../common/waiters.ts'
+import type { Calls } from './calls.ts'
+import type { Link } from './link.ts'
+import type { SearchOptions } from './member-search.ts'
+
+type Phase = 'connecting' | 'serving' | 'draining' | 'stopped'
+type Options = Pick<SearchOptions, 'clock' | 'log'>
+
+export class ClientLifecycle {
+  readonly stopHooks: StopHooks
+  /** Required by `StopHooks`. Unlike a member, a client never announces that it leaves. */
+  readonly departure = null
+  readonly #options: Options
+  readonly #link: Link
+  readonly #calls: Calls
+  readonly #connected = deferred()
+  readonly #stopped = deferred()
+  readonly #stopListeners = new Set<() => void>()
+  #phase: Phase = 'connecting'
+  #failure: RefusedError | null = null
+  /** Overlapping calls of `close` share these promises. */
+  #closed: Promise<void> | undefined
+  #callsFinished: Promise<void> | undefined
+
+  constructor(options: Options, link: Link, calls: Calls) {
+    this.#options = options
+    this.#link = link
+    this.#calls = calls
+    this.stopHooks = new StopHooks(options, this)
+  }
+
+  get isServing(): boolean {
+    return this.#phase === 'serving'
+  }
+
+  get stopped(): Promise<void> {
+    return this.#stopped.promise
+  }
+
+  /**
+   * Calls `listener` once the client no longer serves, with the permanent failure if there is one. Returns a
+   * function that removes the listener.
+   */
+  onStop(listener: (failure: RefusedError | null) => void): () => void {
+    const notify = (): void => {
+      if (!this.#stopListeners.has(notify)) return
+      this.#stopListeners.delete(notify)
+      listener(this.#failure)
+    }
+    this.#stopListeners.add(notify)
+    if (!this.isServing) void Promise.resolve().then(notify)
+    return () => void this.#stopListeners.delete(notify)
+  }
+
+  /** Waits until a member serves the client. Rejects after `timeoutMs` or a permanent failure. */
+  async start(timeoutMs: number): Promise<void> {
+    const outcome = Promise.race([this.#connected.promise, this.stopped])
+    const isSettled = await settlesWithin(this.#options.clock, timeoutMs, outcome)
+    if (!isSettled) {
+      const { problem } = this.#link
+      this.stop()
+      const cause = problem === null ? 'no member has confirmed a quorum' : withoutFix(problem)
+      throw new RefusedError('timeout', `Cannot connect within ${timeoutMs} ms: ${cause}`, {
+        cause: problem ?? undefined,
+      })
+    }
+
+    if (this.#failure !== null) throw this.#failure
+    this.#phase = 'serving'
+  }
+
+  /** The first change of the link's connection means that a member serves the client. */
+  connectionChanged(): void {
+    this.#connected.resolve()
+  }
+
+  /** Stops the client because no connection can follow. */
+  fail(error: RefusedError): void {
+    // While the client is connecting, `start` reports the error to the caller.
+    if (this.#phase !== 'connecting')
+      this.#options.log('error', `this client has stopped: ${error.message}`, { err: error })
+    this.stop(error)
+  }
+
+  /** Stops the client after its jobs, locks and pending calls. */
+  close(timeoutMs: number | undefined): Promise<void> {
+    // An explicit timeout also holds if an earlier call is still waiting.
+    if (this.#closed === undefined || timeoutMs !== undefined)
+      this.#closed = this.#shutDown(stopBudget(this.#options.clock, timeoutMs))
+    return this.#closed
+  }
+
+  async #shutDown(budget: StopBudget): Promise<void> {
+    await this.stopHooks.run(budget)
+    if (this.#phase === 'stopped') return
+
+    this.#phase = 'draining'
+    this.#notifyStopListeners()
+    const waitMs = budget('requests')
+    if (waitMs > 0) {
+      this.#callsFinished ??= this.#calls.finish()
+      await settlesWithin(this.#options.clock, waitMs, Promise.race([this.#callsFinished, this.stopped]))
+    }
+
+    this.stop()
+  }
+
+  /** The only teardown. It disconnects at once, and ends all calls, watchers, locks and jobs. */
+  stop(failure: RefusedError | null = null): void {
+    if (this.#phase === 'stopped') return
+    this.#phase = 'stopped'
+    this.#failure = failure
+
+    this.#link.stop()
+    this.#calls.stop(cancellationFor(failure))
+    this.#notifyStopListeners()
+
+    if (failure === null) this.#stopped.resolve()
+    else this.#stopped.reject(failure)
+  }
+
+  #notifyStopListeners(): void {
+    for (const notify of this.#stopListeners) notify()
+  }
+}
+
+function cancellationFor(failure: RefusedError | null): Cancellation {
+  if (failure === null) return { reason: 'stopped', message: 'the client is closed' }
+  return { reason: failure.reason as Cancellation['reason'], message: withoutFix(failure), cause: failure }
+}

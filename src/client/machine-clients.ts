@@ -1,0 +1,39 @@
+/** Creates `client.machines`, whose methods send their calls to a member. */
+
+import type { MachineCall } from '../machines/api/call.ts'
+import { type ClientContext, createClient, type MachineCallOptions } from '../machines/api/client.ts'
+import type { MachineClients, Machines } from '../machines/api/definition.ts'
+import { type RemoteSource, RemoteWatcher } from './remote-watcher.ts'
+
+/** @throws whatever the `client` function of a machine throws */
+export function createMachineClients<M extends Machines>(
+  machines: M,
+  source: RemoteSource,
+  context: ClientContext,
+): MachineClients<M> {
+  const { calls } = source
+  const clients: Record<string, unknown> = {}
+  for (const [name, { resolved }] of Object.entries(machines)) {
+    const { minVersion, version } = resolved
+    const caller = {
+      async propose(call: MachineCall, given: MachineCallOptions) {
+        const { priority, idempotencyKey } = given
+        const request = { type: 'command', priority, idempotencyKey, minVersion, version } as const
+        return { result: await calls.call(request, call, given) }
+      },
+      read: (call: MachineCall, given: MachineCallOptions) =>
+        calls.call({ type: 'query', consistency: given.consistency, minVersion, version }, call, given),
+    }
+
+    // Only members run schemas. A schema that transforms its input would otherwise do so twice.
+    const signatures = { ...resolved, validate: (_: string, args: unknown[]) => args }
+    const client = createClient(
+      name,
+      signatures,
+      caller,
+      (watch) => new RemoteWatcher(source, name, { minVersion, version }, watch),
+    )
+    clients[name] = resolved.client === undefined ? client : resolved.client(client as never, context)
+  }
+  return clients as MachineClients<M>
+}
