@@ -4,7 +4,7 @@ import { checkCallOptions } from '../../common/call-options.ts'
 import type { VersionRange } from '../../common/version-range.ts'
 import type { RequestContext } from '../../common/waiters.ts'
 import type { CallOptions } from '../api/options.ts'
-import type { ReadTarget } from '../requests/reads.ts'
+import type { QueryTarget } from '../requests/reads.ts'
 import type { Applied } from '../state/command-executor.ts'
 import type { RequestId } from '../state/envelope.ts'
 import { beginRequest } from './call-options.ts'
@@ -128,7 +128,7 @@ export function createCalls(node: StartedNode): NodeCalls {
   return { propose, read }
 }
 
-export function readTarget(options: ReadOptions): ReadTarget {
+export function readTarget(options: ReadOptions): QueryTarget {
   checkCallOptions(options)
   const { consistency = 'linearizable' } = options
   // Every state includes log index 0, so a local read waits for no entry.

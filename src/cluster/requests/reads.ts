@@ -1,6 +1,37 @@
 /**
  * Pending reads. Each read waits for the leader to confirm a read index, then for that index to
- * be applied (thesis §6.4).
+ * be applied (thesis §6.4). A barrier then resolves, and a query runs on the state machine.
+ *
+ * A pending read is in one of five stages. No field names the stage. It follows from `read.group`, the set
+ * that holds the read:
+ *
+ * - `queued`: The set is in `#queued`. No read index has been requested.
+ * - `requested`: The set belongs to a round in `#rounds`, which waits for its read index.
+ * - `confirmed`: The set is in `#confirmed`. The read waits until its index or revision is applied.
+ * - `runnable`: The set is `#runnable`. The query waits for its turn on the state machine.
+ * - `awaiting-migration`: The set is `#awaitingMigration`. The query waits for the data of its machine.
+ *
+ * ```text
+ * Stage               Event                                              Next stage
+ * ──────────────────  ─────────────────────────────────────────────────  ──────────────────
+ * (new)               its target is `linearizable` or `lease`            queued
+ *                     its target is an index or a revision               confirmed (*)
+ * queued              `submit` makes its set a round                     requested
+ * requested           `confirm` receives the read index                  confirmed (*)
+ *                     `requeue`, after the leader has changed            queued
+ * confirmed           `execute` finds its index and revision applied     barrier: (done)
+ *                                                                        query: runnable
+ * runnable            `execute` runs it, or refuses it under overload    (done)
+ *                     it is refused with `migrating`, and                awaiting-migration
+ *                       `failsIfMigrating` is not set
+ *                     it is `too-slow` for the first time                runnable
+ * awaiting-migration  `retryWaiting`                                     runnable
+ * any stage           it is cancelled, for example by its timeout        (done)
+ * ```
+ *
+ * (*) A query whose index is already applied becomes runnable at once.
+ *
+ * A read that is done is in no set. Its caller has the outcome, or waits for an asynchronous query to end.
  */
 
 import { ByteWriter } from '../../codec/bytes.ts'
@@ -20,11 +51,11 @@ import { DelayedRejections } from './delayed-rejections.ts'
 import { LoadShedder } from './load-shedder.ts'
 import { Window } from './window.ts'
 
-/**
- * What a read waits for: a known index or revision, or a read index that is confirmed by a quorum or by the
- * leader's lease.
- */
-export type ReadTarget = LogIndex | { readonly revision: Revision } | 'linearizable' | 'lease'
+/** What a query waits for: a known index, or a read index that a quorum or the leader's lease confirms. */
+export type QueryTarget = LogIndex | 'linearizable' | 'lease'
+
+/** Only a barrier can wait for a revision, because a query may skip the stage that checks the revision. */
+export type ReadTarget = QueryTarget | { readonly revision: Revision }
 
 /** A request for a read index, shared by all reads that arrived in the same turn of the event loop. */
 interface Round {
@@ -37,7 +68,7 @@ interface Round {
 }
 
 interface Read extends Waiter {
-  /** The set that currently holds the read. */
+  /** The set that currently holds the read, which determines its stage. */
   group: Set<Read>
   index: LogIndex | null
   readonly revision: Revision
@@ -86,7 +117,7 @@ export class Reads {
    */
   readonly #runnable = new Set<Read>()
   /** The queries that were refused with `migrating`. */
-  readonly #waiting = new Set<Read>()
+  readonly #awaitingMigration = new Set<Read>()
   /**
    * Limits the asynchronous queries in progress, since entries are applied only after all running queries
    * have ended.
@@ -123,7 +154,7 @@ export class Reads {
   }
 
   /** Runs a query on the state machine, once this node has applied `target`. */
-  query(target: ReadTarget, context: RequestContext, query: unknown): Promise<unknown> {
+  query(target: QueryTarget, context: RequestContext, query: unknown): Promise<unknown> {
     const { timeoutMs } = this.#options
     // Queries run in order, so a backlog of queries with long timeouts would keep the other queries out for
     // just as long.
@@ -187,21 +218,21 @@ export class Reads {
     this.#retryDelay.record(this.#options.clock.now() - round.startedAt)
     for (const read of round.reads) {
       read.index = index
-      move(read, this.#groupFor(read.kind, index))
+      joinGroup(read, this.#groupFor(read.kind, index))
     }
   }
 
   /** Runs the queries that were refused with `migrating` again. */
   retryWaiting(): void {
-    if (this.#waiting.size > 0) this.#parts.tasks.wake()
-    for (const read of this.#waiting) move(read, this.#runnable)
-    this.#waiting.clear()
+    if (this.#awaitingMigration.size > 0) this.#parts.tasks.wake()
+    for (const read of this.#awaitingMigration) joinGroup(read, this.#runnable)
+    this.#awaitingMigration.clear()
   }
 
   /** Queues all unconfirmed reads again, after the leader has changed. */
   requeue(): void {
     for (const { reads, requireQuorum } of this.#rounds.values())
-      for (const read of reads) move(read, this.#queued[requireQuorum ? 'linearizable' : 'lease'])
+      for (const read of reads) joinGroup(read, this.#queued[requireQuorum ? 'linearizable' : 'lease'])
     this.#rounds.clear()
   }
 
@@ -226,7 +257,7 @@ export class Reads {
         if (read.revision > applier.revision) continue
         if (read.kind === 'query') {
           this.#leaveGroup(read)
-          move(read, this.#runnable)
+          joinGroup(read, this.#runnable)
           continue
         }
         if (count >= limits.maxReadsPerSlice) return false
@@ -301,7 +332,7 @@ export class Reads {
       const isTooSlow = error instanceof HandlerError && error.reason === 'too-slow'
       if (isMigrating && read.context.failsIfMigrating !== true) {
         read.refusal = error
-        this.#keep(read, this.#waiting)
+        this.#keep(read, this.#awaitingMigration)
       } else if (isTooSlow && !read.wasTooSlow) {
         // The process may only have been paused. The time slice is over, so heartbeats are sent before the
         // second attempt.
@@ -315,7 +346,7 @@ export class Reads {
   /** Makes a query pending again after an attempt. */
   #keep(read: Read, group: Set<Read>): void {
     read.index = null
-    move(read, group)
+    joinGroup(read, group)
     this.#counts.query++
     this.#parts.tasks.requests.add(read)
   }
@@ -377,7 +408,7 @@ export class Reads {
     this.#delete(read)
     if (read.refusal !== null && cancellation.reason === 'timeout') return read.reject(read.refusal)
     let what = `${revision > 0 ? `Revision ${revision}` : `Index ${index}`} is not applied yet`
-    if (group === this.#runnable || group === this.#waiting)
+    if (group === this.#runnable || group === this.#awaitingMigration)
       what = 'The query was waiting for the state machine'
     else if (index === null) what = 'No leader has confirmed the read'
     read.reject(refusalError(what, cancellation))
@@ -410,7 +441,8 @@ export class Reads {
   }
 }
 
-function move(read: Read, group: Set<Read>): void {
+/** Adds a read to a set. The caller removes the read from its previous set, or discards that whole set. */
+function joinGroup(read: Read, group: Set<Read>): void {
   read.group = group
   group.add(read)
 }
