@@ -1,0 +1,187 @@
+/**
+ * The snapshots that a leader is sending to its followers (§7). This file chooses the data to send, and
+ * handles the outcome of each transfer. `snapshot-transfer.ts` moves the data over the network.
+ *
+ * The log's snapshot cannot be sent if it is unreadable, or a marker without data. The followers then share
+ * one copy of the current state, which is deleted once no follower needs it.
+ */
+
+import { RefusedError, withoutFix } from '../../common/errors.ts'
+import type { MsgSnap } from '../../core/messages.ts'
+import type { NodeId, Snapshot } from '../../core/types.ts'
+import type { Peers } from '../peers/peers.ts'
+import type { RpcClient } from '../peers/rpc-client.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle } from '../runtime/core-handle.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+import type { Applier } from '../state/applier.ts'
+import { logCompletion } from './log-completion.ts'
+import { type SendResult, SnapshotSender, type TransferOptions } from './snapshot-transfer.ts'
+import type { Snapshotter } from './snapshotter.ts'
+
+type Options = TransferOptions & Config<'clock' | 'log'>
+
+interface Parts {
+  readonly lifecycle: Lifecycle
+  readonly tasks: Tasks
+  readonly core: Pick<CoreHandle, 'status' | 'request'>
+  readonly applier: Pick<Applier, 'index'>
+  readonly peers: Peers
+  readonly rpc: RpcClient
+}
+
+/** Lets one operation at a time capture the state. A copy competes with the log's snapshots and backups. */
+interface Capture {
+  canTake(): boolean
+  exclusively(operation: () => Promise<void>): Promise<void>
+}
+
+/** A refusal or two are normal while a follower restarts or the leadership changes. */
+const failuresBeforeWarning = 3
+
+export class OutgoingSnapshots {
+  readonly #options: Options
+  readonly #parts: Parts
+  readonly #snapshotter: Snapshotter
+  readonly #capture: Capture
+  readonly #sender: SnapshotSender
+  /** The latest message for each follower that is being sent a snapshot. */
+  readonly #outgoing = new Map<NodeId, MsgSnap>()
+  /** The number of consecutive failed transfers to each follower. */
+  readonly #failedTransfers = new Map<NodeId, number>()
+
+  constructor(options: Options, parts: Parts, snapshotter: Snapshotter, capture: Capture) {
+    this.#options = options
+    this.#parts = parts
+    this.#snapshotter = snapshotter
+    this.#capture = capture
+    this.#sender = new SnapshotSender(options, snapshotter.store, parts.rpc)
+  }
+
+  isSendingTo(follower: NodeId): boolean {
+    return this.#outgoing.has(follower)
+  }
+
+  /** Transfers the data of a MsgSnap to the follower, and reports the outcome to the core. */
+  async send(message: MsgSnap): Promise<void> {
+    const { to, term } = message
+    const { clock, electionTimeoutMs } = this.#options
+    const { lifecycle, tasks, core, peers } = this.#parts
+    const isNeeded = (): boolean => {
+      if (lifecycle.hasStopped() || this.#outgoing.get(to) !== message) return false
+      const { term: currentTerm, progress } = core.status()
+      return currentTerm === term && progress.some(({ id, state }) => id === to && state === 'StateSnapshot')
+    }
+
+    this.#outgoing.set(to, message)
+    const startedAt = clock.now()
+    const peer = peers.nameOf(to)
+    let snapshot = message.snapshot
+    let result: SendResult = { type: 'cancelled' }
+    try {
+      const readable = await this.#readable(snapshot, isNeeded)
+      if (readable !== null) {
+        snapshot = readable
+        result = await this.#sender.send({ ...message, snapshot }, (ms) => tasks.sleep(ms).then(isNeeded))
+      }
+    } catch (error) {
+      result = { type: 'failed', error }
+    }
+
+    const { index } = snapshot
+    if (result.type === 'sent') {
+      this.#failedTransfers.delete(to)
+      logCompletion(
+        this.#options,
+        `sent the snapshot at index ${index} to node ${peer}`,
+        { peer, index },
+        startedAt,
+      )
+    } else if ('error' in result && isNeeded()) {
+      await this.#sendFailed(snapshot, to, result)
+      // The core retries after the next heartbeat, but the cause is likely to last longer.
+      await tasks.sleep(electionTimeoutMs)
+    }
+
+    if (isNeeded())
+      core.request((raw) => raw.reportSnapshot(to, result.type === 'sent' ? 'finish' : 'failure'))
+    if (this.#outgoing.get(to) === message) this.#outgoing.delete(to)
+
+    if (this.#outgoing.size > 0) return
+    if ('error' in result && this.#mayNeedSnapshot(to)) this.#keepCopyFor(to)
+    else await this.#snapshotter.setFollowerCopy(null)
+  }
+
+  #mayNeedSnapshot(follower: NodeId): boolean {
+    const { progress } = this.#parts.core.status()
+    return progress.some(({ id, state }) => id === follower && state !== 'StateReplicate')
+  }
+
+  /**
+   * Keeps the follower copy after a failed transfer, for the next attempt. No attempt follows if the follower
+   * is removed or catches up, or if this node steps down. The copy is then deleted, because an idle node
+   * would otherwise keep the copy forever.
+   */
+  #keepCopyFor(follower: NodeId): void {
+    const { lifecycle, tasks } = this.#parts
+    tasks.pollAfterPasses(() => {
+      if (this.#outgoing.size > 0 || lifecycle.hasStopped()) return true
+      if (this.#mayNeedSnapshot(follower)) return false
+      void tasks.spawn(this.#snapshotter.setFollowerCopy(null))
+      return true
+    })
+  }
+
+  async #sendFailed(
+    snapshot: Snapshot,
+    follower: NodeId,
+    { type, error }: Extract<SendResult, { error: unknown }>,
+  ): Promise<void> {
+    const { log } = this.#options
+    const { core, peers } = this.#parts
+    const { index } = snapshot
+    const peer = peers.nameOf(follower)
+    const problem = `could not send the snapshot at index ${index} to node ${peer}: ${withoutFix(error)}`
+    const fields = { peer, index, err: error }
+    const keepsFailing = this.#countFailedTransfer(follower) >= failuresBeforeWarning
+
+    // A snapshot that a newer snapshot has replaced may be unreadable only because its data has been deleted.
+    const isDamaged = type === 'unreadable' && index >= (this.#snapshotter.latest?.index ?? 0)
+    if (!isDamaged && keepsFailing) return void log('warn', `${problem}; the transfer keeps failing`, fields)
+    if (!isDamaged) return void log(error instanceof RefusedError ? 'info' : 'warn', problem, fields)
+
+    log('warn', `${problem}; replacing it with a new snapshot`, fields)
+    // The snapshot in the log can only be replaced at a later index, which an idle cluster would never reach.
+    if (core.status().lastIndex === index) core.request((raw) => raw.propose(new Uint8Array()))
+    await this.#snapshotter.markUnreadable(snapshot)
+  }
+
+  /** Records a failed transfer, and returns how many transfers to that follower have failed in a row. */
+  #countFailedTransfer(follower: NodeId): number {
+    const counts = this.#failedTransfers
+    for (const id of counts.keys()) if (!this.#mayNeedSnapshot(id)) counts.delete(id)
+
+    const count = (counts.get(follower) ?? 0) + 1
+    counts.set(follower, count)
+    return count
+  }
+
+  /**
+   * Returns a snapshot with data at or after the index of `snapshot`, and takes a copy if necessary. Returns
+   * `null` if the transfer is no longer needed.
+   */
+  async #readable(snapshot: Snapshot, isNeeded: () => boolean): Promise<Snapshot | null> {
+    const { tasks, applier } = this.#parts
+    const snapshotter = this.#snapshotter
+    const canCopy = (): boolean => this.#capture.canTake() && applier.index >= snapshot.index
+    for (;;) {
+      const readable = snapshotter.readable(snapshot)
+      if (readable !== null) return readable
+      if (canCopy())
+        await this.#capture.exclusively(async () => snapshotter.setFollowerCopy(await snapshotter.takeCopy()))
+      else await tasks.waitUntil(() => canCopy() || !isNeeded())
+      if (!isNeeded()) return null
+    }
+  }
+}
