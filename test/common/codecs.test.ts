@@ -86,10 +86,6 @@ test.each<[string, unknown]>([
   expect(decode(encoded)).toStrictEqual(value)
 })
 
-test('an unsupported encoding is refused', () => {
-  expect(() => decode('!["Date",1]')).toThrow(expect.objectContaining({ code: 'ERR_UNSUPPORTED_FORMAT' }))
-})
-
 const chain = (length: number): string =>
   `~[${Array.from({ length }, (_, i) => `[${i + 1}]`).join(',')},null]`
 

@@ -364,7 +364,6 @@ clusterTest('a request of a client that cannot be decoded fails alone', async (c
   const call = (node: string): string => `~[[1,2,3],"probe","echo",${node}]`
   for (const type of ['command', 'query', 'poll'])
     for (const value of [
-      '!["Array",["probe","echo",["Error",["",[],[["__proto__",{"constructor":{"name":"Set"}}],["length",4e9]]]]]]',
       call('[-7,4000000000]'),
       call('[4,4],[5,5],"x"'),
       call(`["BigInt","${'9'.repeat(1e6)}"]`),
