@@ -42,7 +42,7 @@ export type { Logger } from '../common/logger.ts'
 export type { FollowerMetrics, JobMetrics, Latency, MachineMetrics, Metrics } from './api/metrics.ts'
 export type { Leadership, LeaderTask } from './requests/leader-tasks.ts'
 export type { Member } from './api/members.ts'
-export type { MembershipChange } from './state/membership.ts'
+export type { MembershipChange } from './state/membership-change.ts'
 export type { EventStream, NodeEvent, NodeEvents } from './api/events.ts'
 export type { Clock } from '../common/clock.ts'
 export type {

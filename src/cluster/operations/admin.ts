@@ -19,7 +19,7 @@ import { isMemberName, type Member, withKnownRole } from '../api/members.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
 import { LostRequestError } from '../peers/rpc-client.ts'
 import type { Config } from '../runtime/config.ts'
-import type { RequestedChange } from '../state/membership.ts'
+import type { RequestedChange } from '../state/membership-change.ts'
 import { type ChangeResult, incomplete, type LeaderAdmin } from './leader-admin.ts'
 
 type Options = Config<'id' | 'clock' | 'tickMs'>

@@ -18,8 +18,9 @@ import type { Parts as AllParts } from '../driver/parts.ts'
 import type { MemberReport } from '../peers/member-report.ts'
 import type { Clearance } from '../peers/rpc.ts'
 import type { Config } from '../runtime/config.ts'
-import { membersOf, type ResolvedChange } from '../state/membership.ts'
+import { membersOf } from '../state/membership.ts'
 import type { LeaderAdmin } from './leader-admin.ts'
+import type { ResolvedChange } from './membership-plan.ts'
 import {
   type ClusterFacts,
   type MemberFacts,

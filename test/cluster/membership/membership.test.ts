@@ -1,14 +1,13 @@
 import type { ConfChangeV2 } from 'quorate-raft'
 import type { MembershipChange } from 'quorate-raft/cluster'
 import { expect, test } from 'vitest'
+import { planChange } from '../../../src/cluster/operations/membership-plan.ts'
+import { isRequestedChange, validateChange } from '../../../src/cluster/state/membership-change.ts'
 import {
   applyAdmission,
   applyConfChange,
   initialMembership,
   type Membership,
-  isRequestedChange,
-  planChange,
-  validateChange,
 } from '../../../src/cluster/state/membership.ts'
 
 const initial = initialMembership([1, 2].map((id) => ({ id, address: `host${id}` })))

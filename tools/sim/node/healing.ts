@@ -1,7 +1,7 @@
 /** The liveness checks that follow the fault phase. */
 
 import type { Member } from '../../../src/cluster/api/members.ts'
-import type { MembershipChange } from '../../../src/cluster/state/membership.ts'
+import type { MembershipChange } from '../../../src/cluster/state/membership-change.ts'
 import { isJoint } from '../../../src/core/conf-state.ts'
 import type { NodeId } from '../../../src/core/types.ts'
 import type { Clients } from './clients.ts'

@@ -1,6 +1,6 @@
 /** Checks who votes: that departures keep the quorum, and that the autopilot completes its work. */
 
-import type { MembershipChange } from '../../../src/cluster/state/membership.ts'
+import type { MembershipChange } from '../../../src/cluster/state/membership-change.ts'
 import { ShutdownTimeoutError } from '../../../src/common/errors.ts'
 import { isJoint, isMember } from '../../../src/core/conf-state.ts'
 import type { ConfState, LogIndex, NodeId } from '../../../src/core/types.ts'

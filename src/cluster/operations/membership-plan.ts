@@ -1,0 +1,207 @@
+/**
+ * The leader's plan for a membership change: the configuration changes that carry it out (thesis §4.2, thesis
+ * §4.3).
+ *
+ * Only the leader plans, and the other members see only the resulting entries. A release may therefore plan
+ * differently, as long as `state/membership.ts` applies those entries in the same way on every member.
+ */
+
+import { encodeText } from '../../codec/bytes.ts'
+import { RefusedError } from '../../common/errors.ts'
+import { isMember, memberIds } from '../../core/conf-state.ts'
+import type { ConfChangeSingle, ConfChangeV2, NodeId } from '../../core/types.ts'
+import type { MembershipChange, RequestedChange } from '../state/membership-change.ts'
+import { type ChangeContext, findMember, type Membership } from '../state/membership.ts'
+
+/** A change that the leader can plan: members are given by id, and a joining node has a name. */
+export type ResolvedChange =
+  | RequestedChange
+  /** Makes these members the voters, and all others learners. */
+  | { readonly reassign: readonly NodeId[] }
+  /** Takes learners out of the configuration. An evicted learner that has a name may rejoin under its id. */
+  | { readonly evict: readonly NodeId[] }
+  | (Addition & { readonly name: string })
+  /** Removes a member to make room for a new member with the same name. */
+  | { readonly remove: NodeId; readonly isReplaced: true }
+
+type Addition = Extract<MembershipChange, { add: NodeId }>
+type Removal = Extract<ResolvedChange, { remove: NodeId }>
+
+/** One configuration change of a plan. */
+export interface PlanStep {
+  readonly change: ConfChangeV2
+  /** The learners that this step promotes. They must catch up before the step is proposed. */
+  readonly promoted: readonly NodeId[]
+}
+
+/**
+ * Returns the steps that carry out a change, or no steps if the change is already in effect.
+ * @throws RefusedError if the change is not valid for the membership
+ */
+export function planChange(change: ResolvedChange, membership: Membership): readonly PlanStep[] {
+  const steps = stepsFor(change, membership)
+  const name = 'name' in change ? change.name : null
+  for (const { type, nodeId } of steps.flatMap((planned) => planned.change.changes)) {
+    // A removed id may never return. An evicted id may return only under the name that it had.
+    const isBarred = membership.removed.has(nodeId) || (membership.evicted.get(nodeId) ?? name) !== name
+    const memberName = name ?? membership.names.get(nodeId) ?? String(nodeId)
+    if (membership.revoked.has(memberName))
+      throw new RefusedError('invalid-conf-change', `The name ${memberName} has been revoked`)
+    // The old node may still be running with its old log and votes.
+    if (type !== 'RemoveNode' && isBarred)
+      throw new RefusedError('invalid-conf-change', `Node ${nodeId} was removed, and its id cannot be reused`)
+  }
+  return steps
+}
+
+/** Adds the promotion of a learner that has already caught up to the steps of a removal or a revocation. */
+export function withPromotion(
+  removal: ResolvedChange,
+  steps: readonly PlanStep[],
+  id: NodeId,
+): readonly PlanStep[] {
+  const added = singleChanges('AddNode', [id])
+  // A revocation gets the promotion as a separate step. A single entry with both changes would enter a joint
+  // configuration, and leaving that configuration may need the vote of the revoked voter, which is
+  // disconnected at once.
+  if ('revoke' in removal) return [step(added), ...steps]
+  return steps.map((planned) => ({
+    ...planned,
+    change: { ...planned.change, changes: [...added, ...planned.change.changes] },
+  }))
+}
+
+function stepsFor(change: ResolvedChange, membership: Membership): readonly PlanStep[] {
+  const { confState } = membership
+  if ('add' in change) return stepsToAdd(change, membership)
+  if ('promote' in change) return confState.voters.includes(change.promote) ? [] : [promotion(change.promote)]
+  if ('update' in change) return stepsToUpdate(change.update, change.address, membership)
+  if ('revoke' in change) return stepsToRevoke(change.revoke, membership)
+  if ('replace' in change) return stepsToReplace(change, membership)
+  if ('voterCount' in change)
+    return change.voterCount === membership.voterCount ? [] : [step(noChange(membership), change)]
+  if ('reassign' in change) {
+    const learners = without(memberIds(confState), change.reassign)
+    return stepsToReplace({ replace: { voters: change.reassign, learners } }, membership)
+  }
+  if ('evict' in change) {
+    const evicted = change.evict.filter((id) => confState.learners.includes(id))
+    return evicted.length === 0 ? [] : [step(singleChanges('RemoveNode', evicted), { evicted })]
+  }
+  return stepsToRemove(change, membership)
+}
+
+function stepsToAdd(
+  change: Addition & { readonly name?: string },
+  membership: Membership,
+): readonly PlanStep[] {
+  const { add: id, as = 'voter', address, name } = change
+  const { confState } = membership
+  const refusal = (problem: string): RefusedError => new RefusedError('invalid-conf-change', problem)
+  const namesake = findMember(membership, name ?? String(id))
+  if (namesake !== undefined && namesake.id !== id)
+    throw new RefusedError('membership-changed', `Node ${namesake.id} already has the name ${namesake.name}`)
+
+  if (!isMember(confState, id)) {
+    const context = {
+      ...(address !== undefined && { addresses: { [id]: address } }),
+      ...(name !== undefined && { names: { [id]: name } }),
+    }
+    return [step(singleChanges('AddLearnerNode', [id]), context), ...(as === 'voter' ? [promotion(id)] : [])]
+  }
+
+  if (name !== undefined && namesake === undefined) throw refusal(`Another member has the id ${id}`)
+  if (address !== undefined && address !== membership.addresses.get(id)) {
+    throw refusal(
+      `Node ${membership.names.get(id) ?? id} is already a member with another address; use { update, address } to change it`,
+    )
+  }
+
+  if (!confState.voters.includes(id)) return as === 'voter' ? [promotion(id)] : []
+  // A late retry of the request that added this node must not demote it.
+  if (as === 'learner') {
+    throw refusal(
+      `Node ${membership.names.get(id) ?? id} is already a voter and cannot be added as a learner`,
+    )
+  }
+  return []
+}
+
+function stepsToUpdate(
+  id: NodeId,
+  address: string,
+  { confState, addresses }: Membership,
+): readonly PlanStep[] {
+  if (!isMember(confState, id)) throw new RefusedError('invalid-conf-change', `Node ${id} is not a member`)
+  return addresses.get(id) === address
+    ? []
+    : [step(singleChanges('UpdateNode', [id]), { addresses: { [id]: address } })]
+}
+
+function stepsToRemove(change: Removal, membership: Membership): readonly PlanStep[] {
+  const isKnown = isMember(membership.confState, change.remove) || membership.evicted.has(change.remove)
+  // A repeated request to join must not end the rejoin that the first request began.
+  const endsRejoin = membership.rejoining.has(change.remove) && !('isReplaced' in change)
+  if (!isKnown && !endsRejoin) return []
+
+  const removal = singleChanges('RemoveNode', [change.remove])
+  return ['isReplaced' in change ? step(removal, { replaced: change.remove }) : step(removal)]
+}
+
+/** One entry both removes and revokes, so the node cannot rejoin in between. */
+function stepsToRevoke(name: string, membership: Membership): readonly PlanStep[] {
+  if (membership.revoked.has(name)) return []
+  const member = findMember(membership, name)
+  const changes = member === undefined ? noChange(membership) : singleChanges('RemoveNode', [member.id])
+  return [step(changes, { revoked: [name] })]
+}
+
+function stepsToReplace(
+  { replace: { voters, learners = [] }, addresses = {} }: Extract<MembershipChange, { replace: object }>,
+  { confState, addresses: known }: Membership,
+): readonly PlanStep[] {
+  const members = memberIds(confState)
+  const joining = without(voters, members)
+  const promoted = without(voters, confState.voters)
+  const leaving = without(members, [...voters, ...learners])
+  const moved = without(members, leaving).filter((id) => (addresses[id] ?? known.get(id)) !== known.get(id))
+  const changes = [
+    ...singleChanges('AddNode', promoted),
+    ...singleChanges('AddLearnerNode', without(learners, confState.learners)),
+    ...singleChanges('RemoveNode', leaving),
+    ...singleChanges('UpdateNode', moved),
+  ]
+  const context = Object.keys(addresses).length === 0 ? {} : { addresses }
+  const steps = joining.length === 0 ? [] : [step(singleChanges('AddLearnerNode', joining), context)]
+  return changes.length === 0 ? steps : [...steps, step(changes, context, promoted)]
+}
+
+/**
+ * Returns a change that has no effect, for an entry that only carries a context. The change updates a voter,
+ * because an entry without changes would mean leaving a joint configuration.
+ */
+function noChange({ confState }: Membership): readonly ConfChangeSingle[] {
+  return singleChanges('UpdateNode', confState.voters.slice(0, 1))
+}
+
+function promotion(id: NodeId): PlanStep {
+  return step(singleChanges('AddNode', [id]), {}, [id])
+}
+
+function step(
+  changes: readonly ConfChangeSingle[],
+  fields: ChangeContext = {},
+  promoted: readonly NodeId[] = [],
+): PlanStep {
+  const context = Object.keys(fields).length === 0 ? null : encodeText(JSON.stringify(fields))
+  return { change: { version: 2, transition: 'auto', changes, context }, promoted }
+}
+
+/** Returns one change of the given type for each id. */
+function singleChanges(type: ConfChangeSingle['type'], ids: readonly NodeId[]): readonly ConfChangeSingle[] {
+  return ids.map((nodeId) => ({ type, nodeId }))
+}
+
+function without(ids: readonly NodeId[], excluded: readonly NodeId[]): readonly NodeId[] {
+  return ids.filter((id) => !excluded.includes(id))
+}
