@@ -7,7 +7,7 @@
  * connecting  a member serves the client                                 serving
  *             the timeout passes                                         stopped
  * serving     `close` has waited for the jobs, and given up the locks    draining
- *             the client of a machine cannot be created                  stopped
+ *             `createMachineClients` throws                              stopped
  * draining    the pending calls have ended, or their time is over        stopped
  * any         a permanent failure, such as a revoked name                stopped
  * ```
@@ -39,8 +39,9 @@ export class ClientLifecycle {
   readonly #stopListeners = new Set<() => void>()
   #phase: Phase = 'connecting'
   #failure: RefusedError | null = null
-  /** Overlapping calls of `close` share these promises. */
+  /** The latest shutdown. */
   #closed: Promise<void> | undefined
+  /** Overlapping shutdowns share this promise, because the session is closed only once. */
   #callsFinished: Promise<void> | undefined
 
   constructor(options: Options, link: Link, calls: Calls) {
@@ -59,7 +60,7 @@ export class ClientLifecycle {
   }
 
   /**
-   * Calls `listener` once the client no longer serves, with the permanent failure if there is one. Returns a
+   * Calls `listener` once the phase is not `serving`, with the permanent failure if there is one. Returns a
    * function that removes the listener.
    */
   onStop(listener: (failure: RefusedError | null) => void): () => void {
@@ -126,7 +127,7 @@ export class ClientLifecycle {
     this.stop()
   }
 
-  /** The only teardown. It disconnects at once, and ends all calls, watchers, locks and jobs. */
+  /** Disconnects at once, and ends the remaining calls, watchers, locks and jobs. */
   stop(failure: RefusedError | null = null): void {
     if (this.#phase === 'stopped') return
     this.#phase = 'stopped'

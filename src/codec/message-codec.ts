@@ -92,8 +92,8 @@ export class MessageCodec {
    * Decodes one message. Payloads are views of `bytes` and keep them in memory. To reuse or modify the
    * buffer, pass a copy: `new Uint8Array(bytes)`.
    *
-   * Only the encoding is checked. `RawNode.step` validates the contents. Neither detects every message that is
-   * cut between two fields, so pass only complete messages.
+   * Only the encoding is checked. `RawNode.step` validates the contents. Neither detects every message that
+   * is cut between two fields, so pass only complete messages.
    * @throws CodecError if the input is malformed or names another cluster
    */
   decode(bytes: Uint8Array): TransportMessage {

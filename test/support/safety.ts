@@ -3,8 +3,8 @@
  * commits, restores a snapshot or answers a read. A broken rule thus fails a test at once, although it might
  * take several more faults to make two servers disagree.
  *
- * The rules are in safety/rules, one per function. This file says when each rule applies, and records what the
- * rules need to know. It uses only traces, status, storage and messages.
+ * The rules are in safety/rules, one per function. This file says when each rule applies, and records what
+ * the rules need to know. It uses only traces, status, storage and messages.
  */
 
 import type {
@@ -48,7 +48,8 @@ export class SafetyChecker implements Observer {
     this.#history ??= new History(server.storage.confState().confState)
     const node = new ObservedNode(server, this.#history)
 
-    // A lease outlasts a restart. A server without a stored term cannot have sent the response that grants it.
+    // A lease outlasts a restart. A server without a stored term cannot have sent the response that grants
+    // it.
     const previous = this.#nodes.get(server.id)
     if (previous !== undefined && node.stored.term > 0) node.leaseGrantedAt = previous.leaseGrantedAt
     this.#nodes.set(server.id, node)

@@ -9,7 +9,7 @@
  * - `requested`: The set belongs to a round in `#rounds`, which waits for its read index.
  * - `confirmed`: The set is in `#confirmed`. The read waits until its index or revision is applied.
  * - `runnable`: The set is `#runnable`. The query waits for its turn on the state machine.
- * - `awaiting-migration`: The set is `#awaitingMigration`. The query waits for the data of its machine.
+ * - `waiting`: The set is `#waiting`. The query waits for the data of its machine.
  *
  * ```text
  * Stage               Event                                              Next stage
@@ -19,13 +19,13 @@
  * queued              `submit` makes its set a round                     requested
  * requested           `confirm` receives the read index                  confirmed (*)
  *                     `requeue`, after the leader has changed            queued
- * confirmed           `execute` finds its index and revision applied     barrier: (done)
+ * confirmed           `execute` finds its target applied                 barrier: (done)
  *                                                                        query: runnable
  * runnable            `execute` runs it, or refuses it under overload    (done)
- *                     it is refused with `migrating`, and                awaiting-migration
+ *                     it is refused with `migrating`, and                waiting
  *                       `failsIfMigrating` is not set
  *                     it is `too-slow` for the first time                runnable
- * awaiting-migration  `retryWaiting`                                     runnable
+ * waiting             `retryWaiting`                                     runnable
  * any stage           it is cancelled, for example by its timeout        (done)
  * ```
  *
@@ -54,7 +54,7 @@ import { Window } from './window.ts'
 /** What a query waits for: a known index, or a read index that a quorum or the leader's lease confirms. */
 export type QueryTarget = LogIndex | 'linearizable' | 'lease'
 
-/** Only a barrier can wait for a revision, because a query may skip the stage that checks the revision. */
+/** Only a barrier can wait for a revision, because a query may skip `confirmed`, where it is checked. */
 export type ReadTarget = QueryTarget | { readonly revision: Revision }
 
 /** A request for a read index, shared by all reads that arrived in the same turn of the event loop. */
@@ -117,7 +117,7 @@ export class Reads {
    */
   readonly #runnable = new Set<Read>()
   /** The queries that were refused with `migrating`. */
-  readonly #awaitingMigration = new Set<Read>()
+  readonly #waiting = new Set<Read>()
   /**
    * Limits the asynchronous queries in progress, since entries are applied only after all running queries
    * have ended.
@@ -224,9 +224,9 @@ export class Reads {
 
   /** Runs the queries that were refused with `migrating` again. */
   retryWaiting(): void {
-    if (this.#awaitingMigration.size > 0) this.#parts.tasks.wake()
-    for (const read of this.#awaitingMigration) joinGroup(read, this.#runnable)
-    this.#awaitingMigration.clear()
+    if (this.#waiting.size > 0) this.#parts.tasks.wake()
+    for (const read of this.#waiting) joinGroup(read, this.#runnable)
+    this.#waiting.clear()
   }
 
   /** Queues all unconfirmed reads again, after the leader has changed. */
@@ -332,7 +332,7 @@ export class Reads {
       const isTooSlow = error instanceof HandlerError && error.reason === 'too-slow'
       if (isMigrating && read.context.failsIfMigrating !== true) {
         read.refusal = error
-        this.#keep(read, this.#awaitingMigration)
+        this.#keep(read, this.#waiting)
       } else if (isTooSlow && !read.wasTooSlow) {
         // The process may only have been paused. The time slice is over, so heartbeats are sent before the
         // second attempt.
@@ -408,7 +408,7 @@ export class Reads {
     this.#delete(read)
     if (read.refusal !== null && cancellation.reason === 'timeout') return read.reject(read.refusal)
     let what = `${revision > 0 ? `Revision ${revision}` : `Index ${index}`} is not applied yet`
-    if (group === this.#runnable || group === this.#awaitingMigration)
+    if (group === this.#runnable || group === this.#waiting)
       what = 'The query was waiting for the state machine'
     else if (index === null) what = 'No leader has confirmed the read'
     read.reject(refusalError(what, cancellation))

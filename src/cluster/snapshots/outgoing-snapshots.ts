@@ -31,9 +31,10 @@ interface Parts {
   readonly rpc: RpcClient
 }
 
-/** Lets one operation at a time capture the state. A copy competes with the log's snapshots and backups. */
+/** Lets one operation at a time capture the state. */
 interface Capture {
   canTake(): boolean
+  /** Does not wait for its turn, so `canTake()` must be true. */
   exclusively(operation: () => Promise<void>): Promise<void>
 }
 

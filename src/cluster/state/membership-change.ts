@@ -1,8 +1,8 @@
 /**
  * The membership changes that a caller can request: their types, their validation, and the lookup of names.
  *
- * These shapes are public API, and a follower sends them to the leader, which may run another release. They
- * are never stored, so they do not depend on the format level.
+ * `MembershipChange` is public API, and a follower sends a `RequestedChange` to the leader, which may run
+ * another release. Applying an entry uses none of this code, so it does not depend on the format level.
  */
 
 import { RefusedError } from '../../common/errors.ts'

@@ -1,4 +1,6 @@
-/** The inbound connections of peers after their handshake, and the delivery of their messages and requests. */
+/**
+ * The inbound connections of peers after their handshake, and the delivery of their messages and requests.
+ */
 
 import type { Socket } from 'node:net'
 import { describeCause } from '../../core/errors.ts'
@@ -6,7 +8,7 @@ import type { NodeId } from '../../core/types.ts'
 import type { TransportMessage } from '../transport.ts'
 import { Connection } from './connection.ts'
 import type { TransportContext } from './context.ts'
-import { TransportError } from './errors.ts'
+import type { TransportError } from './errors.ts'
 import { FrameType, messageLimits, ResponseStatus, snapshotLimits } from './framing.ts'
 import { type Hello, validateClusterId, type StreamType, validateSender } from './handshake.ts'
 import { encodeSources } from './sources.ts'

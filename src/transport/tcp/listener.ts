@@ -1,4 +1,6 @@
-/** Accepts connections, performs their handshakes, and passes each to the code that serves its stream type. */
+/**
+ * Accepts connections, performs their handshakes, and passes each to the code that serves its stream type.
+ */
 
 import nodeCluster from 'node:cluster'
 import { createServer as createTcp, type Server, type Socket } from 'node:net'
@@ -44,7 +46,7 @@ interface PendingHandshake {
   readonly timer: NodeJS.Timeout
 }
 
-/** Accepts sockets, performs the handshake and adds them to {@link InboundConnections}. */
+/** Accepts sockets, performs the handshake, and adds the streams of peers to {@link InboundConnections}. */
 export class Listener {
   readonly #context: TransportContext
   readonly #inbound: InboundConnections

@@ -94,7 +94,9 @@ export interface Lag {
   readonly rounds: number
 }
 
-/** Lets the leader compact the entries that a follower has not acknowledged, so that it sends a snapshot (§7). */
+/**
+ * Lets the leader compact the entries that a follower has not acknowledged, so that it sends a snapshot (§7).
+ */
 export function lag(cluster: Cluster, command: Lag, serial: number): void {
   const leader = cluster.leader()
   const follower = selectServer(cluster, command.follower)

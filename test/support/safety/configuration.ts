@@ -1,4 +1,6 @@
-/** Configurations and quorums. The checker computes both itself, so that it cannot share a bug with the core. */
+/**
+ * Configurations and quorums. The checker computes both itself, so that it cannot share a bug with the core.
+ */
 
 import type { ConfChange, ConfState, NodeId } from 'quorate-raft'
 

@@ -27,7 +27,9 @@ export class Leadership {
   readonly id: NodeId
   /** The leader's log. Changes after the leader has stepped down do not affect this copy. */
   readonly log: LogCopy
-  /** The reads that have reached the leader. A read is confirmed once the leader has proof of its leadership. */
+  /**
+   * The reads that have reached the leader. A read is confirmed once the leader has proof of its leadership.
+   */
   readonly reads = new Map<Read, 'waiting' | 'confirmed'>()
   hasSentTimeoutNow = false
   readonly #acknowledgedIndexes = new Map<NodeId, LogIndex>()

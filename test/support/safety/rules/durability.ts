@@ -5,8 +5,8 @@ import { formatId } from '../log-copy.ts'
 import type { ObservedNode } from '../observed-node.ts'
 
 /**
- * A power loss undoes a write that was not synced. Only the commit index may be lost, because the leader sends
- * it again. The other rules can therefore treat a stored term, vote or entry as durable.
+ * A power loss undoes a write that was not synced. Only the commit index may be lost, because the leader
+ * sends it again. The other rules can therefore treat a stored term, vote or entry as durable.
  */
 export function syncsPersistentState(node: ObservedNode, batch: WriteBatch): void {
   const { stored } = node

@@ -1,13 +1,16 @@
 /**
- * Quorums overlap only between consecutive configurations, so no server may decide anything in a configuration
- * that is two changes behind (thesis §4.1). In this core, a change takes effect when it is applied (ADR 0004).
+ * Quorums overlap only between consecutive configurations, so no server may decide anything in a
+ * configuration that is two changes behind (thesis §4.1). In this core, a change takes effect when it is
+ * applied (ADR 0004).
  */
 
 import type { Entry, Status } from 'quorate-raft'
 import { formatVoters, haveSameVoters } from '../configuration.ts'
 import type { ObservedNode } from '../observed-node.ts'
 
-/** A leader appends a change only after it has applied all earlier changes, including those of past leaders. */
+/**
+ * A leader appends a change only after it has applied all earlier changes, including those of past leaders.
+ */
 export function oneChangeAtATime(node: ObservedNode, entry: Entry): void {
   if (entry.type === 'EntryNormal') return
   const pending = firstUnappliedChange(node)

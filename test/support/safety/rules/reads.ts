@@ -27,7 +27,9 @@ export function readsAfterFirstCommit(node: ObservedNode, read: Read, index: Log
   )
 }
 
-/** A leader may have been deposed without knowing it, so it needs {@link hasProofOfLeadership} for each read. */
+/**
+ * A leader may have been deposed without knowing it, so it needs {@link hasProofOfLeadership} for each read.
+ */
 export function confirmsLeadership(node: ObservedNode, read: Read, index: LogIndex): void {
   if (leadershipAt(node, index)?.reads.get(read) === 'confirmed') return
   throw node.violation(
@@ -52,8 +54,9 @@ export function honorsLease(node: ObservedNode): void {
 
 /** Returns whether the leader can be sure that no later leader had been elected when the read began. */
 export function hasProofOfLeadership(node: ObservedNode, leadership: Leadership, read: Read): boolean {
-  // A response proves that a follower was still in this term only if its heartbeat was sent after the request.
-  // The reader needs no heartbeat, because it discards the answer if it has entered a later term (ADR 0006).
+  // A response proves that a follower was still in this term only if its heartbeat was sent after the
+  // request. The reader needs no heartbeat, because it discards the answer if it has entered a later term
+  // (ADR 0006).
   const wasInTerm = (id: NodeId) =>
     id === node.id || id === read.reader || leadership.acknowledgedHeartbeat(id).reads > read.serial
   return hasQuorum(node.configuration, wasInTerm) || (!read.requireQuorum && hasLease(node, leadership))

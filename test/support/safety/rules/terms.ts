@@ -19,8 +19,8 @@ export function remembersTermAndVote(node: ObservedNode, { term, vote }: Status)
 }
 
 /**
- * A server adopts any later term that it sees. Otherwise it would keep acting for a deposed leader. A pre-vote
- * is exempt, because it names a term that has not begun (thesis §9.6).
+ * A server adopts any later term that it sees. Otherwise it would keep acting for a deposed leader. A
+ * pre-vote is exempt, because it names a term that has not begun (thesis §9.6).
  */
 export function adoptsLaterTerm(node: ObservedNode): void {
   const { message, term } = node
