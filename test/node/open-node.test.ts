@@ -140,6 +140,12 @@ describe('the options', () => {
     await expect(opening).rejects.toMatchObject({ value: expect.stringContaining('first.pem') as string })
   })
 
+  test('exclude a getter that a library has added to Object.prototype', async () => {
+    Reflect.defineProperty(Object.prototype, 'added', { get: () => true, configurable: true })
+    onTestFinished(() => void Reflect.deleteProperty(Object.prototype, 'added'))
+    await expect((await Member.create('a')).open({ snapshots: {} })).resolves.toBeDefined()
+  })
+
   test('include the getters of a nested object', async () => {
     class WalConfig {
       get segmentSize(): number {
