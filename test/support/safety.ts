@@ -5,9 +5,14 @@
  *
  * The rules are in safety/rules, one per function. This file says when each rule applies, and records what
  * the rules need to know. It uses only traces, status, storage and messages.
+ *
+ * A server lasts across crashes, and each start gives it a new node. The checker assumes that the cluster
+ * starts from `MemStorage.bootstrap`, that every read has its own context, and that no configuration change
+ * is skipped.
  */
 
 import type {
+  ConfState,
   Entry,
   LogIndex,
   MsgApp,
@@ -104,6 +109,8 @@ export class SafetyChecker implements Observer {
   writing(server: Server, batch: WriteBatch): void {
     const node = this.#nodeOf(server)
     durability.syncsPersistentState(node, batch)
+    if (batch.hardState !== null) durability.keepsStoredVote(node, batch.hardState)
+
     if (batch.mustSync)
       node.syncedCommit = Math.max(node.syncedCommit, (batch.hardState ?? node.stored).commit)
   }
@@ -111,7 +118,7 @@ export class SafetyChecker implements Observer {
   sent(server: Server, message: PeerMessage): void {
     const node = this.#nodeOf(server)
     if (!('term' in message)) return
-    node.leadershipOf(message.term)?.sent(message, { tick: server.ticks, reads: node.history.reads.size })
+    node.leadershipOf(message.term)?.sent(message, { tick: server.ticks, readCount: node.history.reads.size })
 
     if (message.type === 'MsgVote') {
       elections.reportsItsLastEntry(node, message)
@@ -172,7 +179,7 @@ export class SafetyChecker implements Observer {
 function onEvent(node: ObservedNode, event: TraceEvent): void {
   if (event.type === 'termChanged') onTermChange(node, event.term)
   else if (event.type === 'roleChanged') node.role = event.to
-  else if (event.type === 'configChanged') node.configuration = event.confState
+  else if (event.type === 'configChanged') onConfiguration(node, event.confState)
   else if (event.type === 'electionStarted' && !event.preVote) onCampaign(node)
   else if (event.type === 'voteGranted' && !event.preVote) onVote(node, node.message as MsgVote)
   else if (event.type === 'leaderElected') onElected(node)
@@ -200,6 +207,11 @@ function onTermChange(node: ObservedNode, term: Term): void {
   node.term = term
   node.vote = null
   node.receivedVotes.clear()
+}
+
+function onConfiguration(node: ObservedNode, confState: ConfState): void {
+  node.configuration = confState
+  node.leadership?.reconfigured(confState)
 }
 
 function onCampaign(node: ObservedNode): void {
@@ -277,6 +289,7 @@ function onSnapshot(node: ObservedNode, { snapshot }: MsgSnap): void {
   snapshots.restoresOnlyAsFollower(node)
   snapshots.restoresOnlyNewerSnapshot(node, snapshot)
   snapshots.keepsMatchingLog(node, snapshot)
+  snapshots.equalsCommittedPrefix(node, snapshot)
 
   node.log = new LogCopy({ index: snapshot.index, term: snapshot.term })
   node.commit = snapshot.index

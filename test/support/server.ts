@@ -171,12 +171,9 @@ export class Server {
 
   /** Calls the node, then notifies the observer. */
   call<T>(action: (node: RawNode) => T): T {
-    const { node } = this
-    try {
-      return action(node)
-    } finally {
-      this.#env.observer?.called(this)
-    }
+    const result = action(this.node)
+    this.#env.observer?.called(this)
+    return result
   }
 
   tick(): void {

@@ -1,6 +1,6 @@
 /** The steps from which the commands are built. */
 
-import type { NodeId } from 'quorate-raft'
+import type { ConfChangeTransition, NodeId } from 'quorate-raft'
 import type { Cluster } from '../../support/cluster.ts'
 import type { Server } from '../../support/server.ts'
 import type { ModelConfig } from './config.ts'
@@ -69,4 +69,19 @@ export function idsInMask({ servers }: Cluster, mask: number): NodeId[] {
 export function selectServer(cluster: Cluster, selector: number): Server {
   const leader = selector > 9 ? cluster.leader() : undefined
   return leader ?? cluster.servers[selector % cluster.servers.length]!
+}
+
+export function replaceVoters(
+  cluster: Cluster,
+  voters: readonly NodeId[],
+  transition: ConfChangeTransition,
+): void {
+  const leader = cluster.leader()
+  if (leader === undefined) return
+  const leaving = leader.node.status().confState.voters.filter((id) => !voters.includes(id))
+  const changes = [
+    ...voters.map((nodeId) => ({ type: 'AddNode', nodeId }) as const),
+    ...leaving.map((nodeId) => ({ type: 'RemoveNode', nodeId }) as const),
+  ]
+  cluster.proposeChange(leader.id, { version: 2, transition, changes, context: null })
 }

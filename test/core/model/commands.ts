@@ -1,7 +1,7 @@
 /** Actions on a cluster, as plain data that fast-check can generate and shrink. */
 
 import fc from 'fast-check'
-import type { ConfChange, ConfChangeTransition, ConfChangeType, NodeId } from 'quorate-raft'
+import type { ConfChange, ConfChangeTransition, ConfChangeType } from 'quorate-raft'
 import type { Cluster } from '../../support/cluster.ts'
 import type { QueueName } from '../../support/server.ts'
 import {
@@ -9,6 +9,7 @@ import {
   deliverSingly,
   idsInMask,
   isolate,
+  replaceVoters,
   restart,
   selectServer,
   settle,
@@ -25,7 +26,10 @@ import {
   type Lag,
   lag,
   readEverywhere,
+  rejoin,
   replay,
+  type SplitJoint,
+  splitJoint,
 } from './situations.ts'
 
 /**
@@ -51,10 +55,10 @@ export type Command =
   | { readonly type: 'transfer'; readonly server: number; readonly to: number; readonly deliveries: number }
   | { readonly type: 'unreachable'; readonly server: number; readonly to: number }
   | { readonly type: 'read'; readonly server: number; readonly requireQuorum: boolean }
-  | { readonly type: 'campaign' | 'restart' | 'forgetLeader'; readonly server: number }
-  /** A `reboot` is a crash with an immediate restart. */
+  | { readonly type: 'campaign' | 'restart' | 'forgetLeader' | 'rejoin'; readonly server: number }
+  /** A `reboot` is a crash with an immediate restart. A durable state machine rules out `powerLoss`. */
   | { readonly type: 'crash' | 'reboot'; readonly server: number; readonly powerLoss: boolean }
-  /** Until the next `heal`, the queue advances only on `process` commands. */
+  /** The queue advances only on `process` commands, until a `heal` or a `lag` resumes it. */
   | { readonly type: 'stall'; readonly server: number; readonly queue: QueueName }
   | { readonly type: 'replay'; readonly server: number; readonly age: number }
   | { readonly type: 'compact'; readonly server: number; readonly trailing: number }
@@ -64,6 +68,7 @@ export type Command =
   | Failover
   | Lag
   | Compete
+  | SplitJoint
 
 const anyServer = fc.nat(19)
 const anyMessage = fc.nat(40)
@@ -153,6 +158,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     follower: fc.nat(6),
     receivesEntries: fc.boolean(),
     withChanges: fc.boolean(),
+    fault: fc.constantFrom('none' as const, 'stall' as const, 'duplicate' as const),
     rounds: fc.nat(5),
   }),
   weighted(3, {
@@ -162,6 +168,12 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     deliveries: fc.constantFrom(0, 0, 1, 3, 6),
     withRestarts: fc.boolean(),
   }),
+  weighted(2, {
+    type: fc.constant('splitJoint' as const),
+    mask: fc.oneof(fc.constantFrom(1, 2, 4), fc.integer({ min: 1, max: 127 })),
+    candidate: fc.nat(6),
+  }),
+  weighted(2, { type: fc.constant('rejoin' as const), server: fc.nat(6) }),
   weighted(8, { type: fc.constant('replay' as const), server: anyServer, age: fc.nat(6) }),
   weighted(4, {
     type: fc.constant('stall' as const),
@@ -218,6 +230,9 @@ function performOnCluster(
       break
     case 'compete':
       compete(cluster, config, command, serial)
+      break
+    case 'splitJoint':
+      splitJoint(cluster, command, serial)
       break
     case 'heal':
       cluster.heal()
@@ -276,6 +291,9 @@ function performOnServer(
       if (command.powerLoss && !config.servers[server.id - 1]!.durableStateMachine) server.discardUnsynced()
       if (command.type === 'reboot') restart(cluster, config, server)
       return
+    case 'rejoin':
+      rejoin(cluster, server)
+      return
     case 'stall':
       server.stalled.add(command.queue)
       return
@@ -285,17 +303,6 @@ function performOnServer(
     case 'compact':
       compact(server, command.trailing)
   }
-}
-
-function replaceVoters(cluster: Cluster, voters: readonly NodeId[], transition: 'auto' | 'explicit'): void {
-  const leader = cluster.leader()
-  if (leader === undefined) return
-  const leaving = leader.node.status().confState.voters.filter((id) => !voters.includes(id))
-  const changes = [
-    ...voters.map((nodeId) => ({ type: 'AddNode', nodeId }) as const),
-    ...leaving.map((nodeId) => ({ type: 'RemoveNode', nodeId }) as const),
-  ]
-  cluster.proposeChange(leader.id, { version: 2, transition, changes, context: null })
 }
 
 function handleMessage(cluster: Cluster, action: 'deliver' | 'drop' | 'duplicate', selector: number): void {

@@ -34,6 +34,8 @@ const optionalCommands: Command['type'][] = [
   'failover',
   'lag',
   'compete',
+  'splitJoint',
+  'rejoin',
   'heal',
 ]
 

@@ -11,6 +11,7 @@ import {
   deliverSingly,
   idsInMask,
   isolate,
+  replaceVoters,
   restart,
   selectServer,
   settle,
@@ -25,7 +26,9 @@ export interface Diverge {
   readonly type: 'diverge'
   /** The servers on the leader's side. */
   readonly mask: number
+  /** The number of proposals. */
   readonly count: number
+  /** The length of the partition in ticks. */
   readonly times: number
 }
 
@@ -54,6 +57,7 @@ export interface Failover {
   readonly type: 'failover'
   /** The servers that receive the old leader's last entries. */
   readonly mask: number
+  /** The number of proposals before the leader is cut off, and also after that. */
   readonly count: number
   /** Whether both leaders propose a configuration change. */
   readonly withChange: boolean
@@ -91,6 +95,9 @@ export interface Lag {
   readonly receivesEntries: boolean
   /** Whether the snapshot overtakes configuration changes that the follower has yet to apply. */
   readonly withChanges: boolean
+  /** Whether the follower's disk stalls before the snapshot arrives, or a duplicate arrives much later. */
+  readonly fault: 'none' | 'stall' | 'duplicate'
+  /** The rounds of messages after the follower is reconnected. */
   readonly rounds: number
 }
 
@@ -116,10 +123,20 @@ export function lag(cluster: Cluster, command: Lag, serial: number): void {
   settle(cluster, 4)
   for (const server of cluster.servers) if (server.isUp) compact(server, 0)
 
+  if (command.fault === 'stall') follower.stalled.add('appends')
   leader.call((node) => node.reportUnreachable(follower.id))
   cluster.heal()
   tickAll(cluster, 1, command.rounds)
   follower.stalled.delete('applies')
+  if (command.fault !== 'duplicate' || !follower.isUp) return
+
+  // By the time of the duplicate, the follower has a later snapshot and an uncommitted entry.
+  cluster.propose(leader.id, `${serial}.committed`)
+  settle(cluster, 8)
+  compact(follower, 0)
+  cluster.propose(leader.id, `${serial}.uncommitted`)
+  settle(cluster, 1)
+  replay(cluster, follower, 0)
 }
 
 export interface Compete {
@@ -155,9 +172,50 @@ export function compete(cluster: Cluster, config: ModelConfig, command: Compete,
   deliverSingly(cluster, 4 * cluster.servers.length)
 }
 
+export interface SplitJoint {
+  readonly type: 'splitJoint'
+  /** The new voters. */
+  readonly mask: number
+  readonly candidate: number
+}
+
 /**
- * Delivers an old message of each type to a server, as a network with very long delays would. `age` is the
- * number of later messages of the same type.
+ * Enters a joint configuration, and partitions the new voters from the other servers. A side may then have
+ * one of the two majorities that a commit, a read or an election needs (§6).
+ */
+export function splitJoint(cluster: Cluster, { mask, candidate }: SplitJoint, serial: number): void {
+  const voters = idsInMask(cluster, mask)
+  cluster.heal()
+  replaceVoters(cluster, voters, 'implicit')
+  settle(cluster, 3)
+
+  isolate(cluster, voters)
+  readEverywhere(cluster, serial)
+  settle(cluster, 3)
+
+  for (const server of cluster.servers) if (server.isUp) server.call((node) => node.forgetLeader())
+  const server = selectServer(cluster, candidate)
+  if (server.isUp) server.call((node) => node.campaign())
+  settle(cluster, 4)
+  cluster.heal()
+}
+
+/** Removes a server and adds it again, while its last responses are delayed (ADR 0005). */
+export function rejoin(cluster: Cluster, { id }: Server): void {
+  const leader = cluster.leader()
+  if (leader === undefined) return
+
+  const delayed = cluster.hold(({ from }) => from === id)
+  for (const type of ['RemoveNode', 'AddNode'] as const) {
+    cluster.proposeChange(leader.id, confChange(type, id))
+    settle(cluster, 4)
+  }
+  delayed.release()
+}
+
+/**
+ * Delivers an old message of each type to a server, even across a partition, as a network with very long
+ * delays would. `age` is the number of later messages of the same type.
  */
 export function replay(cluster: Cluster, server: Server, age: number): void {
   const messages = cluster.sent.filter(({ to }) => to === server.id)

@@ -1,4 +1,4 @@
-import type { LogIndex, NodeId, PeerMessage } from 'quorate-raft'
+import type { ConfState, LogIndex, NodeId, PeerMessage } from 'quorate-raft'
 import type { LogCopy } from './log-copy.ts'
 
 /** A read that a client has requested. */
@@ -19,7 +19,7 @@ export interface SendTime {
   /** The leader's clock. */
   readonly tick: number
   /** The number of reads that had been requested. Unlike the clock, it orders a message against each read. */
-  readonly reads: number
+  readonly readCount: number
 }
 
 /** What the leader of one term has sent and received. */
@@ -33,6 +33,10 @@ export class Leadership {
   readonly reads = new Map<Read, 'waiting' | 'confirmed'>()
   hasSentTimeoutNow = false
   readonly #acknowledgedIndexes = new Map<NodeId, LogIndex>()
+  readonly #matchIndexes = new Map<NodeId, LogIndex>()
+  /** The replication session of the latest request to each follower. */
+  readonly #sessions = new Map<NodeId, number>()
+  readonly #endedSessions = new Set<number | null>()
   readonly #acknowledgedRounds = new Map<NodeId, number>()
   /** When each round of heartbeats was first sent. */
   readonly #rounds = new Map<number, SendTime>()
@@ -45,16 +49,32 @@ export class Leadership {
   /** Records a message that the leader has sent with its term. */
   sent(message: PeerMessage, time: SendTime): void {
     if (message.type === 'MsgTimeoutNow') this.hasSentTimeoutNow = true
+    if (message.type === 'MsgApp' && message.session !== null) this.#sessions.set(message.to, message.session)
     if (message.type !== 'MsgHeartbeat' || typeof message.context !== 'number') return
     if (!this.#rounds.has(message.context)) this.#rounds.set(message.context, time)
   }
 
   /** Records a message that the leader has received with its term. */
   received(message: PeerMessage): void {
-    if (message.type === 'MsgAppResp' && !message.reject)
+    if (message.type === 'MsgAppResp' && !message.reject) {
       keepHighest(this.#acknowledgedIndexes, message.from, message.match)
+      if (!this.#endedSessions.has(message.session))
+        keepHighest(this.#matchIndexes, message.from, message.match)
+    }
     if (message.type === 'MsgHeartbeatResp' && typeof message.context === 'number')
       keepHighest(this.#acknowledgedRounds, message.from, message.context)
+  }
+
+  /**
+   * A removed server may be added again with an empty log. Its responses to earlier requests then say nothing
+   * about its log, even if they arrive later (ADR 0005).
+   */
+  reconfigured({ voters, votersOutgoing, learners }: ConfState): void {
+    for (const [id, session] of this.#sessions) {
+      if ([...voters, ...votersOutgoing, ...learners].includes(id)) continue
+      this.#endedSessions.add(session)
+      this.#matchIndexes.delete(id)
+    }
   }
 
   addRead(read: Read): void {
@@ -66,9 +86,14 @@ export class Leadership {
     return this.#acknowledgedIndexes.get(follower) ?? 0
   }
 
+  /** Like {@link acknowledgedIndex}, but only since the follower last became a member. */
+  matchIndex(follower: NodeId): LogIndex {
+    return this.#matchIndexes.get(follower) ?? 0
+  }
+
   /** Returns when the leader sent the latest heartbeat that a follower has acknowledged. */
   acknowledgedHeartbeat(follower: NodeId): SendTime {
-    return this.#rounds.get(this.#acknowledgedRounds.get(follower) ?? 0) ?? { tick: -Infinity, reads: 0 }
+    return this.#rounds.get(this.#acknowledgedRounds.get(follower) ?? 0) ?? { tick: -Infinity, readCount: 0 }
   }
 }
 

@@ -9,7 +9,7 @@ import type { ObservedNode } from '../observed-node.ts'
 /** A leader commits an entry once a quorum has stored it, so that each later election meets a copy. */
 export function commitsWithQuorum(node: ObservedNode, leadership: Leadership, index: LogIndex): void {
   const hasEntry = (id: NodeId) =>
-    id === node.id ? node.hasStored(node.log, index) : leadership.acknowledgedIndex(id) >= index
+    id === node.id ? node.hasStored(node.log, index) : leadership.matchIndex(id) >= index
   if (hasQuorum(node.configuration, hasEntry)) return
   throw node.violation(
     'A commit needs a quorum (§5.3, §6)',
@@ -32,11 +32,12 @@ export function commitsOnlyOwnTerm(node: ObservedNode, index: LogIndex): void {
 
 /** Only a leader decides that an entry is committed, and all servers commit the same entry at an index. */
 export function agreesWithCommittedLog(node: ObservedNode, index: LogIndex): void {
-  const term = node.log.term(index)
-  if (term !== undefined && term === node.history.committed.term(index)) return
+  const entry = node.log.entry(index)
+  const committed = node.history.committed.entry(index)
+  if (entry !== undefined && committed !== undefined && isSameEntry(entry, committed)) return
   throw node.violation(
     'Commit only what a leader has committed (§5.3)',
-    `commits ${index}@${term}, which is not in the committed log`,
+    `commits ${index}@${entry?.term}, which is not in the committed log`,
   )
 }
 
@@ -47,12 +48,15 @@ export function commitsOnlyVerifiedEntries(node: ObservedNode, index: LogIndex):
   const limit = Math.min(message.commit, message.prevLogIndex + message.entries.length)
   if (index <= limit) return
   throw node.violation(
-    'Commit at most the last new entry (figure 2)',
+    'Commit at most min(leaderCommit, last new entry) (figure 2)',
     `commits index ${index}, but the request allows only ${limit}`,
   )
 }
 
-/** A heartbeat has no consistency check, so it may commit only entries that the follower has acknowledged. */
+/**
+ * Unlike in the paper, a heartbeat has no consistency check, so it may commit only entries that the follower
+ * has acknowledged.
+ */
 export function heartbeatCommitsOnlyMatch(node: ObservedNode, { term, to, commit }: MsgHeartbeat): void {
   const acknowledged = node.leadershipOf(term)?.acknowledgedIndex(to) ?? 0
   if (commit <= acknowledged) return

@@ -1,6 +1,6 @@
 /** A server stores its term, vote and log before it lets another server rely on them (figure 2). */
 
-import type { Entry, LogIndex, NodeId, Status, Term, WriteBatch } from 'quorate-raft'
+import type { Entry, HardState, LogIndex, NodeId, Status, Term, WriteBatch } from 'quorate-raft'
 import { formatId } from '../log-copy.ts'
 import type { ObservedNode } from '../observed-node.ts'
 
@@ -16,6 +16,16 @@ export function syncsPersistentState(node: ObservedNode, batch: WriteBatch): voi
   throw node.violation(
     'Persistent state is synced (figure 2)',
     `writes its ${changesLog ? 'log' : 'term or vote'} without a sync`,
+  )
+}
+
+/** A restarted server knows only what it has stored, so no write may take back a term or a vote. */
+export function keepsStoredVote(node: ObservedNode, { term, vote }: HardState): void {
+  const { stored } = node
+  if (term > stored.term || (term === stored.term && (stored.vote === null || vote === stored.vote))) return
+  throw node.violation(
+    'A stored vote is final (§5.2, figure 2)',
+    `overwrites term ${stored.term} and vote ${stored.vote} with term ${term} and vote ${vote}`,
   )
 }
 
@@ -80,7 +90,7 @@ export function syncsCommitBeforeChange(node: ObservedNode, entry: Entry): void 
 export function appliesOnlyStoredEntries(node: ObservedNode, entry: Entry): void {
   if (node.hasStored(node.history.committed, entry.index)) return
   throw node.violation(
-    'Store an entry before applying it (thesis §3.8)',
+    'Store an entry before applying it (the Ready contract, ADR 0003)',
     `applies ${formatId(entry)}, which it has not stored`,
   )
 }

@@ -1,6 +1,6 @@
 /**
- * Quorums overlap only between consecutive configurations, so no server may decide anything in a
- * configuration that is two changes behind (thesis §4.1). In this core, a change takes effect when it is
+ * Quorums are guaranteed to overlap only between consecutive configurations, so no server may decide anything
+ * in a configuration that is two changes behind (thesis §4.1). In this core, a change takes effect when it is
  * applied (ADR 0004).
  */
 
@@ -31,7 +31,7 @@ export function campaignsInLatestConfiguration(node: ObservedNode): void {
   )
 }
 
-/** Learners and removed servers receive the log at most, and take no part in elections. */
+/** A learner may still be catching up, and a removed server is about to be shut down, so neither may lead. */
 export function campaignsOnlyAsVoter(node: ObservedNode): void {
   const { id, configuration } = node
   if (configuration.voters.includes(id) || configuration.votersOutgoing.includes(id)) return
@@ -47,7 +47,7 @@ export function usesCommittedConfiguration(node: ObservedNode, { applied, confIn
   const expected = node.history.configurationAt(index)
   if (haveSameVoters(node.configuration, expected)) return
   throw node.violation(
-    'The log determines the configuration (§6)',
+    'The log determines the configuration (§6, ADR 0004)',
     `has the voters ${formatVoters(node.configuration)} at index ${index} instead of ${formatVoters(expected)}`,
   )
 }

@@ -20,10 +20,11 @@ export function linearizability(node: ObservedNode, { context, minIndex }: Read,
  * entry of its own term, so the entry at a read's index must be of that term.
  */
 export function readsAfterFirstCommit(node: ObservedNode, read: Read, index: LogIndex): void {
-  if (leadershipAt(node, index)?.reads.has(read) === true) return
+  const isOfTermOfRead = leadershipAt(node, index)?.reads.has(read) === true
+  if (isOfTermOfRead) return
   throw node.violation(
     'Commit in the current term before a read (§8)',
-    `answers "${read.context}" with index ${index}, which is not a committed entry of its term`,
+    `answers "${read.context}" with index ${index}, which is not a committed entry of a term in which it received the read as leader`,
   )
 }
 
@@ -58,7 +59,7 @@ export function hasProofOfLeadership(node: ObservedNode, leadership: Leadership,
   // request. The reader needs no heartbeat, because it discards the answer if it has entered a later term
   // (ADR 0006).
   const wasInTerm = (id: NodeId) =>
-    id === node.id || id === read.reader || leadership.acknowledgedHeartbeat(id).reads > read.serial
+    id === node.id || id === read.reader || leadership.acknowledgedHeartbeat(id).readCount > read.serial
   return hasQuorum(node.configuration, wasInTerm) || (!read.requireQuorum && hasLease(node, leadership))
 }
 

@@ -59,8 +59,8 @@ export function keepsCommittedEntries(node: ObservedNode, { index }: Entry): voi
 }
 
 /**
- * Entries with the same index and term have the same content, and follow entries of the same term. By
- * induction, two logs that share an entry are equal up to that entry.
+ * Entries with the same index and term have the same content, and their preceding entries have equal terms.
+ * By induction, two logs that share an entry are equal up to that entry.
  */
 export function logMatching(node: ObservedNode, entry: Entry): void {
   const other = node.history.entries.get(formatId(entry))
@@ -82,7 +82,7 @@ export function countsOnlyAcknowledgments(
   { progress }: Status,
 ): void {
   for (const { id, match } of progress) {
-    const acknowledged = leadership.acknowledgedIndex(id)
+    const acknowledged = leadership.matchIndex(id)
     if (id === node.id || match <= acknowledged) continue
     throw node.violation(
       'A match index needs an acknowledgment (§5.3)',
