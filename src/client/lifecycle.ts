@@ -16,7 +16,7 @@
  */
 
 import { deferred, settlesWithin } from '../common/async.ts'
-import { RefusedError, withoutFix } from '../common/errors.ts'
+import { type RefusedError, withoutFix } from '../common/errors.ts'
 import { type StopBudget, stopBudget } from '../common/stop-budget.ts'
 import { StopHooks } from '../common/stop-hooks.ts'
 import type { Cancellation } from '../common/waiters.ts'
@@ -34,7 +34,6 @@ export class ClientLifecycle {
   readonly #options: Options
   readonly #link: Link
   readonly #calls: Calls
-  readonly #connected = deferred()
   readonly #stopped = deferred()
   readonly #stopListeners = new Set<() => void>()
   #phase: Phase = 'connecting'
@@ -74,31 +73,14 @@ export class ClientLifecycle {
     return () => void this.#stopListeners.delete(notify)
   }
 
-  /** Waits until a member serves the client. Rejects after `timeoutMs` or a permanent failure. */
-  async start(timeoutMs: number): Promise<void> {
-    const outcome = Promise.race([this.#connected.promise, this.stopped])
-    const isSettled = await settlesWithin(this.#options.clock, timeoutMs, outcome)
-    if (!isSettled) {
-      const { problem } = this.#link
-      this.stop()
-      const cause = problem === null ? 'no member has confirmed a quorum' : withoutFix(problem)
-      throw new RefusedError('timeout', `Cannot connect within ${timeoutMs} ms: ${cause}`, {
-        cause: problem ?? undefined,
-      })
-    }
-
-    if (this.#failure !== null) throw this.#failure
-    this.#phase = 'serving'
-  }
-
-  /** The first change of the link's connection means that a member serves the client. */
-  connectionChanged(): void {
-    this.#connected.resolve()
+  /** Records that the link has found its first member. */
+  connected(): void {
+    if (this.#phase === 'connecting') this.#phase = 'serving'
   }
 
   /** Stops the client because no connection can follow. */
   fail(error: RefusedError): void {
-    // While the client is connecting, `start` reports the error to the caller.
+    // While the client is connecting, `startClient` reports the error to the caller.
     if (this.#phase !== 'connecting')
       this.#options.log('error', `this client has stopped: ${error.message}`, { err: error })
     this.stop(error)
