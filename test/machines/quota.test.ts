@@ -9,7 +9,7 @@ import {
   type Table,
   table,
 } from 'quorate-raft/machines'
-import { expect, test } from 'vitest'
+import { afterAll, expect, test } from 'vitest'
 import { systemClock } from '../../src/common/clock.ts'
 import { MachineSet } from '../../src/machines/machine-set.ts'
 import { History } from '../../src/machines/watch/history.ts'
@@ -210,12 +210,17 @@ test('initial values are exempt, also in the effect of a command', () => {
   draft.evaluate(['values', 'delete', 'key'], entry)
 })
 
+/** Keeps each case's data until the end. Data that is freed during a later case would lower its result. */
+const measuredSets: unknown[] = []
+afterAll(() => void measuredSets.splice(0))
+
 test.each([
   ['tiny rows', 50_000, ''],
   ['Latin-1 text', 2000, 'é'.repeat(3000)],
   ['text with one character outside Latin-1', 1000, `€${'x'.repeat(3000)}`],
 ])('the estimate is close to the memory of %s', (_, count, text) => {
   const set = new MachineSet({ notes: notes() })
+  measuredSets.push(set)
   const before = retainedBytes()
   for (let first = 0; first < count; first += 20) {
     const rows = Array.from({ length: 20 }, (__, i) => [`key-${first + i}`, `${text}${first + i}`])
