@@ -84,5 +84,5 @@ test('locks do not keep the context of a finished request', async () => {
       context.run(store, () => machines.locks.request('a', () => {})).then(resolve, reject)
     })
   await Promise.all([request(), request()])
-  await expect.poll(() => countRetained(stores), { timeout: 30_000 }).toBe(0)
+  expect(await countRetained(stores)).toBe(0)
 })

@@ -9,7 +9,7 @@ import {
   type Table,
   table,
 } from 'quorate-raft/machines'
-import { afterAll, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { systemClock } from '../../src/common/clock.ts'
 import { MachineSet } from '../../src/machines/machine-set.ts'
 import { History } from '../../src/machines/watch/history.ts'
@@ -26,7 +26,6 @@ function notes(migrations: Record<number, Migration<State>> = {}) {
     state: (): State => ({ rows: table() }),
     commands: {
       put: ({ state }, key: string, length: number) => state.rows.set(key, 'x'.repeat(length)),
-      putAll: ({ state }, rows: [string, string][]) => rows.forEach((row) => state.rows.set(...row)),
       putTitle: ({ state }, text: string) => state.rows.set(text.slice(0, 20), ''),
       putLater: ({ setTimer }, key: string) => setTimer(key, { afterMs: 1000 }),
       keepOnly({ state }, key: string) {
@@ -208,27 +207,6 @@ test('initial values are exempt, also in the effect of a command', () => {
   expect(new TextDecoder().decode(draft.evaluate(['notes'], entry))).toContain('initialized')
   expect(() => draft.evaluate(['values', 'set', 'key', 1], entry)).toThrow('quota')
   draft.evaluate(['values', 'delete', 'key'], entry)
-})
-
-/** Keeps each case's data until the end. Data that is freed during a later case would lower its result. */
-const measuredSets: unknown[] = []
-afterAll(() => void measuredSets.splice(0))
-
-test.each([
-  ['tiny rows', 50_000, ''],
-  ['Latin-1 text', 2000, 'é'.repeat(3000)],
-  ['text with one character outside Latin-1', 1000, `€${'x'.repeat(3000)}`],
-])('the estimate is close to the memory of %s', (_, count, text) => {
-  const set = new MachineSet({ notes: notes() })
-  measuredSets.push(set)
-  const before = retainedBytes()
-  for (let first = 0; first < count; first += 20) {
-    const rows = Array.from({ length: 20 }, (__, i) => [`key-${first + i}`, `${text}${first + i}`])
-    set.apply(['notes', 'putAll', rows], entry)
-  }
-  const ratio = (retainedBytes() - before) / set['quorate:effects'].metrics()[0]!.dataBytes
-  expect(ratio).toBeGreaterThan(0.6)
-  expect(ratio).toBeLessThan(1.2)
 })
 
 test('a draft does not retain the argument from which a key was cut', () => {

@@ -8,12 +8,25 @@ const collectGarbage = (() => {
   return runInNewContext('gc') as () => void
 })()
 
-/** Runs the garbage collector and returns the number of targets that survive. */
+const releaseTimeoutMs = 30_000
+
+/**
+ * Runs the garbage collector until it has collected every target, or the timeout expires. Returns the number
+ * of targets that survive.
+ *
+ * A single collection would sometimes report a leak in correct code: while V8 optimizes a function in the
+ * background, the compiler can keep a closure alive, with everything that the closure captures.
+ */
 export async function countRetained(refs: readonly WeakRef<object>[]): Promise<number> {
-  // A WeakRef keeps its target alive until the current macrotask ends.
-  await new Promise((resolve) => setTimeout(resolve, 0))
-  collectGarbage()
-  return refs.filter((ref) => ref.deref() !== undefined).length
+  const deadline = performance.now() + releaseTimeoutMs
+  for (;;) {
+    // A WeakRef keeps its target alive until the current macrotask ends.
+    await new Promise((resolve) => setTimeout(resolve, 10))
+    collectGarbage()
+
+    const retained = refs.filter((ref) => ref.deref() !== undefined).length
+    if (retained === 0 || performance.now() >= deadline) return retained
+  }
 }
 
 /**
