@@ -140,6 +140,25 @@ describe('the options', () => {
     await expect(opening).rejects.toMatchObject({ value: expect.stringContaining('first.pem') as string })
   })
 
+  test('keep the identity of a state machine that extends Array', async () => {
+    class Journal extends Array<unknown> {
+      apply(command: unknown): number {
+        return this.push(command)
+      }
+      snapshot(): Uint8Array {
+        return Buffer.from(JSON.stringify(this))
+      }
+      restore(data: Uint8Array): void {
+        this.splice(0, this.length, ...(JSON.parse(Buffer.from(data).toString()) as unknown[]))
+      }
+    }
+    const stateMachine = new Journal()
+    const node = await (await Member.create('a')).open({ stateMachine })
+
+    await node.propose(1)
+    expect([...stateMachine]).toEqual([1])
+  })
+
   test('exclude a getter that a library has added to Object.prototype', async () => {
     Reflect.defineProperty(Object.prototype, 'added', { get: () => true, configurable: true })
     onTestFinished(() => void Reflect.deleteProperty(Object.prototype, 'added'))

@@ -102,6 +102,14 @@ class OverwritesSender extends Corrupting {
   }
 }
 
+class DropsRequireQuorum extends Corrupting {
+  protected corrupt(message: PeerMessage): PeerMessage {
+    if (message.type !== 'MsgReadIndex') return message
+    const { requireQuorum: _, ...rest } = message
+    return rest
+  }
+}
+
 class DropsFingerprint extends Corrupting {
   protected corrupt(message: TransportMessage): TransportMessage {
     const { fingerprint: _, ...rest } = message
@@ -240,6 +248,7 @@ export const brokenTransports: readonly BrokenTransport[] = [
   ['truncates integers to 32 bits', TruncatesIntegers, 'delivers every variant of MsgAppResp intact'],
   ['drops the sign of a priority', UnsignedPriority, 'delivers every variant of MsgVote intact'],
   ['drops the transfer flag', LosesTransfer, 'delivers every variant of MsgPreVote intact'],
+  ['drops requireQuorum', DropsRequireQuorum, 'delivers every variant of MsgReadIndex intact'],
   ['turns empty data into null', EmptyBecomesNull, 'delivers every variant of MsgApp intact'],
   ['truncates large snapshots', TruncatesSnapshots, 'delivers a 1 MiB snapshot intact'],
   ['truncates large entries', TruncatesAppends, 'delivers a 1 MiB MsgApp intact'],

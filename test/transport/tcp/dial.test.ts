@@ -54,3 +54,19 @@ test('a dial opens no socket after its timeout', async () => {
   expect(done.mock.calls).toMatchObject([[{ message: expect.stringContaining('timed out') as unknown }]])
   expect(connect).not.toHaveBeenCalled()
 })
+
+test('a dial fails temporarily and sends nothing if the connection is reset before `connect` is emitted', async () => {
+  const { port } = await startNode(2)
+  const context = new TransportContext(resolveTcpOptions({ cluster: 'test', listen: { port: 0 } }))
+  const connect = vi.spyOn(Socket.prototype, 'connect')
+  onTestFinished(() => connect.mockRestore())
+
+  const result = new Promise((resolve) => dial(context, local(port), 'discovery', resolve))
+  await turn()
+  // A real reset rarely arrives at this very moment. It leaves the socket without a remote address.
+  const socket = connect.mock.contexts[0] as Socket
+  Object.defineProperty(socket, 'remoteAddress', { value: undefined })
+
+  expect(await result).toMatchObject({ code: 'ERR_TRANSPORT_CONNECTION', isPermanent: false })
+  expect(socket.bytesWritten).toBe(0)
+})
