@@ -228,6 +228,49 @@ test('the cluster of the RawNode guide can remove a follower', () => {
   expect(runBesideGuides('remove-follower.ts', code)).toEqual({ status: 0, stdout: '1,2\n', stderr: '' })
 })
 
+test('each type of change has the effect that the guide to membership lists', () => {
+  const code = `
+    import { createCluster } from './raw-cluster.ts'
+    for (const type of ['AddLearnerNode', 'AddNode', 'RemoveNode', 'UpdateNode']) {
+      const results = [3, 4, 9].map((nodeId) => {
+        const { members: [{ raw }], settle } = createCluster()
+        for (const change of [{ type: 'AddLearnerNode', nodeId: 4 }, { type, nodeId }]) {
+          raw.proposeConfChange({ version: 2, changes: [change] })
+          settle()
+        }
+        const { voters, learners } = raw.status().confState
+        return voters.includes(nodeId) ? 'voter' : learners.includes(nodeId) ? 'learner' : 'none'
+      })
+      console.log(type, ...results)
+    }`
+  expect(runBesideGuides('change-types.ts', code).stdout.trim().split('\n')).toEqual([
+    'AddLearnerNode learner learner learner',
+    'AddNode voter voter voter',
+    'RemoveNode none none none',
+    'UpdateNode voter learner none',
+  ])
+})
+
+test('the addLearner of the guide proposes only an address that setPeer accepts', () => {
+  const code = `
+    import { TcpTransport } from 'quorate-raft/tcp'
+    import { addLearner } from './add-learner.ts'
+    import { createCluster } from './raw-cluster.ts'
+    const { members: [{ raw }], settle } = createCluster()
+    const transport = new TcpTransport({ cluster: 'sum', listen: { port: 0 } })
+    for (const address of ['127.0.0.1', { host: '127.0.0.1', port: 7103 }, '10.0.0.4:7100', '127.0.0.1:7103']) {
+      try {
+        addLearner(raw, transport, 4, address)
+      } catch (error) {
+        console.log(error.code)
+      }
+      settle()
+      console.log(raw.status().confState.learners)
+    }`
+  const stdout = 'ERR_INVALID_OPTION\n[]\nERR_INVALID_OPTION\n[]\nERR_TRANSPORT_INSECURE\n[]\n[ 4 ]\n'
+  expect(runBesideGuides('invalid-address.ts', code)).toEqual({ status: 0, stdout, stderr: '' })
+})
+
 test('the LeaseNode of the guide uses its lease for local and forwarded reads, except after a pause', () => {
   const code = `
     import { equal } from 'node:assert/strict'
