@@ -14,7 +14,9 @@ export interface Command {
   /** The syntax, such as `read KEY [NODE]`. */
   readonly usage: string
   readonly summary: string
-  /** Extra lines for `help NAME`. */
+  /** The forms of the command, for `help NAME`. */
+  readonly examples?: readonly (readonly [input: string, effect: string])[]
+  /** Extra paragraphs for `help NAME`. */
   readonly details?: readonly string[]
   /**
    * @param args - The arguments, split on whitespace.

@@ -16,7 +16,7 @@ const { nodes, seed, tickMs } = createProgram('npm run console --')
   .option('--tick-ms <ms>', 'tick interval in a terminal', integerArg(1, 10_000), 100)
   .addHelpText(
     'after',
-    '\nExit code: 0 on success, 1 if a command in a script fails, 2 if the arguments are invalid.',
+    '\nExit code: 0 on success, 1 if a command in a script fails, 2 if the arguments\nare invalid.',
   )
   .parse()
   .opts<{ nodes: number; seed: number; tickMs: number }>()

@@ -2,12 +2,14 @@
 
 import type { Action, Recording } from '../../../tools/sim/core/index.ts'
 import { Caption } from './panels/caption.ts'
+import { type Refusal, RefusalMessage } from './panels/refusal.ts'
 import { Player } from './player.ts'
 import { LiveSource } from './source/live.ts'
-import { SimSource } from './source/simulated.ts'
+import { runEnded, SimSource } from './source/simulated.ts'
 import { fullScope, type Scope } from './stage/scope.ts'
 import { Stage } from './stage/stage.ts'
 import { describeRecord, formatReason } from './trace/describe.ts'
+import type { TraceRecord } from './trace/record.ts'
 import type { ClusterView } from './trace/view.ts'
 
 /** The state that a panel renders. */
@@ -18,6 +20,8 @@ export interface Frame {
   /** The node that the user has selected. */
   readonly selected: number | null
   readonly scope: Scope
+  /** Why the user's last input had no effect. */
+  readonly refusal: Refusal | null
 }
 
 export interface Panel {
@@ -26,20 +30,27 @@ export interface Panel {
 
 /** The interval at which panels follow playback. The stage is drawn in every frame. */
 const panelIntervalMs = 100
+/** How long a refusal stays during playback, which makes reasons such as a missing leader obsolete. */
+const refusalMs = 8000
 
 export class App {
   readonly player = new Player()
   readonly stage = new Stage()
-  readonly caption = new Caption()
-  readonly panels: Panel[] = [this.caption]
+  readonly panels: Panel[] = [new Caption(), new RefusalMessage()]
   source: SimSource | LiveSource
   selected: number | null = null
   scope = fullScope
+  #refusal: Refusal | null = null
+  #refusedAtMs = 0
   #lastPanelsMs = -Infinity
   #lastFrameMs = 0
 
   constructor(recording: Recording) {
     this.source = new SimSource(recording)
+
+    // The next input clears a refusal. These listeners run before those that can refuse that input.
+    for (const type of ['pointerdown', 'keydown', 'input', 'click'])
+      addEventListener(type, () => this.#clearRefusal(), { capture: true })
   }
 
   get view(): ClusterView {
@@ -65,18 +76,31 @@ export class App {
   }
 
   /**
-   * Performs an action at the displayed time, and returns whether it was accepted. Acting in the past
-   * discards the future.
+   * Performs an action at the displayed time, and returns whether it was accepted. An accepted action in the
+   * past discards the future. A refused action changes nothing, and its reason appears beside `control`.
    */
-  act(action: Action): boolean {
-    const { t } = this.player
-    if (this.source.kind === 'simulated' && !this.source.isAtEnd(t)) this.source = this.source.rewind(t)
-    const rejection = this.source.act(action)
+  act(action: Action, control: Element): boolean {
+    const { source: current, player } = this
+    const source =
+      current.kind === 'simulated' && !current.isAtEnd(player.t) ? current.rewind(player.t) : current
+    const reason = source.act(action)
+    if (reason !== null) {
+      this.refuse({ control, text: `Refused: ${formatReason(reason)}`, action })
+      return false
+    }
+
+    this.source = source
     // A live cluster shows the effect only in the present.
-    if (this.source.kind === 'live') this.player.isPlaying = true
-    this.seek(this.source.endTime)
-    this.caption.announce(rejection === null ? null : `Action rejected: ${formatReason(rejection)}`)
-    return rejection === null
+    if (source.kind === 'live') player.isPlaying = true
+    this.seek(source.endTime)
+    return true
+  }
+
+  /** Shows why a control had no effect. */
+  refuse(refusal: Refusal): void {
+    this.#refusal = refusal
+    this.#refusedAtMs = performance.now()
+    this.redraw()
   }
 
   seek(t: number): void {
@@ -84,20 +108,31 @@ export class App {
     this.redraw()
   }
 
-  togglePlayback(): void {
-    this.player.isPlaying = !this.player.isPlaying
+  togglePlayback(control: Element): void {
+    const { source, player } = this
+    if (!player.isPlaying && source.isFinished && player.t >= source.endTime)
+      return this.refuse({ control, text: `Nothing to play: ${runEnded}` })
+
+    player.isPlaying = !player.isPlaying
     this.redraw()
   }
 
-  /** Pauses and moves to the next notable event. */
-  skip(): void {
-    this.player.isPlaying = false
-    const { trace } = this.source
-    const next = (after: number): number | null =>
-      trace.records.slice(trace.countAt(after)).find((record) => describeRecord(record)?.isNotable)?.at ??
-      null
-    this.caption.announce(this.player.stepTo(this.source, next) ? null : 'No notable event ahead')
-    this.redraw()
+  /** Pauses and moves to the next notable event. If there is none, changes nothing. */
+  skip(control: Element): void {
+    const { source, player } = this
+    const isNotable = (record: TraceRecord): boolean => describeRecord(record)?.isNotable === true
+    const findNext = (): TraceRecord | undefined =>
+      source.trace.records.slice(source.trace.countAt(player.t)).find(isNotable)
+
+    if (source.kind === 'simulated' && findNext() === undefined) source.advanceToRecord(isNotable)
+    const next = findNext()
+    if (next === undefined) {
+      const reason = source.isFinished ? runEnded : 'nothing notable is about to happen'
+      return this.refuse({ control, text: `No next event: ${reason}` })
+    }
+
+    player.isPlaying = false
+    this.seek(next.at)
   }
 
   /** Redraws every panel in the next frame. */
@@ -109,11 +144,12 @@ export class App {
   tick(now: number): void {
     this.player.tick(now - this.#lastFrameMs, this.source)
     this.#lastFrameMs = now
+    if (this.player.isPlaying && now - this.#refusedAtMs > refusalMs) this.#refusal = null
   }
 
   draw(now: number): void {
     const { view, source, selected, scope } = this
-    const frame = { view, t: this.player.t, source, selected, scope }
+    const frame = { view, t: this.player.t, source, selected, scope, refusal: this.#refusal }
     if (now - this.#lastPanelsMs >= panelIntervalMs) {
       this.#lastPanelsMs = now
       for (const panel of this.panels) panel.draw(frame)
@@ -125,7 +161,11 @@ export class App {
     if (this.source instanceof LiveSource) this.source.close()
     this.source = source
     this.selected = null
-    this.caption.announce(null)
+    this.#clearRefusal()
+  }
+
+  #clearRefusal(): void {
+    this.#refusal = null
     this.redraw()
   }
 }

@@ -27,7 +27,8 @@ const sidebar = new Sidebar(app, {
   Dashboard: new Dashboard(),
   Safety: new SafetyPanel(app),
 })
-app.panels.push(new Header(app), new Controls(app), new Tools(app), sidebar)
+const controls = new Controls(app)
+app.panels.push(new Header(app), controls, new Tools(app), sidebar)
 app.stage.onSelect = (node) => {
   if (lessonPanel.isOpen) return
   app.selected = node
@@ -42,7 +43,7 @@ addEventListener('keydown', (event) => {
     return
   const shortcuts: Record<string, () => void> = lessonPanel.isOpen
     ? { ArrowRight: () => lessonPanel.forward(), ArrowLeft: () => lessonPanel.back() }
-    : { ' ': () => app.togglePlayback(), '.': () => app.skip() }
+    : { ' ': () => controls.togglePlayback(), '.': () => controls.skip() }
   if (!Object.hasOwn(shortcuts, key)) return
   event.preventDefault()
   shortcuts[key]?.()

@@ -6,8 +6,6 @@ import type { Source } from './source/source.ts'
 export const maxSlowdown = 1000
 export const minSlowdown = 0.25
 export const defaultSlowdown = 14
-/** How far `stepTo` simulates ahead in search of an event. */
-const maxLookahead = 3_000_000
 
 export class Player {
   t = 0
@@ -33,22 +31,6 @@ export class Player {
   seek(t: number, source: Source): void {
     source.advance(t)
     this.t = Math.max(0, Math.min(t, source.endTime))
-  }
-
-  /** Simulates ahead until `next` returns a time, then moves there. Returns false if it finds none. */
-  stepTo(source: Source, next: (after: number) => number | null): boolean {
-    const before = this.t
-    const limit = before + maxLookahead
-    for (let horizon = before; ;) {
-      const found = next(horizon)
-      if (found !== null) {
-        this.t = found
-        return true
-      }
-      if (horizon >= limit || source.isFinished || source.kind === 'live') return false
-      horizon = Math.max(horizon, source.endTime)
-      source.advance(horizon + 1000)
-    }
   }
 }
 

@@ -5,6 +5,7 @@ import { type Command as KvCommand, formatCommand } from '../../../scenarios/com
 import { formatNodes } from '../../../scenarios/format.ts'
 import type { DemoNode } from '../../../scenarios/node.ts'
 import type { Read } from '../../../scenarios/reads.ts'
+import { reasons } from '../../reasons.ts'
 import { checkArgCount, requireLeader, runningNode, targetNames } from '../arguments.ts'
 import { type Command, InputError } from '../command.ts'
 import { isQuoted, unquote } from '../quoting.ts'
@@ -14,17 +15,17 @@ export const submit: Command = {
   name: 'submit',
   usage: 'submit COMMAND',
   summary: 'propose a command on the leader',
-  details: [
-    'submit "TEXT"        appends the text to the state of every node; the quotes are optional',
-    'submit KEY=VALUE     stores a value',
-    'submit delete KEY    deletes a key',
+  examples: [
+    ['submit "TEXT"', 'appends the text to the state of every node; the quotes are optional'],
+    ['submit KEY=VALUE', 'stores a value'],
+    ['submit delete KEY', 'deletes a key'],
   ],
   run(session, _args, text) {
     const command = parseCommand(text)
     const leader = requireLeader(session)
     const { index, term, dropped } = session.cluster.act(leader, () => leader.propose(command))
     if (index === undefined)
-      throw new InputError(`node ${leader.id} dropped the proposal: ${dropped ?? 'not the leader'}`)
+      throw new InputError(`node ${leader.id} dropped the proposal: ${reasons[dropped ?? 'not-leader']}`)
     return {
       lines: [`node ${leader.id} appends entry ${index} of term ${term}: ${formatCommand(command)}`],
       pending: waitForCommit(session, { index, term }, command),
@@ -41,7 +42,8 @@ export const read: Command = {
     const [key = '', target] = args
     const node = target === undefined ? requireLeader(session) : runningNode(session, target)
     const request = session.cluster.act(node, () => node.read(key))
-    if (request.dropped !== null) throw new InputError(`node ${node.id} cannot read: ${request.dropped}`)
+    if (request.dropped !== null)
+      throw new InputError(`node ${node.id} cannot read: ${reasons[request.dropped]}`)
     return { lines: [], pending: waitForRead(session, node, request) }
   },
   complete: (session, args) =>

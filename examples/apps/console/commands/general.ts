@@ -10,8 +10,7 @@ export const status: Command = {
   usage: 'status [NODE]',
   summary: 'show the role, term, vote, commit index, log and state of each node',
   details: [
-    'The log column shows the last entries: their index range, then [term] and command for each.',
-    'The state lists the stored values, then the submitted texts. Nodes with equal states share a list.',
+    'The log lists the index, term and command of the last entries. The state lists the stored values, then the submitted texts. Nodes with equal logs or states share a list.',
   ],
   run(session, args) {
     checkArgCount(args, 0, 1, status.usage)
@@ -25,11 +24,11 @@ export const events: Command = {
   name: 'events',
   usage: 'events [on | off | all | TYPE...]',
   summary: 'print events as they occur',
-  details: [
-    'events on        everything except heartbeats',
-    'events all       everything',
-    `events TYPE...   any of: ${printableTypes.join(', ')}`,
-    'events           show the current selection',
+  examples: [
+    ['events on', 'everything except heartbeats'],
+    ['events all', 'everything'],
+    ['events TYPE...', `any of: ${printableTypes.join(', ')}`],
+    ['events', 'show the current selection'],
   ],
   run(session, args) {
     const types = parseEventTypes(args)

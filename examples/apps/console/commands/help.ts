@@ -1,5 +1,6 @@
 import { checkArgCount } from '../arguments.ts'
 import { type Command, InputError, sanitize } from '../command.ts'
+import { wrap, wrapTable } from '../wrap.ts'
 
 /** Creates the `help` command. The caller may add it to `commands` afterward. */
 export function createHelp(commands: readonly Command[]): Command {
@@ -10,8 +11,7 @@ export function createHelp(commands: readonly Command[]): Command {
     run(_session, args) {
       checkArgCount(args, 0, 1, 'help [COMMAND]')
       if (args[0] === undefined) return { lines: formatCommandList(commands) }
-      const { usage, summary, details = [] } = findCommand(commands, args[0])
-      return { lines: [`${usage}: ${summary}`, ...details.map((line) => `  ${line}`)] }
+      return { lines: formatCommandHelp(findCommand(commands, args[0])) }
     },
     complete: () => commands.map(({ name }) => name),
   }
@@ -25,10 +25,20 @@ export function findCommand(commands: readonly Command[], name: string): Command
 }
 
 function formatCommandList(commands: readonly Command[]): readonly string[] {
-  const width = Math.max(...commands.map(({ usage }) => usage.length))
   return [
-    ...commands.map(({ usage, summary }) => `  ${usage.padEnd(width)}  ${summary}`),
-    "  NODE is an ID, 'leader', or 'follower' (the first running node other than the leader).",
+    ...wrapTable(
+      commands.map(({ usage, summary }) => [usage, summary]),
+      '  ',
+    ),
+    ...wrap('  ', "NODE is an ID, 'leader', or 'follower' (the first running node other than the leader)."),
     "  Commands separated by ' ; ' run in the same tick.",
+  ]
+}
+
+function formatCommandHelp({ usage, summary, examples = [], details = [] }: Command): readonly string[] {
+  return [
+    ...wrap(`${usage}: `, summary),
+    ...wrapTable(examples, '  '),
+    ...details.flatMap((paragraph) => wrap('  ', paragraph)),
   ]
 }

@@ -12,9 +12,9 @@ export const partition: Command = {
   name: 'partition',
   usage: 'partition SIDE [SIDE...]',
   summary: 'split the network; unlisted nodes form one more side',
-  details: [
-    'partition 1,2 3,4,5    nodes 1 and 2 on one side, 3 to 5 on the other',
-    'partition leader       isolates the leader',
+  examples: [
+    ['partition 1,2 3,4,5', 'nodes 1 and 2 on one side, 3 to 5 on the other'],
+    ['partition leader', 'isolates the leader'],
   ],
   run(session, args) {
     checkArgCount(args, 1, Infinity, partition.usage)
@@ -47,11 +47,11 @@ export const delay: Command = {
   name: 'delay',
   usage: 'delay [NODE [NODE]] TICKS | delay off',
   summary: 'set the latency of all links, the links of one node, or one link',
-  details: [
-    'delay 5             all messages take 5 ticks',
-    'delay leader 5      only messages to and from the leader',
-    'delay 1 2 5         only messages from node 1 to node 2',
-    'delay off           resets every link to 1 tick',
+  examples: [
+    ['delay 5', 'all messages take 5 ticks'],
+    ['delay leader 5', 'only messages to and from the leader'],
+    ['delay 1 2 5', 'only messages from node 1 to node 2'],
+    ['delay off', 'resets every link to 1 tick'],
   ],
   run(session, args) {
     checkArgCount(args, 1, 3, delay.usage)

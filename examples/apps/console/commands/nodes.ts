@@ -1,8 +1,9 @@
 /** Node commands: `kill`, `restart`, `transfer`, `add` and `remove`. */
 
-import type { ConfChangeResult, ConfChangeType, LogIndex, NodeId, TransferRefusal } from 'quorate-raft'
+import type { ConfChangeResult, ConfChangeType, LogIndex, NodeId } from 'quorate-raft'
 import { formatNodes } from '../../../scenarios/format.ts'
 import type { DemoNode } from '../../../scenarios/node.ts'
+import { reasons } from '../../reasons.ts'
 import {
   checkArgCount,
   parseNodeId,
@@ -48,13 +49,6 @@ export const restart: Command = {
   complete: ({ cluster }) => cluster.crashed.map(String),
 }
 
-const transferErrors: Readonly<Record<TransferRefusal, string>> = {
-  'no-leader': 'there is no leader',
-  'not-a-voter': 'only a voter can lead',
-  'already-leader': 'it is already the leader',
-  'in-progress': 'the transfer is already in progress',
-}
-
 export const transfer: Command = {
   name: 'transfer',
   usage: 'transfer NODE',
@@ -63,10 +57,15 @@ export const transfer: Command = {
     checkArgCount(args, 1, 1, transfer.usage)
     const target = runningNode(session, args[0] ?? '')
     const leader = requireLeader(session)
-    const { refused } = session.cluster.act(leader, () => leader.transferLeadership(target.id))
+
+    // The core refuses a transfer to the leader too, but first aborts a transfer that is in progress.
+    const refused =
+      target === leader
+        ? 'already-leader'
+        : session.cluster.act(leader, () => leader.transferLeadership(target.id)).refused
     if (refused !== undefined) {
       throw new InputError(
-        `node ${leader.id} cannot transfer leadership to node ${target.id}: ${transferErrors[refused]}`,
+        `node ${leader.id} cannot transfer leadership to node ${target.id}: ${reasons[refused]}`,
       )
     }
     return {
@@ -126,9 +125,9 @@ export const remove: Command = {
 function proposeOrThrow(session: Session, leader: DemoNode, type: ConfChangeType, nodeId: NodeId): LogIndex {
   const { index, dropped } = propose(session, leader, type, nodeId)
   if (index !== undefined) return index
-  const reason =
-    dropped === 'conf-change-in-progress' ? 'another change is in progress' : (dropped ?? 'not the leader')
-  throw new InputError(`node ${leader.id} rejected the membership change: ${reason}`)
+  throw new InputError(
+    `node ${leader.id} rejected the membership change: ${reasons[dropped ?? 'not-leader']}`,
+  )
 }
 
 function propose(session: Session, leader: DemoNode, type: ConfChangeType, nodeId: NodeId): ConfChangeResult {

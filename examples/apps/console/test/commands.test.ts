@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { commands } from '../commands/index.ts'
 import { outputOf, runConsole } from './run-console.ts'
 
 test('commits a write and elects a new leader after a crash', async () => {
@@ -11,10 +12,13 @@ test('commits a write and elects a new leader after a crash', async () => {
     entry 3 is committed at tick 59: "x"
     > status
     tick 96
-      node  role      term  vote  commit  applied  log
-      1     leader    1     1     3       3        2-3: [1] (empty), [1] "x"
-      2     follower  1     1     3       3        2-3: [1] (empty), [1] "x"
-      3     follower  1     1     3       3        2-3: [1] (empty), [1] "x"
+      node  role      term  vote  commit  applied
+      1     leader    1     1     3       3
+      2     follower  1     1     3       3
+      3     follower  1     1     3       3
+      log of nodes 1, 2 and 3:
+        2  term 1  (empty)
+        3  term 1  "x"
       state of nodes 1, 2 and 3:
         "x"
     > kill leader
@@ -22,10 +26,17 @@ test('commits a write and elects a new leader after a crash', async () => {
       tick 171: node 2 leads term 3
     > status
     tick 210
-      node  role      term  vote  commit  applied  log
-      1     down      1     1     -       -        2-3: [1] (empty), [1] "x"
-      2     leader    3     2     4       4        2-4: [1] (empty), [1] "x", [3] (empty)
-      3     follower  3     2     4       4        2-4: [1] (empty), [1] "x", [3] (empty)
+      node  role      term  vote  commit  applied
+      1     down      1     1     -       -
+      2     leader    3     2     4       4
+      3     follower  3     2     4       4
+      log of node 1:
+        2  term 1  (empty)
+        3  term 1  "x"
+      log of nodes 2 and 3:
+        2  term 1  (empty)
+        3  term 1  "x"
+        4  term 3  (empty)
       state of nodes 2 and 3:
         "x"
     > quit"
@@ -42,20 +53,30 @@ test('overwrites the uncommitted entry of an isolated leader', async () => {
       tick 113: node 2 leads term 4
     entry 3 of term 1 is lost: a different entry was committed at that index
     tick 152
-      node  role           term  vote  commit  applied  log
-      1     pre-candidate  1     1     2       2        2-3: [1] (empty), [1] put y=1
-      2     leader         4     2     3       3        2-3: [1] (empty), [4] (empty)
-      3     follower       4     2     3       3        2-3: [1] (empty), [4] (empty)
+      node  role           term  vote  commit  applied
+      1     pre-candidate  1     1     2       2
+      2     leader         4     2     3       3
+      3     follower       4     2     3       3
+      log of node 1:
+        2  term 1  (empty)
+        3  term 1  put y=1
+      log of nodes 2 and 3:
+        2  term 1  (empty)
+        3  term 4  (empty)
       state of nodes 1, 2 and 3: empty
     node 2 appends entry 4 of term 4: put y=2
     entry 4 is committed at tick 191: put y=2
     network healed
     node 1 reads y=2, as of entry 4 (tick 272)
     tick 307
-      node  role      term  vote  commit  applied  log
-      1     follower  4     -     4       4        2-4: [1] (empty), [4] (empty), [4] put y=2
-      2     leader    4     2     4       4        2-4: [1] (empty), [4] (empty), [4] put y=2
-      3     follower  4     2     4       4        2-4: [1] (empty), [4] (empty), [4] put y=2
+      node  role      term  vote  commit  applied
+      1     follower  4     -     4       4
+      2     leader    4     2     4       4
+      3     follower  4     2     4       4
+      log of nodes 1, 2 and 3:
+        2  term 1  (empty)
+        3  term 4  (empty)
+        4  term 4  put y=2
       state of nodes 1, 2 and 3:
         y=2"
   `)
@@ -81,10 +102,12 @@ test('loses the leader without a quorum and commits a pending write when the quo
     node 2 is down
     node 3 is down
     tick 144
-      node  role           term  vote  commit  applied  log
-      1     pre-candidate  1     1     2       2        2-2: [1] (empty)
-      2     down           1     1     -       -        2-2: [1] (empty)
-      3     down           1     1     -       -        2-2: [1] (empty)
+      node  role           term  vote  commit  applied
+      1     pre-candidate  1     1     2       2
+      2     down           1     1     -       -
+      3     down           1     1     -       -
+      log of nodes 1, 2 and 3:
+        2  term 1  (empty)
       state of node 1: empty"
   `)
   const lines = await outputOf('kill 2 ; kill 3 ; submit z=1 ; restart\nread z')
@@ -104,11 +127,17 @@ test('adds a voter and a learner, removes a node and transfers leadership', asyn
     node 1 transfers leadership to node 4
       tick 189: node 4 leads term 2
     tick 228
-      node  role      term  vote  commit  applied  log
-      1     follower  2     4     7       7        …4-7: [1] AddNode 4, [1] AddLearnerNode 5, [1] RemoveNode 2, [2] (empty)
-      3     follower  2     4     7       7        …4-7: [1] AddNode 4, [1] AddLearnerNode 5, [1] RemoveNode 2, [2] (empty)
-      4     leader    2     4     7       7        …4-7: [1] AddNode 4, [1] AddLearnerNode 5, [1] RemoveNode 2, [2] (empty)
-      5     learner   2     -     7       7        …4-7: [1] AddNode 4, [1] AddLearnerNode 5, [1] RemoveNode 2, [2] (empty)
+      node  role      term  vote  commit  applied
+      1     follower  2     4     7       7
+      3     follower  2     4     7       7
+      4     leader    2     4     7       7
+      5     learner   2     -     7       7
+      log of nodes 1, 3, 4 and 5:
+        … (the log starts at index 2)
+        4  term 1  AddNode 4
+        5  term 1  AddLearnerNode 5
+        6  term 1  RemoveNode 2
+        7  term 2  (empty)
       state of nodes 1, 3, 4 and 5: empty"
   `)
 })
@@ -169,12 +198,16 @@ test('shows submitted text in the log and the state of every node', async () => 
     node 5 appends entry 4 of term 1: "INSERT INTO users VALUES (1, 'Alice')"
     entry 4 is committed at tick 94: "INSERT INTO users VALUES (1, 'Alice')"
     tick 131
-      node  role      term  vote  commit  applied  log
-      1     follower  1     5     4       4        2-4: [1] (empty), [1] "CREATE TABLE users", [1] "INSERT INTO users VALU…
-      2     follower  1     5     4       4        2-4: [1] (empty), [1] "CREATE TABLE users", [1] "INSERT INTO users VALU…
-      3     follower  1     5     4       4        2-4: [1] (empty), [1] "CREATE TABLE users", [1] "INSERT INTO users VALU…
-      4     follower  1     5     4       4        2-4: [1] (empty), [1] "CREATE TABLE users", [1] "INSERT INTO users VALU…
-      5     leader    1     5     4       4        2-4: [1] (empty), [1] "CREATE TABLE users", [1] "INSERT INTO users VALU…
+      node  role      term  vote  commit  applied
+      1     follower  1     5     4       4
+      2     follower  1     5     4       4
+      3     follower  1     5     4       4
+      4     follower  1     5     4       4
+      5     leader    1     5     4       4
+      log of nodes 1, 2, 3, 4 and 5:
+        2  term 1  (empty)
+        3  term 1  "CREATE TABLE users"
+        4  term 1  "INSERT INTO users VALUES (1, 'Alice')"
       state of nodes 1, 2, 3, 4 and 5:
         "CREATE TABLE users"
         "INSERT INTO users VALUES (1, 'Alice')""
@@ -196,9 +229,37 @@ test.each([
   expect(session.cluster.nodes.map(({ store }) => store.texts())).toEqual([texts, texts, texts])
 })
 
-test('shortens a log entry between characters', async () => {
-  const lines = await outputOf(`submit ${'👍🏽'.repeat(30)}\nstatus 1`)
-  expect(lines.at(-3)).toContain(`"${'👍🏽'.repeat(22)}…`)
+test.each([
+  ['words', 'lorem ipsum dolor '.repeat(20).trim(), ' ', 1],
+  ['one long word', 'x'.repeat(300), '', 1],
+  ['wide characters', '世👍🏽'.repeat(60), '', 2],
+])('status wraps a text of %s at 80 columns, and loses nothing', async (_name, text, separator, width) => {
+  const { out } = await runConsole(`submit ${text}\nstatus`)
+  const lines = out.slice(out.indexOf('> status'))
+
+  for (const line of lines) {
+    const characters = Array.from(new Intl.Segmenter().segment(line), ({ segment }) => segment)
+    const widths = characters.map((character) => (/^[ -~]$/.test(character) ? 1 : width))
+    expect(
+      widths.reduce((sum, columns) => sum + columns),
+      line,
+    ).toBeLessThanOrEqual(80)
+  }
+  // Once in the log, and once in the state.
+  const unwrapped = lines.map((line) => line.trimStart()).join(separator)
+  expect(unwrapped.split(`"${text}"`)).toHaveLength(3)
+})
+
+test('status fits 80 columns with nine nodes that have long IDs', async () => {
+  const ids = Array.from({ length: 8 }, (_, index) => 999_999_990 + index)
+  const script = [...ids.map((id) => `add ${id}`), `transfer ${ids[0]}`, 'partition 1', 'status']
+  const { out, failed } = await runConsole(script.join('\n'), 1)
+  const lines = out.slice(out.indexOf('> status'))
+
+  expect(failed).toBe(0)
+  expect(lines.filter((line) => line.length > 80)).toEqual([])
+  // In the table, in the entries that add and promote the node, and in the headings of the log and the state.
+  expect(lines.join(' ').split(String(ids[7]))).toHaveLength(6)
 })
 
 test('stores and deletes values', async () => {
@@ -217,7 +278,7 @@ test('produces the same output only for the same seed', async () => {
   expect((await runConsole(script, 5, 8)).out).not.toEqual(first)
 })
 
-test('help lists and describes every command', async () => {
+test('help lists and describes every command within 80 columns', async () => {
   const lines = await outputOf('help')
   const names =
     'submit read status kill restart partition heal delay add remove transfer events tick help quit'.split(
@@ -225,9 +286,13 @@ test('help lists and describes every command', async () => {
     )
   for (const name of names) {
     expect(lines.some((line) => line.startsWith(`  ${name}`))).toBe(true)
-    expect((await outputOf(`help ${name}`)).at(-1)).toBeDefined()
+    const help = await outputOf(`help ${name}`)
+    expect(help[1]).toMatch(new RegExp(`^${name}`))
+    expect([...lines, ...help].filter((line) => line.length > 80)).toEqual([])
   }
-  expect(await outputOf('help delay')).toContain('  delay off           resets every link to 1 tick')
+  const unwrapped = lines.join(' ').replaceAll(/ +/g, ' ')
+  for (const { usage, summary } of commands) expect(unwrapped).toContain(`${usage} ${summary}`)
+  expect(await outputOf('help delay')).toContain('  delay off       resets every link to 1 tick')
 })
 
 test('the README transcript matches the real output', async () => {

@@ -37,7 +37,7 @@ test.each([
   ['add x', "ID must be an integer from 1 to 999999999, got 'x'"],
   ['add 4 5', 'usage: add [ID] [learner]'],
   ['transfer', 'usage: transfer NODE'],
-  ['transfer leader', 'node 1 cannot transfer leadership to node 1: it is already the leader'],
+  ['transfer leader', 'node 1 cannot transfer leadership to node 1: the node is already the leader'],
   ['events tea', "unknown event type 'tea'; choose from stateChange, "],
   ['tick 0', "TICKS must be an integer from 1 to 10000, got '0'"],
   ['tick 1000000000', "TICKS must be an integer from 1 to 10000, got '1000000000'"],
@@ -74,14 +74,25 @@ test.each(['submit x', 'read x', 'transfer 3', 'add', 'remove 3'])(
 
 test('rejects removing the last voter and adding a tenth node', async () => {
   expect((await runConsole('remove 1', 1)).out.at(-1)).toMatch(
-    /^! line 1: node 1 rejected the membership change: invalid-conf-change$/,
+    /^! line 1: node 1 rejected the membership change: the cluster would have no voter left$/,
   )
   expect((await runConsole('add', 9)).out.at(-1)).toBe('! line 1: there are 9 nodes, which is the maximum')
 })
 
-test('explains a membership change that overlaps another', async () => {
-  const { out } = await runConsole('remove 2 ; remove 3')
-  expect(out).toContain('! line 1: node 1 rejected the membership change: another change is in progress')
+test.each([
+  ['remove 2 ; remove 3', 'node 1 rejected the membership change: another change is in progress'],
+  ['transfer 2 ; add', 'node 1 rejected the membership change: a leadership transfer is in progress'],
+  ['transfer 2 ; submit x', 'node 1 dropped the proposal: a leadership transfer is in progress'],
+  ['add ; read x 4', 'node 4 cannot read: no leader is known'],
+])('explains the refusal in %s in words', async (line, message) => {
+  const { out } = await runConsole(line)
+  expect(out.at(-1)).toContain(`! line 1: ${message}`)
+})
+
+test('a refused transfer does not abort the transfer that is in progress', async () => {
+  const { failed, session } = await runConsole('transfer 2 ; transfer 1')
+  expect(failed).toBe(1)
+  expect(session.cluster.leader()?.status().transferee).toBe(2)
 })
 
 test('converges after any sequence of commands', async () => {

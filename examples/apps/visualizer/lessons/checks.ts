@@ -4,7 +4,7 @@
  */
 
 import type { MsgApp, PeerMessage, RoleName, VoteRejectReason } from 'quorate-raft'
-import { formatOutcome, formatRequest } from '../trace/client.ts'
+import { byLastChange, formatOutcome, formatRequest } from '../trace/client.ts'
 import { slotAt } from '../trace/log.ts'
 import type { TraceRecord } from '../trace/record.ts'
 import { valuesOf } from '../trace/state-machine.ts'
@@ -230,15 +230,14 @@ export function reaches(node: number, nodes: Nodes): Check {
   )
 }
 
-/** The client's latest such request has this outcome, as drawn on the stage. */
+/** This request changed last, so the client's box shows it even on a phone, and it has this outcome. */
 export function client(request: string, outcome: string): Check {
   return check(
-    ({ view }) =>
-      view.requests
-        .filter((item) => formatRequest(item) === request)
-        .map(formatOutcome)
-        .at(-1),
-    outcome,
+    ({ view, t }) =>
+      byLastChange(view.requests, t)
+        .slice(-1)
+        .flatMap((latest) => [formatRequest(latest), formatOutcome(latest)]),
+    [request, outcome],
     ['client'],
   )
 }

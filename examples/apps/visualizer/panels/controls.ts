@@ -31,17 +31,24 @@ class Slider {
     if (value !== this.#shown) this.#input.value = String((this.#shown = value))
     setText(this.#text, text)
   }
+
+  /** Moves the handle back to the value that was last drawn. */
+  reset(): void {
+    this.#input.value = String(this.#shown)
+  }
 }
 
 export class Controls implements Panel {
   readonly #app: App
-  readonly #play = iconButton('pause', 'Pause', () => this.#app.togglePlayback())
+  readonly #play = iconButton('pause', 'Pause', () => this.togglePlayback())
+  readonly #skip = iconButton('step', 'Next event', () => this.skip())
   readonly #clock = h('span', { class: 'clock' })
   readonly #speed = new Slider('Speed', { max: 100, step: 1 }, 'input', (value) => {
     this.#app.player.slowdown = maxSlowdown * (minSlowdown / maxSlowdown) ** (value / 100)
   })
   readonly #delay = new Slider('Message delay', { max: 1000, step: 50 }, 'change', (ms) => {
-    this.#app.act({ kind: 'delay', delay: 1000 * ms })
+    const isAccepted = this.#app.act({ kind: 'delay', delay: 1000 * ms }, this.#delay.element)
+    if (!isAccepted) this.#delay.reset()
   })
   readonly #command = h('input', {
     id: 'command',
@@ -51,6 +58,7 @@ export class Controls implements Panel {
     autocomplete: 'off',
     autocapitalize: 'off',
   }) as HTMLInputElement
+  readonly #submit = h('button', { class: 'main' }, 'Submit')
   readonly #read = h('button', { id: 'read', type: 'button', onclick: () => this.#send('read') }, 'Read')
   readonly #pauseCluster = h('button', {
     title: 'Stop the clock of every node, and hold the messages in flight',
@@ -80,10 +88,10 @@ export class Controls implements Panel {
         'div',
         { class: 'playback' },
         this.#play,
-        iconButton('step', 'Next event', () => app.skip()),
+        this.#skip,
         this.#clock,
         this.#speed.element,
-        h('form', { onsubmit }, this.#command, h('button', { class: 'main' }, 'Submit'), this.#read),
+        h('form', { onsubmit }, this.#command, this.#submit, this.#read),
         this.#delay.element,
         this.#pauseCluster,
         this.#hint,
@@ -114,11 +122,25 @@ export class Controls implements Panel {
     this.#hint.hidden = !isLive || source.faults?.length !== 0
   }
 
+  togglePlayback(): void {
+    this.#app.togglePlayback(this.#play)
+  }
+
+  skip(): void {
+    this.#app.skip(this.#skip)
+  }
+
   #send(kind: 'submit' | 'read'): void {
     const action = parseCommand(kind, this.#command.value)
     setAttr(this.#command, 'aria-invalid', String(action === null))
-    if (action === null) return this.#app.caption.announce('Enter a key and a value, as in x=1')
-    if (!this.#app.act(action)) return
+    if (action === null) {
+      const text = kind === 'read' ? 'Enter a key, as in x' : 'Enter a key and a value, as in x=1'
+      return this.#app.refuse({ control: this.#command, text })
+    }
+
+    const isAccepted = this.#app.act(action, kind === 'read' ? this.#read : this.#submit)
+    if (!isAccepted) return
+
     // While playback is paused, the request would never arrive.
     this.#app.player.isPlaying = true
     if (action.kind === 'submit' && /^\d{1,9}$/.test(action.value))

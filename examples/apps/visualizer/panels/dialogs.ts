@@ -22,7 +22,7 @@ export function lessonsDialog(): void {
 
 const help = {
   Nodes:
-    'Select a node to inject a fault. Its outer ring is its election timer, and the bars beside it are queued messages. Its values are amber while another node has applied a newer write.',
+    'Select a node to see its state and its actions. Its outer ring is its election timer, and the bars beside it are queued messages. Its values are amber while another node has applied a newer write.',
   Messages:
     'Votes are orange, entries are green, and responses are dotted. Point at a message to see its content.',
   Logs: 'The color of an entry shows its term. Committed entries are solid, uncommitted ones dashed, and hatched ones are not on disk yet. The vertical line is the node’s commit index.',

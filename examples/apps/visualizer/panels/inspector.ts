@@ -46,11 +46,12 @@ export class Inspector {
     const isChanged = render(this.#actions, [JSON.stringify(actions)], () =>
       actions.map(([label, title, action]) => {
         const onclick = (): void => {
+          const isAccepted = this.#app.act(action, button)
           // Without a selection, the inspector would move on to the next leader.
-          this.#app.selected = node?.id ?? null
-          this.#app.act(action)
+          if (isAccepted) this.#app.selected = node?.id ?? null
         }
-        return h('button', { title, onclick }, label)
+        const button = h('button', { title, onclick }, label)
+        return button
       }),
     )
     if (isChanged) this.#actions.querySelectorAll('button')[Math.min(focused, actions.length - 1)]?.focus()

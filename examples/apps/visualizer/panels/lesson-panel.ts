@@ -98,8 +98,10 @@ export class LessonPanel {
   /** Goes to the previous step, or to the current one if the page has left it. */
   back(): void {
     const open = this.#open
-    if (open !== null)
-      this.#showStep(open, Math.max(0, open.index - (this.#stateOf(open) === 'at-step' ? 1 : 0)))
+    if (open === null) return
+    const index = open.index - (this.#stateOf(open) === 'at-step' ? 1 : 0)
+    if (index >= 0) this.#showStep(open, index)
+    else this.#app.refuse({ control: this.#count, text: 'This is the first step of the lesson' })
   }
 
   /**

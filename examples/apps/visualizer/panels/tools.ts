@@ -23,9 +23,10 @@ export class Tools implements Panel {
       actions['Add node'] = { kind: 'change', changes, transition: 'auto' }
     }
     render(byId('tools'), [source.kind, JSON.stringify(actions)], () =>
-      Object.entries(source.kind === 'live' ? {} : actions).map(([text, action]) =>
-        h('button', { onclick: () => void this.#app.act(action) }, text),
-      ),
+      Object.entries(source.kind === 'live' ? {} : actions).map(([text, action]) => {
+        const button: HTMLElement = h('button', { onclick: () => void this.#app.act(action, button) }, text)
+        return button
+      }),
     )
   }
 }

@@ -118,14 +118,15 @@ export class LiveSource implements Source {
       return null
     }
     if (kind !== 'submit' && kind !== 'crash' && kind !== 'restart' && kind !== 'pause' && kind !== 'resume')
-      return 'This action is available only in a simulation'
+      return 'this action is available only in a simulation'
     const id = action.node === 'leader' ? leaderOf(this.trace.view(this.endTime))?.id : action.node
+    if (id === undefined) return 'there is no leader'
     const feed = this.#feedOf(id)
-    if (id === undefined || feed === undefined) return 'The cluster has no leader'
+    if (feed === undefined) return `this page has no connection to ${nodeName(id)}`
     if (feed.disconnectedAt !== null) return `${nodeName(id)} is not connected; start its process`
     if (kind === 'submit') void this.#submit(feed, id, action.key, action.value)
     else if (mayAcceptFaults(feed)) void this.#syncFaults(feed, faultsByAction[kind])
-    else return faultsHint
+    else return `${nodeName(id)} runs without --faults`
     return null
   }
 

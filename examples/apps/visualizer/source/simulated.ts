@@ -1,22 +1,28 @@
 import { type Action, type Recording, InteractiveSim } from '../../../../tools/sim/core/index.ts'
+import type { TraceRecord } from '../trace/record.ts'
 import { Trace } from '../trace/trace.ts'
 import type { Badge, Source } from './source.ts'
 
 /** `advance` simulates in slices and blocks the page for at most about this long. */
 const advanceBudgetMs = 4000
 const sliceDuration = 1_000_000
+/** How far, and in which steps, `advanceToRecord` simulates ahead. */
+const maxLookahead = 3_000_000
+const lookaheadStep = 1000
+
+export const runEnded = 'the run has ended; rewind to try something else'
 
 /** A source that runs the simulator in the page. */
 export class SimSource implements Source {
   readonly kind = 'simulated'
   readonly trace = new Trace()
-  readonly #sim: InteractiveSim
+  #sim: InteractiveSim
+  /** Receives the records of the simulator. `#attempt` redirects them while they may still be discarded. */
+  #onRecord = (record: TraceRecord): void => this.trace.push(record)
 
   /** @throws OptionsError if the recording's Raft options are invalid */
   constructor(recording: Recording) {
-    this.#sim = new InteractiveSim(recording, (record) => {
-      this.trace.push(record)
-    })
+    this.#sim = this.#simulate(recording, 0)
   }
 
   get recording(): Recording {
@@ -48,9 +54,34 @@ export class SimSource implements Source {
     return this.trace.countAt(t) === this.trace.records.length
   }
 
-  /** Performs an action at the simulator's current time. Returns the rejection reason, or `null`. */
+  /**
+   * Performs an action at the simulator's current time. Returns `null`, or the reason for a refusal, which
+   * leaves the run unchanged.
+   */
   act(action: Action): string | null {
-    return this.#sim.act(action)
+    if (this.isFinished) return runEnded
+
+    let refusal: string | null = null
+    this.#attempt(() => {
+      refusal = this.#sim.act(action)
+      return refusal === null
+    })
+    return refusal
+  }
+
+  /** Simulates until a record matches. If none does within `maxLookahead`, the run stays unchanged. */
+  advanceToRecord(matches: (record: TraceRecord) => boolean): void {
+    if (this.isFinished) return
+
+    const limit = this.endTime + maxLookahead
+    this.#attempt((records) => {
+      while (this.endTime < limit && !this.isFinished) {
+        const known = records.length
+        this.#sim.run(this.endTime + lookaheadStep)
+        if (records.slice(known).some(matches)) return true
+      }
+      return false
+    })
   }
 
   /** Replays the recording up to `t` in a new simulator, without its later actions. */
@@ -64,5 +95,36 @@ export class SimSource implements Source {
     })
     source.advance(at)
     return source
+  }
+
+  /**
+   * Calls `change` with the list that collects its records, and undoes the change unless it returns true.
+   *
+   * Even a refused call affects a node: it emits trace events, and can abort a leadership transfer. The
+   * simulator cannot step back, so a new one replays the run up to the same time.
+   */
+  #attempt(change: (records: readonly TraceRecord[]) => boolean): void {
+    const { endTime } = this
+    const recording = { ...this.recording, script: [...this.recording.script] }
+    const addToTrace = this.#onRecord
+
+    const records: TraceRecord[] = []
+    this.#onRecord = (record) => void records.push(record)
+    try {
+      const isKept = change(records)
+      if (isKept) for (const record of records) addToTrace(record)
+      else {
+        this.#onRecord = () => {}
+        this.#sim = this.#simulate(recording, endTime)
+      }
+    } finally {
+      this.#onRecord = addToTrace
+    }
+  }
+
+  #simulate(recording: Recording, until: number): InteractiveSim {
+    const sim = new InteractiveSim(recording, (record) => this.#onRecord(record))
+    sim.run(until)
+    return sim
   }
 }

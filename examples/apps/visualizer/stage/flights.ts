@@ -1,26 +1,29 @@
 /** Draws the messages between nodes: an arrow for each, with a label that moves along it. */
 
+import type { Frame } from '../app.ts'
 import { s, setAttr } from '../panels/dom.ts'
 import { nodeName } from '../trace/names.ts'
 import { lossDuration } from '../trace/reduce.ts'
-import type { ClusterView, FlightView, LossView } from '../trace/view.ts'
+import type { FlightView, LossView } from '../trace/view.ts'
 import { formatMessage } from './format-message.ts'
 import {
+  boxAround,
   type Curve,
   curveBetween,
   fractionBeforeWall,
   headingOn,
   type Layout,
   pathOf,
+  type Point,
   pointOn,
   translate,
   wallsOf,
 } from './geometry.ts'
+import type { LabelSpace } from './label-space.ts'
 import { styleOf } from './message-style.ts'
-import { Pill } from './pill.ts'
-import type { Scope } from './scope.ts'
+import { Pill, pillSize } from './pill.ts'
 
-/** With more messages in flight, labels would cover each other, so dots replace them. */
+/** With more messages in flight, labels would fill the stage, so dots replace them. */
 const maxLabeled = 14
 /**
  * Labels stay this far from both ends of their arrow, as a fraction of it, so that they do not cover the
@@ -29,8 +32,13 @@ const maxLabeled = 14
 const margin = 0.12
 /** At the smallest scale of a label, this gives a target of 44 pixels, which is enough for a finger. */
 const targetRadius = 26
+const dotRadius = 4
 
 interface Drawing {
+  readonly curve: Curve
+  readonly text: string | null
+  /** The name by which a lesson highlights the message. */
+  readonly subject: string
   readonly arrow: SVGElement
   readonly label: SVGElement
   /** An invisible circle around the label, which takes the taps that narrowly miss it. */
@@ -52,9 +60,9 @@ export class FlightLayer {
     this.arrows.append(this.#losses)
   }
 
-  draw(view: ClusterView, t: number, layout: Layout, { parts }: Scope, reducedMotion: boolean): void {
+  draw({ view, t, scope }: Frame, layout: Layout, space: LabelSpace, reducedMotion: boolean): void {
     const isShown = ({ message }: FlightView | LossView): boolean =>
-      parts.has('heartbeats') || styleOf(message).kind !== 'heartbeat'
+      scope.parts.has('heartbeats') || styleOf(message).kind !== 'heartbeat'
     const flights = new Set(view.flights.filter(isShown))
     for (const [flight, { arrow, label, target }] of this.#drawn) {
       if (flights.has(flight) && layout === this.#layout) continue
@@ -65,19 +73,39 @@ export class FlightLayer {
     }
 
     this.#layout = layout
-    for (const layer of [this.arrows, this.labels])
-      layer.classList.toggle('crowded', flights.size > maxLabeled)
+    const isCrowded = flights.size > maxLabeled
+    this.arrows.classList.toggle('crowded', isCrowded)
 
-    for (const flight of flights) {
+    const messages = [...flights].flatMap((flight) => {
       const curve = curveOf(flight, layout)
-      if (curve === null) continue
-      const { label, target } = this.#drawn.get(flight) ?? this.#add(flight, curve)
+      if (curve === null) return []
+      const drawing = this.#drawn.get(flight) ?? this.#add(flight, curve)
       const progress = reducedMotion
         ? 0.5
         : Math.min(1, (t - flight.sentAt) / (flight.arrival - flight.sentAt || 1))
-      const point = pointOn(curve, margin + (1 - 2 * margin) * progress)
-      const transform = translate(point, Math.max(0.85, layout.scale))
-      for (const element of [label, target]) setAttr(element, 'transform', transform)
+      const fraction = margin + (1 - 2 * margin) * progress
+      return { drawing, fraction, isSubject: scope.subjects.has(drawing.subject) }
+    })
+
+    // A lesson's subjects get their space first, and dots get theirs last.
+    const rank = ({ isSubject, drawing }: (typeof messages)[number]): number =>
+      isSubject ? 0 : drawing.text === null ? 2 : 1
+    const scale = Math.max(0.85, layout.scale)
+    for (const { drawing, fraction, isSubject } of messages.sort((a, b) => rank(a) - rank(b))) {
+      const { curve, text, label, target } = drawing
+      const point = pointOn(curve, fraction)
+
+      // Where a moving label has no room, a dot replaces it. A subject must stay readable, and stands still,
+      // so its label moves aside instead.
+      let center: Point | null = null
+      if (text !== null && isSubject) center = space.claimNear(curve, fraction, pillSize(text, scale))
+      else if (text !== null && !isCrowded)
+        center = space.claim(boxAround(point, pillSize(text, scale))) ? point : null
+
+      const diameter = 2 * dotRadius * scale
+      const hasDot = center === null && space.claim(boxAround(point, { width: diameter, height: diameter }))
+      setAttr(label, 'data-shape', center !== null ? 'label' : hasDot ? 'dot' : 'none')
+      for (const element of [label, target]) setAttr(element, 'transform', translate(center ?? point, scale))
     }
 
     this.#losses.replaceChildren(
@@ -102,13 +130,13 @@ export class FlightLayer {
     const tip = `${name}, ${nodeName(from)} → ${nodeName(to)}\n${formatMessage(message)}`
     // A phone moves a tap to the nearest element with a click listener. Without one here, that is a node.
     const tappable = { 'data-tip': tip, onclick: () => {} }
-    const label = s('g', { class: className, ...tappable }, s('circle', { r: 4 }), pill.element)
+    const label = s('g', { class: className, ...tappable }, s('circle', { r: dotRadius }), pill.element)
     const target = s('circle', { class: 'tap-target', r: targetRadius, ...tappable })
     this.arrows.append(arrow)
     this.labels.append(label)
     this.targets.append(target)
 
-    const drawing = { arrow, label, target }
+    const drawing = { curve, text, subject, arrow, label, target }
     this.#drawn.set(flight, drawing)
     return drawing
   }

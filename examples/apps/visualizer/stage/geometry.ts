@@ -31,9 +31,20 @@ const wallClearance = 24
 /** Labels are illegible below this scale. */
 const minScale = 0.62
 
-export interface Box extends Point {
+export interface Size {
   readonly width: number
   readonly height: number
+}
+
+/** A rectangle, with its top left corner. */
+export interface Box extends Point, Size {}
+
+export function boxAround({ x, y }: Point, { width, height }: Size): Box {
+  return { x: x - width / 2, y: y - height / 2, width, height }
+}
+
+export function contains(box: Box, { x, y }: Point): boolean {
+  return x >= box.x && x <= box.x + box.width && y >= box.y && y <= box.y + box.height
 }
 
 export interface Layout {
@@ -220,44 +231,48 @@ export function curveBetween(a: Point, b: Point, scale: number): Curve {
   }
 }
 
-/** Returns the flattest curve from a point to a node that stays clear of the other nodes, if there is one. */
-export function curveAround(from: Point, node: Point, others: readonly Point[], scale: number): Curve {
-  const curves = [0, 0.12, -0.12, 0.25, -0.25, 0.4, -0.4].map((bend) => {
+/** The bends that `curveAround` tries, from flat to steep, as fractions of the distance. */
+const bends = Array.from({ length: 15 }, (_, step) => [step / 20, -step / 20]).flat()
+
+/**
+ * Returns the flattest curve from a point to a node that stays clear of the other nodes and their labels, or
+ * else the one that comes closest to that. The curve never leaves `bounds`, outside of which it is hidden.
+ */
+export function curveAround(
+  from: Point,
+  node: Point,
+  others: readonly Point[],
+  scale: number,
+  bounds: Box,
+): Curve {
+  // The role is above a node, and its ballot and value are below it.
+  const obstacles = others.flatMap(({ x, y }) => [-8, 26].map((offset) => ({ x, y: y + offset * scale })))
+  const candidates = bends.map((bend) => {
     const control = {
       x: (from.x + node.x) / 2 - (node.y - from.y) * bend,
       y: (from.y + node.y) / 2 + (node.x - from.x) * bend,
     }
-    return { from, control, to: towards(node, control, scale * (radius + 12)) }
+    const curve = { from, control, to: towards(node, control, scale * (radius + 12)) }
+    let clearance = scale * (radius + 24)
+    for (const point of samples.map((fraction) => pointOn(curve, fraction))) {
+      if (!contains(bounds, point)) return { curve, clearance: -1 }
+      for (const obstacle of obstacles) clearance = Math.min(clearance, distance(point, obstacle))
+    }
+    return { curve, clearance }
   })
-  const clearance = (curve: Curve): number =>
-    Math.min(
-      scale * (radius + 30),
-      ...samples.flatMap((fraction) => others.map((other) => distance(pointOn(curve, fraction), other))),
-    )
-  return curves.reduce((best, curve) => (clearance(curve) > clearance(best) ? curve : best))
+  return candidates.reduce((best, other) => (other.clearance > best.clearance ? other : best)).curve
 }
 
-/** How far a label may stay back from its node to avoid covering another one. */
-const maxLabelShift = 40
-
 /** Returns the fraction of a curve at which its label stops, next to the node `target`. */
-export function labelStop(
-  curve: Curve,
-  label: { width: number; height: number },
-  target: Point,
-  { positions, scale }: Layout,
-): number {
-  const covers = (node: Point, fraction: number): boolean => {
+export function labelStop(curve: Curve, label: Size, target: Point, scale: number): number {
+  const isClear = (fraction: number): boolean => {
     const { x, y } = pointOn(curve, fraction)
     return (
-      Math.abs(node.x - x) < label.width / 2 + scale * (radius + 11) &&
-      Math.abs(node.y + 8 * scale - y) < label.height / 2 + (scale * nodeBox.height) / 2
+      Math.abs(target.x - x) >= label.width / 2 + scale * (radius + 11) ||
+      Math.abs(target.y + 8 * scale - y) >= label.height / 2 + (scale * nodeBox.height) / 2
     )
   }
-  const closest = samples.findLast((fraction) => !covers(target, fraction)) ?? 0
-  const clear =
-    samples.findLast((fraction) => ![...positions.values()].some((node) => covers(node, fraction))) ?? closest
-  return distance(pointOn(curve, clear), pointOn(curve, closest)) <= maxLabelShift ? clear : closest
+  return samples.findLast(isClear) ?? 0
 }
 
 const samples = Array.from({ length: 51 }, (_, step) => step / 50)

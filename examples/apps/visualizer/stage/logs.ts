@@ -25,7 +25,9 @@ export function drawLogs(view: ClusterView, scope: Scope): void {
       'tr',
       {},
       h('th', { scope: 'col' }, 'Index'),
-      ...indexes.map((index) => h('th', { scope: 'col' }, String(index))),
+      ...indexes.map((index) =>
+        h('th', { scope: 'col', style: `--change-length: ${changeLength(view, index)}` }, String(index)),
+      ),
     )
     const rows = view.nodes.map((node) => renderRow(node, indexes, node.id === leader))
     const style = `--columns: ${indexes.length}; --rows: ${rows.length}`
@@ -43,6 +45,12 @@ function columnsOf({ nodes }: ClusterView, { columns, parts }: Scope): number[] 
   return indexes.filter((index) =>
     nodes.every(({ log }) => index > log.base && slotAt(log, index)?.kind !== 'empty'),
   )
+}
+
+/** Returns the length of the longest membership change at an index, for which its column makes room. */
+function changeLength({ nodes }: ClusterView, index: number): number {
+  const slots = nodes.map(({ log }) => slotAt(log, index))
+  return Math.max(0, ...slots.map((slot) => (slot?.kind === 'change' ? slot.text.length : 0)))
 }
 
 function renderRow(node: NodeView, indexes: readonly number[], isLeader: boolean): HTMLElement {
@@ -76,9 +84,9 @@ function renderSnapshot({ id, log }: NodeView): HTMLElement {
 }
 
 function renderEntry(node: NodeView, slot: Slot): HTMLElement {
-  const { index, term, text } = slot
+  const { index, term, kind, text } = slot
   const props = {
-    class: `entry ${isCommitted(node, index) ? 'committed' : 'uncommitted'}${index > node.durable ? ' unsynced' : ''}`,
+    class: `entry ${kind} ${isCommitted(node, index) ? 'committed' : 'uncommitted'}${index > node.durable ? ' unsynced' : ''}`,
     style: `--term: ${term}`,
     'data-subject': `entry ${node.id} ${index}`,
     'data-tip': `Entry ${index} of term ${term}: ${text}\n${explainEntry(node, index)}`,

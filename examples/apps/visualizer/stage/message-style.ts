@@ -32,12 +32,17 @@ const styles: Readonly<Record<PeerMessage['type'], Style>> = {
   MsgTimeoutNow: ['vote', 'request to start an election', 'take over'],
 }
 
+function styleOfType(type: string): Style {
+  return (styles as Partial<Record<string, Style>>)[type] ?? ['other', 'message', null]
+}
+
+/** Returns the name of a message type, such as `vote request` for `MsgVote`. */
+export function messageName(type: string): string {
+  return styleOfType(type)[1]
+}
+
 export function styleOf(message: Message): MessageStyle {
-  const [kind, name, label] = (styles as Partial<Record<string, Style>>)[message.type] ?? [
-    'other',
-    'message',
-    null,
-  ]
+  const [kind, name, label] = styleOfType(message.type)
   const style = { kind, name, label, isResponse: message.type.endsWith('Resp') }
   if ('reject' in message && message.reject) return { ...style, label: kind === 'vote' ? 'no' : 'rejected' }
   if (message.type === 'MsgApp') {

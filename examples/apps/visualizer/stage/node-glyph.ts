@@ -4,8 +4,9 @@ import { render, s, setText, setAttr } from '../panels/dom.ts'
 import { nodeName } from '../trace/names.ts'
 import { formatState, type State } from '../trace/state-machine.ts'
 import { ballotOf, type ClusterView, isStale, leaderOf, type NodeView } from '../trace/view.ts'
-import { type Point, radius, translate } from './geometry.ts'
-import { charWidth, Pill } from './pill.ts'
+import { type Box, boxAround, type Point, radius, type Size, translate } from './geometry.ts'
+import type { LabelSpace } from './label-space.ts'
+import { charWidth, Pill, pillSize } from './pill.ts'
 import type { Scope } from './scope.ts'
 
 const timerRadius = radius + 7
@@ -14,6 +15,8 @@ const maxQueueBars = 6
 const valueWidth = 100
 /** Text never shrinks below this fraction of its full size. */
 const minTextScale = 0.84
+/** The area of the name and the term. */
+const centerSize = { width: 52, height: 44 }
 
 type NodeState =
   | 'down'
@@ -40,7 +43,7 @@ export function nodeStateOf(node: NodeView, view: ClusterView): NodeState {
   return isVoter || config.voters.length === 0 ? 'follower' : 'non-member'
 }
 
-/** Describes a node for screen readers and the tooltip. */
+/** Describes a node for screen readers. A node has no tooltip, which would cover its neighbors. */
 function describeNode(node: NodeView, view: ClusterView): string {
   const value = node.isUp
     ? `, ${isStale(node, view) ? 'stale ' : ''}state: ${formatState(node.state, 60)}`
@@ -72,6 +75,8 @@ export class NodeGlyph {
   readonly #ballot: Pill
   readonly #value: Pill
   readonly #queue = s('g', { class: 'queue', transform: `translate(${-radius - 16} 0)` })
+  #position: Point = { x: 0, y: 0 }
+  #scale = 1
   #textScale = 1
 
   constructor(id: number, onSelect: () => void) {
@@ -98,11 +103,20 @@ export class NodeGlyph {
 
   place(position: Point, scale: number): void {
     setAttr(this.element, 'transform', translate(position, scale))
+    this.#position = position
+    this.#scale = scale
     this.#textScale = Math.max(1, minTextScale / scale)
     setAttr(this.element, 'style', `--text-scale: ${this.#textScale.toFixed(2)}`)
   }
 
-  draw(node: NodeView, view: ClusterView, ticksSinceStatus: number, { parts }: Scope): void {
+  /** Draws everything but the labels below the node, and reserves the space of its name and its role. */
+  draw(
+    node: NodeView,
+    view: ClusterView,
+    ticksSinceStatus: number,
+    { parts }: Scope,
+    space: LabelSpace,
+  ): void {
     const nodeState = nodeStateOf(node, view)
     const hasRole = parts.has('roles') || !node.isUp
     setAttr(this.element, 'data-state', hasRole ? nodeState : 'node')
@@ -111,25 +125,45 @@ export class NodeGlyph {
     this.#timer.classList.toggle('low', remaining < 0.25)
     setText(this.#name, nodeName(node.id))
     setText(this.#term, node.status === null ? '' : `term ${node.status.term}`)
-    this.#role.draw(hasRole ? roleLabel(node, nodeState, view) : null, -radius - 3, this.#textScale)
-    const ballot = parts.has('votes') ? ballotOf(node) : null
-    this.#ballot.draw(ballot, radius + 19, this.#textScale)
-    this.#drawValue(
-      parts.has('values') && node.isUp ? node.state : null,
-      isStale(node, view),
-      radius + 19 + (ballot === null ? 0 : 20 * this.#textScale),
-    )
+    space.reserve(this.#boxAt(0, centerSize))
+
+    const role = hasRole ? roleLabel(node, nodeState, view) : null
+    this.#role.draw(role, -radius - 3, this.#textScale)
+    if (role !== null) space.reserve(this.#boxAt(-radius - 3, pillSize(role, this.#textScale)))
+
     this.#drawQueue(node)
     const description = `${nodeName(node.id)}, ${nodeState}, ${describeNode(node, view)}`
-    for (const name of ['aria-label', 'data-tip']) setAttr(this.element, name, description)
+    setAttr(this.element, 'aria-label', description)
   }
 
-  #drawValue(state: State, stale: boolean, y: number): void {
+  /** Draws the ballot and the value. On a crowded stage, omits one that would cover another node's text. */
+  drawLabels(node: NodeView, view: ClusterView, { parts }: Scope, space: LabelSpace): void {
+    const stale = isStale(node, view)
+    const hasValue = parts.has('values') && node.isUp && node.state !== null
+    this.#value.element.classList.toggle('stale', stale)
+
+    let y = radius + 19
+    for (const [pill, text] of [
+      [this.#ballot, parts.has('votes') ? ballotOf(node) : null],
+      [this.#value, hasValue ? this.#formatValue(node.state, stale) : null],
+    ] as const) {
+      const hasRoom = text !== null && space.claim(this.#boxAt(y, pillSize(text, this.#textScale)))
+      pill.draw(hasRoom ? text : null, y, this.#textScale)
+      if (hasRoom) y += 20 * this.#textScale
+    }
+  }
+
+  #formatValue(state: State, stale: boolean): string {
     const maxLength = Math.floor((valueWidth / this.#textScale - 10) / charWidth)
     const text = formatState(state, maxLength - 1)
-    const marked = stale && text.length + 6 <= maxLength ? `${text} (old)` : text
-    this.#value.draw(state === null ? null : marked, y, this.#textScale)
-    this.#value.element.classList.toggle('stale', stale)
+    return stale && text.length + 6 <= maxLength ? `${text} (old)` : text
+  }
+
+  /** Converts an area that is centered `y` below the node's center to the coordinates of the stage. */
+  #boxAt(y: number, { width, height }: Size): Box {
+    const scale = this.#scale
+    const center = { x: this.#position.x, y: this.#position.y + y * scale }
+    return boxAround(center, { width: width * scale, height: height * scale })
   }
 
   #drawQueue({ inbox: { length } }: NodeView): void {

@@ -1,7 +1,12 @@
 import { s, setAttr, setText } from '../panels/dom.ts'
+import type { Size } from './geometry.ts'
 
 /** The average width of a character at full size. */
 export const charWidth = 6.4
+
+export function pillSize(text: string, scale: number): Size {
+  return { width: (text.length * charWidth + 12) * scale, height: 18 * scale }
+}
 
 /** A text on a rounded background. It is hidden while it has no text. */
 export class Pill {
@@ -18,8 +23,8 @@ export class Pill {
   draw(text: string | null, y = 0, scale = 1): void {
     setAttr(this.element, 'display', text === null ? 'none' : 'inline')
     setText(this.#text, text ?? '')
-    const width = (text ?? '').length * charWidth + 12
-    for (const [name, value] of Object.entries({ x: -width / 2, y: -9, width, height: 18 }))
+    const { width, height } = pillSize(text ?? '', 1)
+    for (const [name, value] of Object.entries({ x: -width / 2, y: -height / 2, width, height }))
       for (const rect of this.#rects) setAttr(rect, name, value)
     setAttr(this.element, 'transform', `translate(0 ${y}) scale(${scale})`)
   }

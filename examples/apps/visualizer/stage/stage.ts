@@ -8,6 +8,7 @@ import { Backdrop, headingHeight } from './backdrop.ts'
 import { ClientLayer } from './client-layer.ts'
 import { FlightLayer } from './flights.ts'
 import { type Box, ease, type Layout, layout, type Point } from './geometry.ts'
+import { LabelSpace } from './label-space.ts'
 import { drawLogs } from './logs.ts'
 import { NodeGlyph } from './node-glyph.ts'
 
@@ -31,6 +32,8 @@ export class Stage {
   /** The groups of nodes and the area for which the target was computed. */
   #targetKey = ''
   #area: Box = { x: 0, y: 0, width: 0, height: 0 }
+  #bounds = this.#area
+  #clientBox = this.#area
   #clientOrigin: Point = { x: 0, y: 0 }
   #lastInputs: readonly unknown[] = []
   readonly #reducedMotion = matchMedia('(prefers-reduced-motion: reduce)')
@@ -49,10 +52,11 @@ export class Stage {
     new ResizeObserver(() => (this.#lastInputs = [])).observe(this.#element)
   }
 
-  draw({ view, t, source, selected, scope }: Frame): void {
+  draw(frame: Frame): void {
+    const { view, t, source, selected, scope, refusal } = frame
     const reducedMotion = this.#reducedMotion.matches
     // While playback is paused, most frames are identical.
-    const inputs = [scope, view, t, selected, reducedMotion]
+    const inputs = [scope, view, t, selected, refusal, reducedMotion]
     if (this.#move === null && inputs.every((input, index) => input === this.#lastInputs[index])) return
 
     setAttr(document.body, 'data-parts', [...scope.parts].join(' '))
@@ -67,18 +71,23 @@ export class Stage {
       reducedMotion,
     )
 
+    // Text is placed in order of importance: names and roles, ballots and values, requests, and messages.
+    const space = new LabelSpace(this.#bounds)
+    if (scope.parts.has('client')) space.reserve(this.#clientBox)
+
     // A live feed does not report the tick, so assume that of a RaftNode with the default heartbeat interval.
     const tickMicros = 1000 * (source.kind === 'live' ? 20 : source.recording.config.tickMs)
     for (const node of view.nodes) {
       const glyph = this.#glyphs.get(node.id) as NodeGlyph
       glyph.place(this.#layout.positions.get(node.id) as Point, this.#layout.scale)
-      glyph.draw(node, view, (t - node.statusAt) / tickMicros, scope)
+      glyph.draw(node, view, (t - node.statusAt) / tickMicros, scope, space)
       glyph.element.classList.toggle('selected', selected === node.id)
     }
+    for (const node of view.nodes) this.#glyphs.get(node.id)?.drawLabels(node, view, scope, space)
 
     this.#backdrop.draw(view, sides, this.#layout)
-    this.#client.draw(view.requests, t, this.#clientOrigin, this.#layout, reducedMotion)
-    this.#flights.draw(view, t, this.#layout, scope, reducedMotion)
+    this.#client.draw(frame, this.#clientOrigin, this.#layout, space, reducedMotion)
+    this.#flights.draw(frame, this.#layout, space, reducedMotion)
     for (const element of byId('main').querySelectorAll('[data-subject]'))
       element.classList.toggle('subject', scope.subjects.has(element.getAttribute('data-subject') ?? ''))
   }
@@ -88,6 +97,8 @@ export class Stage {
     const isWide = width >= wideStage
     this.#element.classList.toggle('wide', isWide)
     const { offsetLeft, offsetTop, offsetWidth, offsetHeight } = byId('client')
+    this.#bounds = { x: 2, y: 2, width: width - 4, height: height - 4 }
+    this.#clientBox = { x: offsetLeft, y: offsetTop, width: offsetWidth, height: offsetHeight }
     this.#clientOrigin = isWide
       ? { x: offsetLeft, y: offsetTop + offsetHeight / 2 }
       : { x: offsetLeft + offsetWidth / 2, y: offsetTop + offsetHeight }

@@ -95,10 +95,19 @@ test('keeps one ellipse if the sides do not fit next to each other', () => {
   ).toEqual(layout([idsUpTo(9)], area, headingHeight))
 })
 
-test('bends the path of a request around a node that is in the way', () => {
+describe('the path of a request', () => {
   const obstacle = { x: 200, y: 0 }
-  const middle = (others: (typeof obstacle)[]): number =>
-    Math.abs(pointOn(curveAround({ x: 400, y: 0 }, { x: 0, y: 0 }, others, 1), 0.5).y)
-  expect(middle([])).toBe(0)
-  expect(middle([obstacle])).toBeGreaterThan(radius + 9)
+  const middle = (others: (typeof obstacle)[], bounds: Box): number =>
+    pointOn(curveAround({ x: 400, y: 0 }, { x: 0, y: 0 }, others, 1, bounds), 0.5).y
+
+  test('bends around a node that is in the way', () => {
+    const bounds = { x: 0, y: -200, width: 400, height: 400 }
+    expect(middle([], bounds)).toBe(0)
+    expect(Math.abs(middle([obstacle], bounds))).toBeGreaterThan(radius + 9)
+  })
+
+  test('bends to the side on which it stays on the stage', () => {
+    expect(middle([obstacle], { x: 0, y: -30, width: 400, height: 230 })).toBeGreaterThan(radius + 9)
+    expect(middle([obstacle], { x: 0, y: -200, width: 400, height: 230 })).toBeLessThan(-radius - 9)
+  })
 })

@@ -98,7 +98,7 @@ describe('runLesson', () => {
   const run = (step: Partial<Step>) => () => runLesson({ ...introduction, steps: [{ caption: [], ...step }] })
 
   test('reports a rejected action', () => {
-    expect(run({ cues: [restart(1)] })).toThrow('step 1, cue 1: node 1 is running')
+    expect(run({ cues: [restart(1)] })).toThrow('step 1, cue 1: n1 is running')
   })
 
   test('reports an event that does not happen', () => {

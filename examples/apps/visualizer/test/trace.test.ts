@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest'
+import type { Action } from '../../../../tools/sim/core/index.ts'
 import { defaultRecording, firstElectionTime } from '../session/default-run.ts'
 import { SimSource } from '../source/simulated.ts'
-import { describeRecord } from '../trace/describe.ts'
+import { describeRecord, formatReason } from '../trace/describe.ts'
 import { type ClusterView, leaderOf } from '../trace/view.ts'
 
 const second = 1_000_000
@@ -9,6 +10,10 @@ const second = 1_000_000
 /** A log's array is shared with later versions, so only its bounds are compared. */
 function summarize({ nodes, flights }: ClusterView): string {
   return JSON.stringify([nodes.map(({ log, ...node }) => [log.base, log.last, node]), flights])
+}
+
+function change(type: 'AddLearnerNode' | 'RemoveNode', nodeId: number): Action {
+  return { kind: 'change', transition: 'auto', changes: [{ type, nodeId }] }
 }
 
 describe('a trace', () => {
@@ -55,10 +60,10 @@ describe('a trace', () => {
     expect(descriptions.filter((text) => /undefined|\[object|NaN/.test(text))).toEqual([])
   })
 
-  test('explains a refused membership change', () => {
-    const source = new SimSource(defaultRecording(7))
+  test('explains a refused membership change of a script', () => {
+    const action = { kind: 'change', transition: 'auto', changes: [] } as const
+    const source = new SimSource({ ...defaultRecording(7), script: [{ at: 3 * second, action }] })
     source.advance(3 * second)
-    source.act({ kind: 'change', transition: 'auto', changes: [] })
 
     expect(source.trace.records.map(describeRecord)).toContainEqual(
       expect.objectContaining({
@@ -70,8 +75,48 @@ describe('a trace', () => {
     )
   })
 
+  test('names the sender of an ignored message, and the reason', () => {
+    const source = new SimSource(defaultRecording(7))
+    source.advance(2 * second)
+    source.act(change('RemoveNode', 1))
+    source.advance(3 * second)
+
+    expect(source.trace.records.map((record) => describeRecord(record)?.text)).toContain(
+      'n4 ignores the append response from n1: the sender is not a member',
+    )
+  })
+
   test('of the default run starts during an election', () => {
     const { flights } = run.trace.view(firstElectionTime(defaultRecording(7)))
     expect(flights.some(({ message }) => message.type === 'MsgVote')).toBe(true)
+  })
+})
+
+describe('a refused action', () => {
+  const submit: Action = { kind: 'submit', node: 'leader', key: 'x', value: '1' }
+
+  test.each<[reason: string, earlier: Action, refused: Action]>([
+    ['there is no leader', { kind: 'crash', node: 4 }, submit],
+    ['the leader, n4, is paused', { kind: 'pause', node: 4 }, change('AddLearnerNode', 6)],
+    ['the leader, n4, is paused', { kind: 'pause', node: 4 }, { kind: 'transfer', to: 1 }],
+    ['n1 is paused', { kind: 'pause', node: 1 }, { kind: 'campaign', node: 1 }],
+    ['another change is in progress', change('AddLearnerNode', 6), change('AddLearnerNode', 7)],
+    ['a leadership transfer is in progress', { kind: 'transfer', to: 1 }, change('RemoveNode', 2)],
+    ['the node is not a voter', change('AddLearnerNode', 6), { kind: 'campaign', node: 6 }],
+    // The core aborts the first transfer before it refuses the second.
+    ['the node is already the leader', { kind: 'transfer', to: 1 }, { kind: 'transfer', to: 4 }],
+  ])('changes neither the past nor the future of a run: %s', (reason, earlier, refused) => {
+    const [tried, untried] = [0, 1].map(() => {
+      const source = new SimSource(defaultRecording(7))
+      source.advance(2 * second)
+      source.act(earlier)
+      return source
+    }) as [SimSource, SimSource]
+
+    expect(formatReason(tried.act(refused) ?? 'accepted')).toContain(reason)
+
+    for (const source of [tried, untried]) source.advance(2.5 * second)
+    expect(tried.recording).toEqual(untried.recording)
+    expect(JSON.stringify(tried.trace.records)).toBe(JSON.stringify(untried.trace.records))
   })
 })

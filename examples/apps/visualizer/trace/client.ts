@@ -34,8 +34,20 @@ export function positionOf({ at, arrival, response }: RequestView, t: number): n
   return 1 - (t - response.at) / responseDuration
 }
 
+/**
+ * Returns the requests in the order of their last change at time `t`. A request changes when it is sent, and
+ * when the client learns its outcome, which can be long after later requests have completed.
+ */
+export function byLastChange(requests: readonly RequestView[], t: number): readonly RequestView[] {
+  const changedAt = (request: RequestView): number =>
+    request.response === null || positionOf(request, t) !== null
+      ? request.at
+      : request.response.at + responseDuration
+  return requests.toSorted((a, b) => changedAt(a) - changedAt(b))
+}
+
 /** Formats a request, such as `set x=1`. */
-export function formatRequest({ key, value }: RequestView): string {
+export function formatRequest({ key, value }: Pick<RequestView, 'key' | 'value'>): string {
   return value === null ? `read ${key}` : `set ${key}=${value}`
 }
 

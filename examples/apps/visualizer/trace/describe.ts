@@ -2,8 +2,9 @@
 
 import type { ConfChangeRefusal, TraceEvent } from 'quorate-raft'
 import type { Action } from '../../../../tools/sim/core/index.ts'
+import { reasons } from '../../reasons.ts'
 import { formatEntries, formatMessage } from '../stage/format-message.ts'
-import { styleOf } from '../stage/message-style.ts'
+import { messageName, styleOf } from '../stage/message-style.ts'
 import { formatRequest } from './client.ts'
 import { nodeName } from './names.ts'
 import type { TraceRecord } from './record.ts'
@@ -75,7 +76,7 @@ const recordFormatters: RecordFormatters = {
     routine(
       'message',
       record.node,
-      `${nodeName(record.node)} rejects the ${styleOf(record.message).name}: ${record.code}`,
+      `${nodeName(record.node)} rejects the ${styleOf(record.message).name} as invalid (${record.code})`,
     ),
   synced: (record) =>
     routine(
@@ -107,11 +108,7 @@ const recordFormatters: RecordFormatters = {
     return text === null || refused !== null ? null : notable('action', null, text)
   },
   requested: (record) =>
-    notable(
-      'action',
-      record.node,
-      `The client asks ${nodeName(record.node)} to ${formatRequest({ ...record, response: null })}`,
-    ),
+    notable('action', record.node, `The client asks ${nodeName(record.node)} to ${formatRequest(record)}`),
   responded: ({ node, status }) =>
     notable('action', node, `The request to ${nodeName(node)} ${outcomes[status]}`),
   failed: (record) => notable('other', null, `✗ ${record.invariant}: ${record.message}`),
@@ -133,7 +130,7 @@ const outcomes = {
 } as const
 
 type EventFormatters = {
-  readonly [Type in TraceEvent['type']]?: (event: Extract<TraceEvent, { readonly type: Type }>) => Description
+  readonly [Type in TraceEvent['type']]: (event: Extract<TraceEvent, { readonly type: Type }>) => Description
 }
 
 const voteRejections = {
@@ -148,6 +145,17 @@ const transferFailures = {
   timeout: 'it timed out (thesis §3.10)',
   replaced: 'another transfer replaced it',
   removed: 'the target is no longer a voter',
+} as const
+
+const ignoredMessageReasons = {
+  'stale-term': 'it is from an earlier term (§5.1)',
+  'not-a-member': 'the sender is not a member',
+} as const
+
+const ignoredSnapshotReasons = {
+  stale: 'it has already committed that index',
+  'not-a-member': 'the snapshot does not list it as a member',
+  matches: 'its log already has that entry',
 } as const
 
 const eventFormatters: EventFormatters = {
@@ -255,6 +263,28 @@ const eventFormatters: EventFormatters = {
       `${nodeName(event.node)} aborts the transfer to ${nodeName(event.target)}: ${transferFailures[event.reason]}`,
     ),
   proposalDropped: describeDroppedProposal,
+  readDropped: ({ node, reason }) =>
+    routine('log', node, `${nodeName(node)} drops a read: ${reasons[reason]}`),
+  messageIgnored: ({ node, from, message, reason }) =>
+    routine(
+      reason === 'stale-term' ? 'election' : 'member',
+      node,
+      `${nodeName(node)} ignores the ${messageName(message)} from ${nodeName(from)}: ${ignoredMessageReasons[reason]}`,
+    ),
+  snapshotIgnored: ({ node, index, reason }) =>
+    routine(
+      'log',
+      node,
+      `${nodeName(node)} ignores the snapshot at index ${index}: ${ignoredSnapshotReasons[reason]}`,
+    ),
+  snapshotRestored: ({ node, index }) =>
+    routine('log', node, `${nodeName(node)} replaces its log with the snapshot at index ${index}`),
+  snapshotWithheld: ({ node, to, index }) =>
+    routine(
+      'log',
+      node,
+      `${nodeName(node)} does not send the snapshot at index ${index}: it does not list ${nodeName(to)} as a member`,
+    ),
 }
 
 /** The reasons for which the leader drops only membership changes. */
@@ -272,15 +302,7 @@ function describeDroppedProposal({ node, reason }: { node: number; reason: strin
 }
 
 function describeTraceEvent(event: TraceEvent): Description {
-  const formatter = eventFormatters[event.type] as ((event: TraceEvent) => Description) | undefined
-  return (
-    formatter?.(event) ??
-    routine(
-      'log',
-      event.node,
-      `${nodeName(event.node)}: ${event.type.replaceAll(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)}`,
-    )
-  )
+  return (eventFormatters[event.type] as (event: TraceEvent) => Description)(event)
 }
 
 /** Returns `null` for an action whose effect has a record of its own. */
@@ -322,32 +344,7 @@ function formatTarget(target: number | 'leader'): string {
   return target === 'leader' ? 'the leader' : nodeName(target)
 }
 
-const reasonLabels: Readonly<Record<string, string>> = {
-  // Elections
-  'not-promotable': 'it is not a voter, or is installing a snapshot',
-  'in-lease': 'the leader’s lease has not expired (thesis §6.4.1)',
-  'unapplied-conf-change': 'it has to apply a membership change first',
-  // Leadership transfers
-  'not-a-voter': 'only a voter can lead',
-  'already-leader': 'it is already the leader',
-  'in-progress': 'the transfer is already in progress',
-  // Proposals and reads
-  'no-leader': 'there is no leader',
-  'not-leader': 'it is not the leader, and forwarding is disabled',
-  transferring: 'a leadership transfer is in progress',
-  overloaded: 'too many entries are uncommitted',
-  removed: 'it is no longer a member',
-  'leadership-lost': 'it is no longer the leader',
-  // Membership changes
-  'conf-change-in-progress': 'another change is not applied yet',
-  'already-joint': 'the cluster must leave the joint configuration first (§6)',
-  'not-joint': 'the configuration is not joint',
-  'invalid-conf-change': 'the resulting configuration would be invalid',
-  // Simulator
-  'the run is over': 'the run has ended; rewind to try something else',
-}
-
-/** Explains a reason code. Other text is returned unchanged. */
-export function formatReason(code: string): string {
-  return reasonLabels[code] ?? code
+/** Explains a reason code of the core. The reasons of the sources are already words, and stay unchanged. */
+export function formatReason(reason: string): string {
+  return (reasons as Readonly<Record<string, string>>)[reason] ?? reason
 }

@@ -1,5 +1,7 @@
 /** The client behind the `submit` and `read` actions. Its keys and values are text. */
 
+import type { Status } from '../../../../src/core/status.ts'
+import type { DropReason } from '../../../../src/core/trace.ts'
 import type { ClientResult } from '../env/applier.ts'
 import type { SimNode } from '../env/node.ts'
 import { encodeCommand, readCommand } from '../env/state-machine.ts'
@@ -25,10 +27,24 @@ export class Requests {
     this.#reporter = reporter
   }
 
-  /** Sends a request. Like a message between nodes, it takes time to arrive. */
-  send(node: SimNode, request: Request): void {
+  /**
+   * Sends a request and returns null. Like a message between nodes, it takes time to arrive, and can still
+   * fail. If the node is a leader that would drop the request now, sends nothing and returns the reason.
+   */
+  send(node: SimNode, request: Request): DropReason | null {
     const { scheduler, config } = this.#sim
     const id = ++this.#lastId
+    // Multiples of 4 are registers, not lists.
+    const key = 4 * this.#numberOf(request.key)
+    const data = request.kind === 'submit' ? this.#encode(id, key, request) : null
+
+    // A leader accepts every read, even during a transfer.
+    const status = node.raw?.status()
+    if (data !== null && status?.role === 'leader') {
+      const dropped = predictDrop(status, data.length, config.raft.maxUncommittedSize)
+      if (dropped !== null) return dropped
+    }
+
     const delay = config.minDelayMs * 1000
     const written = request.kind === 'submit' ? request.value : null
     const arrival = scheduler.now + delay
@@ -42,15 +58,11 @@ export class Requests {
       this.#reporter.emit({ type: 'responded', id, node: node.id, status: result.status, value })
     }
     scheduler.after(delay, () => {
-      // Multiples of 4 are registers, not lists.
-      const key = 4 * this.#numberOf(request.key)
-      const result =
-        request.kind === 'read'
-          ? node.read(id, key, reply)
-          : node.command(id, 1, this.#encode(id, key, request), reply)
+      const result = data === null ? node.read(id, key, reply) : node.command(id, 1, data, reply)
       if (result === 'rejected') reply({ status: 'lost' })
       this.#reporter.markDirty(node.id)
     })
+    return null
   }
 
   /** The text follows the command as UTF-16, where the state machine takes it for padding. */
@@ -66,6 +78,17 @@ export class Requests {
     if (!this.#texts.includes(text)) this.#texts.push(text)
     return firstNumber + this.#texts.indexOf(text)
   }
+}
+
+/**
+ * Returns why a leader would drop a command of `size` bytes, or null. This repeats `dropReason` in
+ * `src/core/raft/proposal.ts`, because calling `propose` would append the command before it has arrived.
+ */
+function predictDrop(leader: Status, size: number, maxUncommittedSize: number): DropReason | null {
+  const { progress, transferee, uncommittedSize } = leader
+  if (!progress.some(({ id }) => id === leader.id)) return 'removed'
+  if (transferee !== null) return 'transferring'
+  return uncommittedSize > 0 && uncommittedSize + size > maxUncommittedSize ? 'overloaded' : null
 }
 
 /** Returns the key that an entry's command writes and the new value, or null if `data` is not a command. */

@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { deflateRawSync, gzipSync } from 'node:zlib'
-import type { Page } from 'playwright-core'
+import type { Locator, Page } from 'playwright-core'
 import { beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { faultFreeConfig, type ScheduledAction, type SimConfig } from '../../../../../tools/sim/core/index.ts'
 import { toFragment } from '../../session/link.ts'
@@ -14,9 +14,11 @@ import {
   navigate,
   readHeader,
   readLogs,
+  readRefusal,
   violations,
   waitForLeader,
 } from './site.ts'
+import { findStageFaults } from './stage-faults.ts'
 import { useSite } from './use-site.ts'
 
 const site = await useSite()
@@ -29,7 +31,8 @@ beforeAll(async () => {
 beforeEach(() => navigate(page, elected))
 
 const texts = (selector: string): Promise<string[]> => page.locator(selector).allTextContents()
-const click = (name: string): Promise<void> => page.getByRole('button', { name, exact: true }).click()
+const button = (name: string): Locator => page.getByRole('button', { name, exact: true })
+const click = (name: string): Promise<void> => button(name).click()
 const openTab = (name: string): Promise<void> => page.getByRole('tab', { name }).click()
 
 /** Performs an action of the inspector on a node. */
@@ -49,6 +52,8 @@ function runLink(overrides: Partial<SimConfig>, script: ScheduledAction[], at: n
   const config = { ...faultFreeConfig(7), ...overrides }
   return linkTo({ config, excludedFaults: [], script, checkRecovery: at === null }, at)
 }
+
+const twoCandidates = [1, 2].map((node) => ({ at: 1, action: { kind: 'campaign', node } }) as const)
 
 test('plays an election, replicates a command, reads it, and replaces a crashed leader', async () => {
   await navigate(page, '#seed=7')
@@ -127,6 +132,72 @@ test('on a phone, a tap on or near a message shows its content and selects no no
   await phone.context().close()
 })
 
+test.each([
+  [390, 750],
+  [375, 550],
+  [750, 340],
+])(
+  'on a phone of %i by %i, all nodes stay in view while one is selected and crashed',
+  async (width, height) => {
+    const options = {
+      viewport: { width, height },
+      hasTouch: true,
+      isMobile: true,
+      reducedMotion: 'reduce',
+    } as const
+    const phone = await site.open(elected, options)
+
+    // Playwright's own `tap` would scroll to its target first.
+    const tap = async (target: Locator): Promise<void> => {
+      const box = (await target.boundingBox())!
+      await phone.touchscreen.tap(box.x + box.width / 2, box.y + box.height / 2)
+      await advance(phone, 0)
+    }
+    const countVisibleRoles = (): Promise<number> =>
+      phone.locator('.role').evaluateAll(
+        (roles) =>
+          roles.filter((role) => {
+            const { left, right, top } = role.getBoundingClientRect()
+            return role.contains(document.elementFromPoint((left + right) / 2, top + 4))
+          }).length,
+      )
+
+    await tap(phone.locator('.node[data-node="4"] .body'))
+    await phone.locator('.node.selected').waitFor()
+    expect(await phone.locator('#tip').isVisible()).toBe(false)
+    await tap(phone.getByRole('button', { name: 'Crash' }))
+    await advance(phone, 2500)
+
+    expect((await readHeader(phone)).term).toBe(2)
+    expect(await countVisibleRoles()).toBe(5)
+    await phone.context().close()
+  },
+)
+
+test('on a phone, selecting a node shows all of its actions and leaves the logs in view', async () => {
+  const viewport = { width: 390, height: 750 }
+  const phone = await site.open(elected, {
+    viewport,
+    hasTouch: true,
+    isMobile: true,
+    reducedMotion: 'reduce',
+  })
+  await phone.evaluate(() => document.fonts.ready)
+
+  // n4 is the leader. A follower such as n2 has the most actions.
+  for (const node of [4, 2]) {
+    const box = (await phone.locator(`.node[data-node="${node}"] .body`).boundingBox())!
+    await phone.touchscreen.tap(box.x + box.width / 2, box.y + box.height / 2)
+    await phone.locator(`.node.selected[data-node="${node}"]`).waitFor()
+    await advance(phone, 0)
+
+    expect(await phone.locator('#main').evaluate((main) => main.scrollTop)).toBe(0)
+    const last = (await phone.locator('.actions button').last().boundingBox())!
+    expect(last.y + last.height).toBeLessThanOrEqual((await phone.locator('#controls').boundingBox())!.y)
+  }
+  await phone.context().close()
+})
+
 test('rewinds on the timeline, shares the run, and discards the future after an action', async () => {
   await submit('x=1')
   const logs = await readLogs(page)
@@ -154,18 +225,73 @@ test('works with the keyboard', async () => {
   await expect.poll(() => page.locator('#play').getAttribute('aria-label')).toBe('Pause')
 })
 
-test('explains an invalid command and a rejected action', async () => {
-  await page.locator('#command').fill('x')
-  await click('Submit')
-  expect(await texts('#live-region')).toEqual(['Enter a key and a value, as in x=1'])
-  await actOn(4, 'Crash')
-  await submit('x=1')
-  expect(await texts('#live-region')).toEqual(['Action rejected: there is no leader'])
+describe('a refusal changes nothing, and appears above its control', () => {
+  const readState = (): Promise<string> =>
+    page.evaluate(`{
+      const { source, player, selected } = visualizer
+      const inputs = [...document.querySelectorAll('#controls input')].map(({ value }) => value)
+      JSON.stringify([source.recording.script, source.trace.records.length, source.endTime, player, selected, inputs])
+    }`)
+
+  async function expectRefusal(control: Locator, text: string, use = () => control.click()): Promise<void> {
+    await advance(page, 0)
+    const before = await readState()
+    await use()
+    expect(await readRefusal(control)).toContain(text)
+    expect(await readState()).toBe(before)
+  }
+
+  test('for a membership change while another is in progress', async () => {
+    await openTab('Inspect')
+    await click('Add node')
+    for (const name of ['Add node', 'Remove'])
+      await expectRefusal(button(name), 'another change is in progress')
+    expect(await page.locator('.node').count()).toBe(6)
+  })
+
+  test('for a request in the past, when there was no leader', async () => {
+    await submit('x=1')
+    await actOn(4, 'Crash')
+    await advance(page, 2500)
+    await page.locator('#timeline').fill('1500000')
+
+    await expectRefusal(button('Read'), 'there is no leader')
+    await expectRefusal(button('Submit'), 'there is no leader', () => page.locator('#command').press('Enter'))
+    expect(await texts('#client li')).toEqual(['set x=1 OK', 'set x=2 refused'])
+
+    await page.locator('#command').fill('hello')
+    await expect.poll(() => texts('#refusal, #client li')).toEqual(['set x=1 OK', ''])
+    await expectRefusal(page.locator('#command'), 'Enter a key and a value', () => click('Submit'))
+  })
+
+  test('for a command in the past, during a leadership transfer', async () => {
+    await actOn(2, 'Cut off')
+    await click('Make leader')
+    await advance(page, 1500)
+    await actOn(3, 'Crash')
+    await page.locator('#timeline').fill('1200000')
+
+    await page.locator('#command').fill('x=1')
+    await expectRefusal(button('Submit'), 'a leadership transfer is in progress')
+  })
+
+  test('for the next event of an idle cluster', async () => {
+    await advance(page, 500)
+    await expectRefusal(button('Next event'), 'nothing notable', () =>
+      page.locator('.node').first().press('.'),
+    )
+  })
+
+  test('after the run has ended', async () => {
+    await navigate(page, runLink({ faultPhaseMs: 1000, disabledRules: ['one-vote'] }, twoCandidates, null))
+    const reason = 'the run has ended'
+    await expectRefusal(button('Crash'), reason)
+    await expectRefusal(page.locator('#delay'), reason, () => page.getByLabel('Message delay').fill('200'))
+    await expectRefusal(button('Play'), reason, () => page.locator('.node').first().press('Space'))
+  })
 })
 
 describe('a failing run', () => {
-  const twoCandidates = [1, 2].map((node) => ({ at: 1, action: { kind: 'campaign', node } }) as const)
-
   test('results from switching off a rule', async () => {
     await navigate(page, runLink({}, twoCandidates, 500_000))
     await openTab('Safety')
@@ -202,11 +328,13 @@ describe.each(['light', 'dark'] as const)('in the %s theme', (colorScheme) => {
     async (tab) => {
       await page.emulateMedia({ colorScheme })
       await page.evaluate(`{
-      visualizer.act({ kind: 'partition', nodes: [2] })
-      visualizer.act({ kind: 'submit', node: 'leader', key: 'x', value: '1' })
+      visualizer.act({ kind: 'partition', nodes: [2] }, document.body)
+      visualizer.act({ kind: 'submit', node: 'leader', key: 'x', value: '1' }, document.body)
     }`)
       await advance(page, 300)
       await openTab(tab)
+      // This shows a refusal, which has colors of its own.
+      await page.evaluate(`visualizer.act({ kind: 'restart', node: 1 }, document.getElementById('read'))`)
       expect(await violations(page, tab === 'Inspect' ? 'html' : '#side')).toEqual([])
     },
   )
@@ -261,6 +389,32 @@ test.each([
     return box === null ? Infinity : box.y + box.height
   }
   await expect.poll(bottomOfButton).toBeLessThanOrEqual((await page.locator('#controls').boundingBox())!.y)
+})
+
+test.each([
+  [390, 750],
+  [1366, 768],
+])('keeps labels and log cells readable in a busy cluster on a screen of %i by %i', async (width, height) => {
+  await page.setViewportSize({ width, height })
+  const changes = [{ type: 'AddLearnerNode', nodeId: 7 }] as const
+  const script: ScheduledAction[] = [
+    { at: 1_300_000, action: { kind: 'change', transition: 'auto', changes } },
+    { at: 1_400_000, action: { kind: 'submit', node: 'leader', key: 'color', value: 'maroon' } },
+    { at: 1_700_000, action: { kind: 'transfer', to: 1 } },
+  ]
+  await navigate(page, runLink({ voters: 6 }, script, 1_300_000))
+
+  // With reduced motion, every label would stay in the middle of its arrow.
+  await page.emulateMedia({ reducedMotion: 'no-preference' })
+  const faults = await page.evaluate(`Array.from({ length: 80 }, () => {
+    visualizer.seek(visualizer.player.t + 7000)
+    visualizer.draw(performance.now())
+    return (${String(findStageFaults)})()
+  }).flat()`)
+  await page.emulateMedia({ reducedMotion: 'reduce' })
+
+  expect(faults).toEqual([])
+  expect((await readLogs(page)).join()).toContain('learner n7')
 })
 
 test('keeps the compressed page under 175 kB', () => {

@@ -3,7 +3,8 @@
 import type { Page } from 'playwright-core'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { lessons } from '../../lessons/index.ts'
-import { navigate, violations } from './site.ts'
+import { navigate, readRefusal, violations } from './site.ts'
+import { findStageFaults } from './stage-faults.ts'
 import { useSite } from './use-site.ts'
 
 const site = await useSite()
@@ -59,6 +60,20 @@ test('returns to the step after the learner has submitted a command', async () =
   await expectStep('#lesson=introduction&step=13')
 })
 
+test('explains a refusal above its control, and stays at the step', async () => {
+  await navigate(page, '#lesson=introduction&step=13')
+  await page.locator('#command').fill('hello')
+  await page.getByRole('button', { name: 'Submit' }).click()
+  expect(await readRefusal(page.locator('#command'))).toBe('Enter a key and a value, as in x=1')
+  await page.getByRole('button', { name: 'Next event' }).click()
+  expect(await readRefusal(page.getByRole('button', { name: 'Next event' }))).toContain('No next event')
+  await expectStep('#lesson=introduction&step=13')
+
+  await navigate(page, '#lesson=partition')
+  await page.keyboard.press('ArrowLeft')
+  expect(await readRefusal(page.locator('.count'))).toBe('This is the first step of the lesson')
+})
+
 test('shows a violation after a rule is switched off, and none after it is switched on', async () => {
   await navigate(page, '#lesson=split-vote&step=6')
   await page.getByRole('switch').click()
@@ -83,7 +98,7 @@ test.each(['light', 'dark'] as const)(
 )
 
 /** Visits every step of the open lesson, and lists the parts that are off screen or covered. */
-function findHiddenParts(steps: number): string[] {
+function findHiddenParts(steps: number, findFaults: () => string[]): string[] {
   const { visualizer } = globalThis as unknown as { visualizer: { draw(now: number): void } }
   const problems: string[] = []
   for (let step = 1; step <= steps; step++) {
@@ -93,6 +108,9 @@ function findHiddenParts(steps: number): string[] {
         part.checkVisibility({ visibilityProperty: true }),
       )
     if (shown('.subject').length === 0) problems.push(`${location.hash}: nothing is highlighted`)
+    for (const fault of findFaults()) problems.push(`${location.hash}: ${fault}`)
+    for (const label of document.querySelectorAll('.pill.subject'))
+      if (label.getBoundingClientRect().width === 0) problems.push(`${location.hash}: a subject has no room`)
     for (const part of shown('.subject, .node .body, #logs tbody tr, .step p, .rule, #continue, #play')) {
       const { left, right, top, bottom } = part.getBoundingClientRect()
       const box = part.closest('#stage, #logs, #lesson, #controls')!.getBoundingClientRect()
@@ -114,7 +132,7 @@ function findHiddenParts(steps: number): string[] {
 
 describe.each([
   [390, 664],
-  [1440, 900],
+  [1366, 768],
 ])('on a screen of %i by %i', (width, height) => {
   beforeAll(() => page.setViewportSize({ width, height }))
 
@@ -122,8 +140,15 @@ describe.each([
     'every step of $name shows its subject, its caption and Continue',
     async ({ name, steps }) => {
       await navigate(page, `#lesson=${name}`)
-      expect(await page.evaluate(findHiddenParts, steps.length)).toEqual([])
+      const call = `(${String(findHiddenParts)})(${steps.length}, ${String(findStageFaults)})`
+      expect(await page.evaluate(call)).toEqual([])
       expect(await page.evaluate(() => location.hash)).toBe(`#lesson=${name}&step=${steps.length}`)
     },
   )
+})
+
+test('on a phone, the client shows the command whose outcome arrived last', async () => {
+  await page.setViewportSize({ width: 390, height: 750 })
+  await navigate(page, '#lesson=partition&step=8')
+  await expect.poll(() => page.locator('#client li:visible').allTextContents()).toEqual(['set x=1 failed'])
 })

@@ -102,6 +102,10 @@ test('submits commands and shows member names, but offers no faults without --fa
     page.getByLabel('Message delay'),
   ])
     expect(await control.isVisible()).toBe(false)
+  // The caption shows its hint once the election is no longer among the latest events.
+  await expect
+    .poll(() => page.locator('#caption').innerText(), { timeout: 60_000 })
+    .toContain('Select a node to inspect it')
   expect((await cluster.request(1, 'GET', '/faults')).status).toBe(404)
   await submit(page, 'Greeting=Hi!', 3)
   expect((await cluster.request(2, 'GET', '/kv/Greeting')).text).toBe('Hi!')

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { deflateRawSync } from 'node:zlib'
-import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
+import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core'
 import { build, preview, type PreviewServer } from 'vite'
 import { chromiumPath, launch } from '../../../../../test/support/browser/chromium.ts'
 import type { Recording } from '../../../../../tools/sim/core/index.ts'
@@ -112,6 +112,20 @@ export async function waitForLeader(page: Page, previous = '–'): Promise<strin
 /** Returns the text of each row of the logs. */
 export function readLogs(page: Page): Promise<string[]> {
   return page.locator('#logs tbody tr').allTextContents()
+}
+
+/** Returns the text of the refusal, and fails unless it is on the screen and directly above `control`. */
+export async function readRefusal(control: Locator): Promise<string> {
+  const page = control.page()
+  await nextFrame(page)
+  const refusal = page.locator('#refusal')
+  const [box, anchor] = [(await refusal.boundingBox())!, (await control.boundingBox())!]
+  const isAbove = Math.abs(anchor.y - box.y - box.height) < 12
+  const middle = anchor.x + anchor.width / 2
+  const edges = [0, box.x, middle, box.x + box.width, page.viewportSize()!.width]
+  if (!isAbove || edges.some((x, index) => x < (edges[index - 1] ?? 0)))
+    throw new Error(`The refusal at ${JSON.stringify(box)} is not above ${JSON.stringify(anchor)}`)
+  return refusal.innerText()
 }
 
 const axe = new URL('../../../../../node_modules/axe-core/axe.min.js', import.meta.url)

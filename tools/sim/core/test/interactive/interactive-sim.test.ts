@@ -48,12 +48,50 @@ describe('InteractiveSim', () => {
   })
 
   test.each<[string, Action]>([
-    ['there is no node 9', { kind: 'crash', node: 9 }],
-    ['node 1 is running', { kind: 'restart', node: 1 }],
+    ['there is no node n9', { kind: 'crash', node: 9 }],
+    ['n1 is running', { kind: 'restart', node: 1 }],
     ['there is no leader', { kind: 'submit', node: 'leader', key: 'x', value: '1' }],
-    ['node 2 is not paused', { kind: 'resume', node: 2 }],
+    ['n2 is not paused', { kind: 'resume', node: 2 }],
   ])('returns the reason for rejecting an action: %s', (reason, action) => {
     expect(start({}).sim.act(action)).toBe(reason)
+  })
+
+  test('starts a new node only if the leader accepts its addition', () => {
+    const { sim, events } = start({})
+    sim.run(2 * second)
+    const add = (nodeId: number): string | null =>
+      sim.act({ kind: 'change', transition: 'auto', changes: [{ type: 'AddLearnerNode', nodeId }] })
+
+    expect([add(6), add(7)]).toEqual([null, 'conf-change-in-progress'])
+    expect(ofType(events, 'started').map(({ node }) => node)).toEqual([1, 2, 3, 4, 5, 6])
+  })
+
+  describe('refuses a command, but no read, while the leader drops proposals', () => {
+    const submit: Action = { kind: 'submit', node: 'leader', key: 'x', value: '1' }
+    const config = faultFreeConfig(7)
+
+    test.each<[reason: string, cause: Action, effect: SimEvent['type']]>([
+      ['transferring', { kind: 'transfer', to: 1 }, 'action'],
+      [
+        'removed',
+        { kind: 'change', transition: 'auto', changes: [{ type: 'RemoveNode', nodeId: 4 }] },
+        'configured',
+      ],
+      ['overloaded', submit, 'synced'],
+    ])('%s', (reason, cause, effect) => {
+      const { sim, events } = start({
+        config: { ...config, raft: { ...config.raft, maxUncommittedSize: 50 } },
+      })
+      sim.run(2 * second)
+      events.length = 0
+      sim.act(cause)
+      while (ofType(events, effect).length === 0 && sim.now < 3 * second) sim.run(sim.now + 1000)
+      events.length = 0
+
+      expect(sim.act(submit)).toBe(reason)
+      expect(ofType(events, 'requested')).toEqual([])
+      expect(sim.act({ kind: 'read', node: 'leader', key: 'x' })).toBeNull()
+    })
   })
 
   test('produces the same run as simulateRawNode() when checkRecovery is set', () => {

@@ -1,0 +1,41 @@
+/**
+ * Lists what cannot be read on the stage and in the logs: a label that covers a role or another label, a
+ * client's path that leaves the stage, and a membership change that its cell cuts off. It runs in the page.
+ */
+export function findStageFaults(): string[] {
+  const shown = (selector: string): Element[] =>
+    [...document.querySelectorAll(selector)].filter((part) => part.getBoundingClientRect().width > 0)
+  const exceeds = (inner: DOMRect, outer: DOMRect): boolean =>
+    Math.max(
+      outer.left - inner.left,
+      inner.right - outer.right,
+      outer.top - inner.top,
+      inner.bottom - outer.bottom,
+    ) > 2
+  const faults: string[] = []
+
+  const labels = shown('.pill rect:not(.glow)').map((rect) => ({
+    text: rect.parentElement!.textContent,
+    box: rect.getBoundingClientRect(),
+  }))
+  for (const [index, { text, box: a }] of labels.entries()) {
+    for (const { text: other, box: b } of labels.slice(index + 1)) {
+      const overlap = Math.min(a.right - b.left, b.right - a.left, a.bottom - b.top, b.bottom - a.top)
+      if (overlap > 4) faults.push(`"${text}" overlaps "${other}"`)
+    }
+  }
+
+  const stage = document.getElementById('stage')!.getBoundingClientRect()
+  if (shown('.request-path').some((path) => exceeds(path.getBoundingClientRect(), stage)))
+    faults.push('the path of a request leaves the stage')
+
+  for (const label of shown('.entry b').filter(({ textContent }) => /n\d/.test(textContent))) {
+    const range = document.createRange()
+    range.selectNodeContents(label)
+    const isCutOff =
+      label.scrollWidth > label.clientWidth ||
+      exceeds(range.getBoundingClientRect(), label.closest('td')!.getBoundingClientRect())
+    if (isCutOff) faults.push(`"${label.textContent}" is cut off`)
+  }
+  return faults
+}
