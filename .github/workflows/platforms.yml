@@ -21,9 +21,12 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+          # A second download gets such a name. Its space and parentheses break unquoted paths and globs.
+          path: quorate (1)
       - uses: actions/setup-node@v6
         with:
           node-version: '24'
       # `npm run test:all` needs Linux tools, such as strace.
-      - run: npm ci && npm run demo -- --data .data/demo && npm test
+      - run: npm ci && npm run demo -- --data .data/demo && npm test && npm run docs
         shell: bash
+        working-directory: quorate (1)

@@ -92,5 +92,7 @@ export const optionGroups: Readonly<Record<string, string>> = {
 export const searches: Readonly<Record<string, string>> = {
   'remove a member': 'guide/membership.html#removing-a-member',
   'leader election': 'guide/leader-election.html#leader-election',
+  lock: 'guide/locks.html#locks',
+  snapshot: 'guide/core-snapshots.html#snapshots-with-rawnode',
   openNode: 'api/quorate-raft/node/functions/openNode.html#opennode',
 }

@@ -10,7 +10,7 @@ import { defaultRecording, firstElectionTime } from '../../examples/apps/visuali
 import { leaderOf } from '../../examples/apps/visualizer/trace/view.ts'
 
 const style = `
-  body > :not(#main), #side { display: none }
+  body > :not(#main, #refusal), #side { display: none }
   body #main { grid-template: minmax(0, 1fr) auto / minmax(0, 1fr); overflow: hidden }
   #stage:not(.wide) #client { width: min(200px, 100% - 165px) }`
 document.head.append(h('style', {}, style))
@@ -28,9 +28,11 @@ const button = h('button', { class: 'main', onclick: toggleCrash }, 'Crash the l
 byId('tools').append(button)
 function toggleCrash(): void {
   const down = app.view.nodes.find(({ isUp }) => !isUp)
-  if (down === undefined && leaderOf(app.view) === null) return
-  app.act(down === undefined ? { kind: 'crash', node: 'leader' } : { kind: 'restart', node: down.id })
-  button.textContent = down === undefined ? 'Restart it' : 'Crash the leader'
+  const isAccepted = app.act(
+    down === undefined ? { kind: 'crash', node: 'leader' } : { kind: 'restart', node: down.id },
+    button,
+  )
+  if (isAccepted) button.textContent = down === undefined ? 'Restart it' : 'Crash the leader'
 }
 
 let writes = 0
@@ -40,7 +42,7 @@ function onAnimationFrame(now: number): void {
   app.tick(now)
   if (app.player.t > writtenAt + 400_000 && leaderOf(app.view) !== null) {
     writtenAt = app.player.t
-    app.act({ kind: 'submit', node: 'leader', key: 'x', value: String(++writes) })
+    app.act({ kind: 'submit', node: 'leader', key: 'x', value: String(++writes) }, byId('client'))
   }
   app.draw(now)
 }

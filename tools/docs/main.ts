@@ -2,7 +2,7 @@
  * Builds the documentation site into docs/api: the guides, the API reference and the visualizer.
  *
  *   npm run docs                      builds it
- *   npm run docs -- --serve           also serves it
+ *   npm run docs -- --serve           also serves it on 127.0.0.1
  *   npm run docs -- --base /quorate/  builds it for that path of a web server
  *
  * Exits with 1 after a warning or a broken link, and with 2 for an unknown option or if its dependencies
@@ -36,15 +36,25 @@ const modifiedAt = (file: string): number =>
   existsSync(join(cwd, file)) ? statSync(join(cwd, file)).mtimeMs : 0
 
 const isInstalled = modifiedAt('node_modules/.package-lock.json') >= modifiedAt('package-lock.json')
-if (!isInstalled && !run('npm ci --ignore-scripts --no-audit --no-fund --loglevel=error'))
-  cannotRun('Cannot install the dependencies of the site in tools/docs')
+if (!isInstalled) {
+  console.log('Installing the dependencies of the site')
+  if (!run('npm ci --ignore-scripts --no-audit --no-fund --loglevel=error'))
+    cannotRun('Cannot install the dependencies of the site in tools/docs')
+}
+
 // `npm run check` cannot check the types of this folder, because it may run before that installation.
+console.log('Checking the types of tools/docs')
 if (!run('node ../../node_modules/ts7/bin/tsc')) process.exit(1)
 
-const { buildSite, serveSite } = await import('./site.ts')
+const { buildSite, outDir } = await import('./site.ts')
 const problems = await buildSite(values.base)
 for (const problem of problems) console.error(problem)
 if (problems.length > 0) process.exit(1)
 
-if (values.serve === true) await serveSite(values.base)
-else console.log('The site is in docs/api. It needs a web server, so view it with: npm run docs -- --serve')
+if (values.serve === true) {
+  const { serveSite } = await import('./serve.ts')
+  const { resolvedUrls } = await serveSite(outDir, values.base)
+  console.log(`The site is ready at ${resolvedUrls?.local[0]} (Ctrl-C stops the server)`)
+} else {
+  console.log('The site is in docs/api. It needs a web server, so view it with: npm run docs -- --serve')
+}

@@ -4,10 +4,11 @@
  */
 
 import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import MiniSearch, { type Options, type SearchOptions } from 'minisearch'
 import { searches } from './contents.ts'
+import { listFiles } from './files.ts'
 import { errorsPage } from './pages.ts'
 
 export const options: Pick<Options, 'tokenize' | 'processTerm'> = {
@@ -25,23 +26,46 @@ export const searchOptions: SearchOptions = {
   prefix: true,
   fuzzy: 0.1,
   boost: { title: 6, text: 1, titles: 1 },
-  boostDocument: (id: string, term: string) => {
+  // Otherwise "message" would find the page of MessageCodec before the pages that have the whole word.
+  weights: { prefix: 0.2, fuzzy: 0.2 },
+  // The order is: a guide with the term in its title, the page of the class or function with that name, and
+  // the sections of the guides. So "locks" finds the guide first, and the function `locks` second.
+  boostDocument: (id: string, term: string, fields) => {
     if (term.startsWith('err_') && id.includes(`#${term}`)) return 20
     if (id.includes('/internals/')) return 0.3
-    return /\/(guide|recipes)\//.test(id) ? 3 : 1
+
+    const [page = '', anchor = ''] = id.split('#')
+    const isTopOfPage = (fields as { titles: string[] }).titles.length === 0
+    const isInPageTitle = isTopOfPage && anchor.split('-').some((word) => word.startsWith(term))
+    if (/\/(guide|recipes)\//.test(page)) return isInPageTitle ? 5 : 3
+    return isInPageTitle && /\/(classes|functions)\//.test(page) ? 4.5 : 1
   },
 }
 
-/** Returns a line for each of `searches`, and for each error code, whose first result is wrong. */
+/**
+ * Returns a line for each of `searches`, and for each error code, whose first result is wrong, and for each
+ * exported class or function whose page is not among the first three results.
+ */
 export async function checkSearch(outDir: string): Promise<string[]> {
   const chunks = join(outDir, 'assets/chunks')
   const file = readdirSync(chunks).find((name) => name.startsWith('@localSearchIndex')) ?? ''
   const { default: json } = (await import(pathToFileURL(join(chunks, file)).href)) as { default: string }
   const index = MiniSearch.loadJSON(json, { fields: ['title', 'titles', 'text'], ...options, searchOptions })
+
+  const check = (query: string, expected: string, count: number): string[] => {
+    const results = index.search(query).slice(0, count)
+    const found = results.map(({ id }) => String(id))
+    if (found.some((id) => id.endsWith(expected))) return []
+    return [`The search for "${query}" finds ${found.join(', ') || 'nothing'} instead of ${expected}`]
+  }
   const codes = new Set(readFileSync(errorsPage, 'utf8').match(/(?<=`)ERR_\w+(?=`)/g))
-  const errors = [...codes].map((code) => [code, `reference/errors.html#${code.toLowerCase()}`] as const)
-  return [...Object.entries(searches), ...errors].flatMap(([query, expected]) => {
-    const first = String(index.search(query)[0]?.id)
-    return first.endsWith(expected) ? [] : `The search for "${query}" finds ${first} instead of ${expected}`
-  })
+  const exportPages = listFiles(outDir, '.html').filter((page) => /\/(classes|functions)\//.test(page))
+  return [
+    ...Object.entries(searches).flatMap(([query, expected]) => check(query, expected, 1)),
+    ...[...codes].flatMap((code) => check(code, `reference/errors.html#${code.toLowerCase()}`, 1)),
+    ...exportPages.flatMap((page) => {
+      const name = basename(page, '.html')
+      return check(name, `${page}#${name.toLowerCase()}`, 3)
+    }),
+  ]
 }

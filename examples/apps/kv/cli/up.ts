@@ -1,12 +1,14 @@
-import { spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { integerArg } from '../../../arguments.ts'
-import { formatAddress } from '../address.ts'
+import { type Address, formatAddress } from '../address.ts'
+import { fetchStatus } from '../client.ts'
 import {
   httpAddress,
   type LocalClusterOptions,
@@ -25,9 +27,18 @@ import {
   leasesOption,
   transportOption,
 } from './options.ts'
-import { requestShutdown, shutdownRequested } from './program.ts'
+import { requestShutdown, shutdownRequested, shutdownSignal } from './program.ts'
+import { StartupOutput } from './startup-output.ts'
 
 const visualizerUrl = 'http://127.0.0.1:7117/'
+const pollIntervalMs = 200
+const statusTimeoutMs = 2000
+
+interface NodeProcess {
+  readonly name: string
+  readonly http: Address
+  readonly child: ChildProcess
+}
 
 export function addUpCommand(program: Command): void {
   program
@@ -53,28 +64,72 @@ async function up(options: Omit<LocalClusterOptions, 'directory'> & { data?: str
   )
   console.log(`Live view: npm run visualizer, then ${visualizerUrl}#live=${endpoints.join(',')}`)
   if (port !== defaultBasePort) console.log(`Pass --endpoints ${endpoints.join(',')} to other commands.`)
-  const raft = nodeIds(nodes).map((id) => formatAddress(raftAddress(port, id)))
-  console.log(
-    `For the quorate-raft command: export QUORATE_CLUSTER=${defaultCluster} QUORATE_ENDPOINTS=${raft.join(',')}`,
-  )
 
-  const thisProgram = [...process.execArgv, process.argv[1] as string]
-  const exitCodes = await Promise.all(
-    nodeIds(nodes).map(async (id) => {
-      const args = [...thisProgram, ...startArgs({ ...options, directory }, id)]
-      // Detached, so that Ctrl-C reaches only the parent, which decides how to stop the nodes.
-      const child = spawn(process.execPath, args, { detached: true })
-      createInterface(child.stdout).on('line', console.log)
-      createInterface(child.stderr).on('line', console.error)
-      void shutdownRequested.then(() => child.kill('SIGTERM'))
-      await once(child, 'close')
-      const { exitCode, signalCode } = child
-      if (exitCode !== 0)
-        console.error(`node ${nodeName(id)} exited with ${signalCode ?? `code ${exitCode}`}`)
-      // Stop the cluster if a node cannot start. If a node crashes later, the others keep running.
-      if (exitCode === 2) requestShutdown()
-      return exitCode
-    }),
-  )
+  const output = new StartupOutput()
+  const processes = nodeIds(nodes).map((id) => startNode({ ...options, directory }, id, output))
+  const exited = Promise.all(processes.map(waitForExit)).finally(requestShutdown)
+
+  const isReady = await waitUntilReady(processes, output)
+  if (isReady) {
+    // A fresh clone has no built `quorate-raft` command. Flags work in every shell, unlike `export`.
+    const raft = nodeIds(nodes).map((id) => formatAddress(raftAddress(port, id)))
+    console.log(
+      `The cluster is ready at http://${endpoints[0]}/. To see its status, run in another terminal:`,
+    )
+    console.log(
+      `  node --import tsx src/cli/main.ts status --cluster ${defaultCluster} --endpoints ${raft.join(',')}`,
+    )
+  }
+
+  const exitCodes = await exited
   if (exitCodes.some((code) => code !== 0)) process.exitCode = exitCodes.includes(2) ? 2 : 1
+}
+
+function startNode(options: LocalClusterOptions, id: number, output: StartupOutput): NodeProcess {
+  const name = nodeName(id)
+  const args = [...process.execArgv, process.argv[1] as string, ...startArgs(options, id)]
+  // Detached, so that Ctrl-C reaches only the parent, which decides how to stop the nodes.
+  const child = spawn(process.execPath, args, { detached: true })
+  createInterface(child.stdout).on('line', (line) => output.onStdout(line))
+  createInterface(child.stderr).on('line', (line) => output.onStderr(name, line))
+
+  // A node shuts down when its stdin closes. SIGTERM would kill it on Windows, and on any system while it is
+  // still loading.
+  void shutdownRequested.then(() => child.stdin.destroy())
+  return { name, http: httpAddress(options.port, id), child }
+}
+
+/** Returns the exit code, or `null` if a signal has ended the node. */
+async function waitForExit({ name, child }: NodeProcess): Promise<number | null> {
+  await once(child, 'close')
+  const { exitCode, signalCode } = child
+  if (exitCode !== 0) console.error(`node ${name} exited with ${signalCode ?? `code ${exitCode}`}`)
+  // Stop the cluster if a node cannot start. If a node crashes later, the others keep running.
+  if (exitCode === 2) requestShutdown()
+  return exitCode
+}
+
+/** Returns true once all nodes are ready, or false if the cluster shuts down before that. */
+async function waitUntilReady(processes: readonly NodeProcess[], output: StartupOutput): Promise<boolean> {
+  for (;;) {
+    const problems = (await Promise.all(processes.map(findProblem))).filter((problem) => problem !== null)
+    if (shutdownSignal.aborted) return false
+    if (problems.length === 0) {
+      output.onReady()
+      return true
+    }
+
+    output.onNotReady(problems)
+    await sleep(pollIntervalMs)
+  }
+}
+
+/** Returns why a node is not ready, or `null` if it is ready. */
+async function findProblem({ name, http, child }: NodeProcess): Promise<string | null> {
+  if (child.exitCode !== null || child.signalCode !== null) return `node ${name} has exited`
+  const status = await fetchStatus(http, statusTimeoutMs)
+  // A node of another cluster may be using the port.
+  if (status === null || status.pid !== child.pid)
+    return `node ${name} does not report its status at ${formatAddress(http)}`
+  return status.health === 'ready' ? null : `node ${name} is not ready: ${status.health}`
 }

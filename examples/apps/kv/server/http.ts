@@ -18,6 +18,7 @@ import { clusterRoutes } from './routes/cluster.ts'
 import { eventRoutes } from './routes/events.ts'
 import { addFaultRoutes } from './routes/faults.ts'
 import { keyRoutes } from './routes/keys.ts'
+import { addRouteList } from './routes/route-list.ts'
 import { statusRoutes } from './routes/status.ts'
 import type { Service } from './service.ts'
 
@@ -76,6 +77,7 @@ export async function startHttpServer(
   })
 
   const { node, injector } = service
+  addRouteList(app)
   if (injector !== undefined) addFaultRoutes(app, injector)
   const metrics = new Metrics(service)
   app.register(statusRoutes, { service, metrics })

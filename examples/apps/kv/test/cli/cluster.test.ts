@@ -3,7 +3,6 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { runCommand } from '../../../../../test/support/command.ts'
 import { freeBasePort } from '../../../../../test/support/ports.ts'
 import { TestProcess } from '../../../../../test/support/processes.ts'
 import { temporaryDirectory } from '../../../../../test/support/temporary.ts'
@@ -36,9 +35,12 @@ test('the quorate-raft command backs up a cluster, and `up` lets empty nodes joi
   expectExit(await run('get', 'a', '--json', endpoints), 0, `"kept","version":${String(json['version'])}`)
   expect((await run('status', endpoints)).output).not.toContain(original.httpAddress(2))
 
-  const [, QUORATE_CLUSTER = '', QUORATE_ENDPOINTS = ''] =
-    /QUORATE_CLUSTER=(\S+) QUORATE_ENDPOINTS=(\S+)/.exec(up.output)!
-  const { out } = await runCommand(['member', 'list'], { env: { QUORATE_CLUSTER, QUORATE_ENDPOINTS } })
+  await eventually(
+    () => up.stdout.includes('src/cli/main.ts'),
+    () => up.output,
+  )
+  const [, printedArgs = ''] = /^ {2}node (.+)$/m.exec(up.stdout)!
+  const { out } = await new TestProcess(printedArgs.split(' ')).result()
   expect(out.match(/^n\d/gm)).toHaveLength(3)
 })
 

@@ -8,6 +8,7 @@ import { temporaryDirectory } from '../../../../../test/support/temporary.ts'
 import { pageAddress } from '../../../visualizer/url.ts'
 import { fetchStatus } from '../../client.ts'
 import { bundle, eventually, expectExit, run, stubServer, TestCluster } from '../support/cluster.ts'
+import { nodeStatus } from '../support/node-status.ts'
 
 test.each([
   ['unknown', "unknown command 'unknown'"],
@@ -92,18 +93,40 @@ describe('start', () => {
 describe('up', () => {
   const upArgs = (port: number) => ['up', '--nodes=2', `--port=${port}`, `--data=${temporaryDirectory()}`]
 
+  function startUp(port: number, env: NodeJS.ProcessEnv = {}): TestProcess {
+    const up = new TestProcess([bundle, ...upArgs(port)], { env })
+    onTestFinished(async () => void (await up.kill()))
+    return up
+  }
+
+  const prints = (up: TestProcess, text: string): Promise<void> =>
+    eventually(
+      () => up.output.includes(text),
+      () => up.output,
+    )
+
+  /** Returns an environment in which n2 takes two seconds longer to load, as on a busy machine. */
+  function withSlowN2(): NodeJS.ProcessEnv {
+    const file = join(temporaryDirectory(), 'preload.cjs')
+    writeFileSync(
+      file,
+      `if (process.argv.includes('--name=n2')) {
+        console.log('n2 is loading')
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2000)
+      }`,
+    )
+    return { NODE_OPTIONS: `--require ${JSON.stringify(file)}` }
+  }
+
   test.each([
     ['SIGINT', 0],
     ['SIGKILL', null],
   ] as const)('runs a cluster and leaves no node running after %s', async (signal, exitCode) => {
     const port = await freeBasePort(3)
-    const up = new TestProcess([bundle, ...upArgs(port)])
-    onTestFinished(async () => void (await up.kill()))
+    const up = startUp(port)
     const endpoints = `127.0.0.1:${port},127.0.0.1:${port + 1}`
-    await eventually(
-      async () => (await run('put', 'a', '1', '--endpoints', endpoints)).code === 0,
-      () => up.output,
-    )
+    await prints(up, `The cluster is ready at http://127.0.0.1:${port}/`)
+    expect((await run('put', 'a', '1', '--endpoints', endpoints)).code).toBe(0)
     expect(up.output).toContain(`${pageAddress}#live=${endpoints}`)
     expect(up.output).toContain(`Pass --endpoints ${endpoints} `)
     expect(await up.kill(signal)).toBe(exitCode)
@@ -114,9 +137,30 @@ describe('up', () => {
     }
   })
 
-  test('exits with 2 if a node cannot start', async () => {
+  test('prints warnings about a missing node only once the cluster has been ready', async () => {
     const port = await freeBasePort(3)
-    await stubServer({}, port)
-    expectExit(await run(...upArgs(port)), 2, 'node n1 cannot start: listen EADDRINUSE')
+    const up = startUp(port, withSlowN2())
+    await prints(up, 'The cluster is ready')
+    expect(up.output).not.toMatch(/ECONNREFUSED|not a member/)
+
+    const { pid } = (await fetchStatus({ host: '127.0.0.1', port: port + 1 }, 30_000))!
+    process.kill(pid, 'SIGKILL')
+    await prints(up, 'node n2 exited with SIGKILL')
+    await prints(up, 'node n1: no leader for')
+  })
+
+  test('exits with 0 after Ctrl-C while a node is loading', async () => {
+    const up = startUp(await freeBasePort(3), withSlowN2())
+    await prints(up, 'n2 is loading')
+    expect(await up.kill('SIGINT'), up.output).toBe(0)
+    expect(up.output).not.toMatch(/exited with|is ready/)
+  })
+
+  test('exits with 2 if a node cannot start, although a ready node of another cluster has its port', async () => {
+    const port = await freeBasePort(3)
+    for (const id of [1, 2]) await stubServer({ '/status': [200, nodeStatus(id)] }, port + id - 1)
+    const result = await run(...upArgs(port))
+    expectExit(result, 2, 'node n1 cannot start: listen EADDRINUSE')
+    expect(result.output).not.toContain('is ready')
   })
 })

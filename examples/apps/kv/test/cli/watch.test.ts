@@ -146,7 +146,7 @@ describe('the command', async () => {
     ['Ctrl-C', '\u0003'],
   ] as const)('quits on %s and restores the terminal', async ([, key], { skip }) => {
     skip(process.platform !== 'linux', 'requires script from util-linux')
-    const commands = `stty rows 24 cols 80; ${process.execPath} ${bundle} watch --endpoints ${cluster.endpoints}; echo exit $?; stty -a`
+    const commands = `stty rows 24 cols 80; "${process.execPath}" "${bundle}" watch --endpoints ${cluster.endpoints}; echo exit $?; stty -a`
     // `script` runs the commands in a pseudo-terminal.
     const terminal = new TestProcess([], {
       commandPrefix: ['sh', '-c', 'exec script -qc "$0" /dev/null', commands],

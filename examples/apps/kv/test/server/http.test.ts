@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { WebSocket } from 'ws'
 import type { Counters, NodeStatus } from '../../api.ts'
@@ -15,6 +16,13 @@ const connect = (data: string) => new RawConnection(cluster.httpPort(1), data)
 beforeAll(async () => {
   await cluster.startAll()
   await cluster.announced(1)
+})
+
+test('lists the routes of the README at /', async () => {
+  const readme = readFileSync('examples/apps/kv/README.md', 'utf8')
+  const documented = readme.match(/(?<=^\| `)[A-Z]+ \/[^`?]*/gm)!
+  const { routes } = (await request('GET', '/')).json as { routes: string[] }
+  expect(routes.toSorted()).toEqual(documented.toSorted())
 })
 
 describe('keys', () => {
