@@ -3,6 +3,7 @@
 import { hup, isPromotable, requestVotes } from './election.ts'
 import { broadcastHeartbeat } from './heartbeat.ts'
 import { maybeLeaveJoint } from './membership.ts'
+import { confirmReads } from './read-index.ts'
 import type { Candidate, Leader } from './role.ts'
 import { type Raft, trace } from './state.ts'
 import { abortTransfer } from './transfer.ts'
@@ -57,6 +58,9 @@ function tickLeader(raft: Raft, leader: Leader): void {
   if (raft.heartbeatElapsed >= raft.options.heartbeatTick) {
     raft.heartbeatElapsed = 0
     broadcastHeartbeat(raft, leader)
+    // With lease-based reads, this broadcast starts the round that the waiting reads need. If the leader
+    // alone is a quorum, no response may follow that would confirm those reads.
+    confirmReads(raft, leader)
   }
 }
 

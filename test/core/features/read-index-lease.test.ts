@@ -249,3 +249,31 @@ test('after releaseLease, a read waits for a new heartbeat round', () => {
   c.stabilize()
   expect(c.reads(1)).toEqual(['before@2', 'after@2'])
 })
+
+test('a leader that alone is a joint quorum confirms a read whose round a tick has started', () => {
+  const c = new Cluster({ ...leaseOptions, voters: 1 })
+  c.elect(1)
+  c.proposeChange(1, confChangeV2('explicit', ['AddNode', 1]))
+  c.stabilize()
+
+  c.read(1, 'r', true)
+  c.tick(1)
+  c.stabilize()
+
+  expect(c.reads(1)).toEqual(['r@3'])
+})
+
+test('a leader that has just become the only voter confirms a read whose round a tick has started', () => {
+  const c = new Cluster({ ...leaseOptions, voters: 2, asyncStorageWrites: true })
+  c.elect(1)
+  c.stalled(1).add('applies')
+  c.proposeChange(1, confChangeV2('auto', ['RemoveNode', 2]))
+  c.stabilize()
+
+  c.read(1, 'r', true)
+  c.processApply(1)
+  c.tick(1)
+  c.stabilize()
+
+  expect(c.reads(1)).toEqual(['r@3'])
+})
