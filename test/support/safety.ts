@@ -17,6 +17,7 @@ import type {
   LogIndex,
   MsgApp,
   MsgAppResp,
+  MsgPreVote,
   MsgSnap,
   MsgVote,
   NodeId,
@@ -36,6 +37,7 @@ import * as commits from './safety/rules/commits.ts'
 import * as durability from './safety/rules/durability.ts'
 import * as elections from './safety/rules/elections.ts'
 import * as membership from './safety/rules/membership.ts'
+import * as messages from './safety/rules/messages.ts'
 import * as reads from './safety/rules/reads.ts'
 import * as replication from './safety/rules/replication.ts'
 import * as snapshots from './safety/rules/snapshots.ts'
@@ -47,6 +49,11 @@ export class SafetyChecker implements Observer {
   readonly #nodes = new Map<NodeId, ObservedNode>()
   /** Thrown after the current call returns, because a trace listener must not throw. */
   #violation: unknown = null
+
+  get history(): History {
+    if (this.#history === null) throw new Error('no server has started')
+    return this.#history
+  }
 
   started(server: Server): void {
     // The first server to start is an initial member.
@@ -66,6 +73,8 @@ export class SafetyChecker implements Observer {
   received(server: Server, message: PeerMessage): void {
     const node = this.#nodeOf(server)
     node.message = message
+    node.mayIgnoreMessage = messages.mayIgnore(node, message)
+    if (messages.isRequest(message) && !node.mayIgnoreMessage) node.unansweredRequests.push(message)
     if (message.type === 'MsgReadIndex') node.leadership?.addRead(readOf(node, text(message.context)))
 
     // A message of an earlier term proves nothing (§5.1).
@@ -95,15 +104,21 @@ export class SafetyChecker implements Observer {
     terms.remembersTermAndVote(node, status)
     terms.leadsOnlyItsTerm(node)
     membership.usesCommittedConfiguration(node, status)
+    membership.reportsAppliedConfiguration(node, status)
     if (node.role === 'candidate') membership.campaignsInLatestConfiguration(node)
 
     const { leadership } = node
     if (leadership !== undefined) {
       replication.countsOnlyAcknowledgments(node, leadership, status)
       durability.countsItselfAfterWrite(node, status)
+      commits.commitsOnceAcknowledged(node, status)
       confirmReads(node, leadership)
     }
     if (node.message !== null) onHandled(node, node.message)
+  }
+
+  idle(server: Server): void {
+    messages.respondsToRequests(this.#nodeOf(server))
   }
 
   writing(server: Server, batch: WriteBatch): void {
@@ -118,6 +133,9 @@ export class SafetyChecker implements Observer {
   sent(server: Server, message: PeerMessage): void {
     const node = this.#nodeOf(server)
     if (!('term' in message)) return
+    node.unansweredRequests = node.unansweredRequests.filter(
+      (request) => !messages.isResponseTo(request, message),
+    )
     node.leadershipOf(message.term)?.sent(message, { tick: server.ticks, readCount: node.history.reads.size })
 
     if (message.type === 'MsgVote') {
@@ -182,16 +200,25 @@ function onEvent(node: ObservedNode, event: TraceEvent): void {
   else if (event.type === 'configChanged') onConfiguration(node, event.confState)
   else if (event.type === 'electionStarted' && !event.preVote) onCampaign(node)
   else if (event.type === 'voteGranted' && !event.preVote) onVote(node, node.message as MsgVote)
+  else if (event.type === 'voteRejected')
+    elections.rejectsOnlyWithReason(node, node.message as MsgVote | MsgPreVote)
   else if (event.type === 'leaderElected') onElected(node)
   else if (event.type === 'entriesAppended') for (const entry of event.entries) onAppend(node, entry)
   else if (event.type === 'committed') onCommit(node, event.to)
   else if (event.type === 'snapshotRestored') onSnapshot(node, node.message as MsgSnap)
-  else if (event.type === 'messageIgnored' || event.type === 'voteIgnored') node.message = null
+  else if (event.type === 'messageIgnored' || event.type === 'voteIgnored')
+    messages.ignoresOnlyWithReason(node)
 }
 
 function onHandled(node: ObservedNode, message: PeerMessage): void {
   terms.adoptsLaterTerm(node)
   terms.followsLatestLeader(node)
+
+  const isFromLeader =
+    'term' in message &&
+    message.term === node.term &&
+    node.history.leaderships.get(node.term)?.id === message.from
+  if (isFromLeader) node.leaderHeardAt = node.server.ticks
 
   if ((message.type === 'MsgApp' || message.type === 'MsgSnap') && message.term === node.term) {
     const end =
@@ -207,6 +234,7 @@ function onTermChange(node: ObservedNode, term: Term): void {
   node.term = term
   node.vote = null
   node.receivedVotes.clear()
+  node.leaderHeardAt = -Infinity
 }
 
 function onConfiguration(node: ObservedNode, confState: ConfState): void {
@@ -230,6 +258,8 @@ function onVote(node: ObservedNode, request: MsgVote): void {
   reads.honorsLease(node)
 
   node.vote = request.from
+  // A vote restarts the election timer (figure 2), which also measures the time since the leader was heard.
+  if (node.leaderHeardAt > -Infinity) node.leaderHeardAt = node.server.ticks
 }
 
 function onElected(node: ObservedNode): void {
@@ -298,6 +328,8 @@ function onSnapshot(node: ObservedNode, { snapshot }: MsgSnap): void {
 function onReadAnswered(node: ObservedNode, read: Read, index: LogIndex): void {
   reads.readsAfterFirstCommit(node, read, index)
   reads.confirmsLeadership(node, read, index)
+
+  node.history.answeredReads.add(read)
 }
 
 /**

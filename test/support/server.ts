@@ -35,6 +35,8 @@ export interface Observer {
   traced(server: Server, event: TraceEvent): void
   /** Runs after each {@link Server.call}. */
   called(server: Server): void
+  /** Runs when {@link Server.process} finds that a running server has no work in any queue. */
+  idle(server: Server): void
   /** Runs before a batch is written. */
   writing(server: Server, batch: WriteBatch): void
   sent(server: Server, message: PeerMessage): void
@@ -191,6 +193,7 @@ export class Server {
   process(): boolean {
     let progressed = false
     for (const name of queueNames) if (!this.stalled.has(name) && this.processJob(name)) progressed = true
+    if (!progressed && this.isUp && this.stalled.size === 0) this.#env.observer?.idle(this)
     return progressed
   }
 

@@ -155,3 +155,20 @@ test('an auto-leave dropped during a leadership transfer is proposed again', () 
 
   expect(c.status(1).confState).toMatchObject({ voters: [1, 2, 3, 4], votersOutgoing: [] })
 })
+
+// Bug (etcd-io/raft commit a370b6f): a refused change is replaced by an empty entry, but its original size is
+// counted as uncommitted. Applying the empty entry frees nothing, so the leader ends up dropping every
+// proposal.
+test('refused changes do not count toward the uncommitted size', () => {
+  const c = new Cluster({ maxUncommittedSize: 20 })
+  c.elect(1)
+  for (let i = 0; i < 10; i++) {
+    // This change would remove every voter.
+    c.proposeChange(2, confChangeV2('auto', ['RemoveNode', 1], ['RemoveNode', 2], ['RemoveNode', 3]))
+    c.stabilize()
+  }
+  expect(c.trace(1).filter(({ type }) => type === 'confChangeRefused')).toHaveLength(10)
+
+  expect(c.status(1).uncommittedSize).toBe(0)
+  expect(c.propose(1, 'x')).toEqual({ index: 13, term: 1 })
+})

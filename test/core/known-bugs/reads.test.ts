@@ -1,4 +1,4 @@
-/** A schedule that exposed a stale read in another Raft implementation. */
+/** Schedules that exposed bugs of reads in other Raft implementations. */
 
 import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
@@ -27,4 +27,16 @@ test('delayed heartbeat responses do not confirm a retried read with the same co
 
   // Only the first attempt is confirmed. It was requested before node 2 became leader.
   expect(c.reads(1)).toEqual(['balance@2'])
+})
+
+// Bug (raft-rs commit 0e6fe65): the only voter needs no heartbeats to confirm a read, and its shortcut treats
+// every read as its own. The read of a learner is reported on the leader, and the learner waits forever.
+test("the only voter answers a learner's read on the learner", () => {
+  const c = new Cluster({ voters: 1, learners: [2] })
+  c.elect(1)
+
+  c.read(2, 'balance')
+  c.stabilize()
+
+  expect([c.reads(1), c.reads(2)]).toEqual([[], ['balance@2']])
 })

@@ -134,3 +134,22 @@ test('replication resumes after every message in a full window is lost', () => {
 
   expect(c.applied(3)).toEqual(c.applied(1))
 })
+
+// Bug (etcd-io/raft commit e419ba5): leaving StateReplicate empties the in-flight window, but keeps its count
+// of bytes. No acknowledgment frees those bytes, so the window is still full when the follower returns.
+test('a follower that was unreachable with a full window of bytes catches up', () => {
+  const c = new Cluster({ maxSizePerMsg: 10, maxInflightBytes: 10 })
+  c.elect(1)
+  c.partition([1, 2])
+  const proposals = ['first entry', 'second entry', 'third entry']
+  for (const command of proposals) c.propose(1, command)
+  c.stabilize()
+  expect(c.progress(1, 3)?.inflight.full).toBe(true)
+
+  c.node(1).reportUnreachable(3)
+  c.heal()
+  c.run(2, [1])
+
+  expect(c.applied(3)).toEqual(proposals)
+  expect(c.progress(1, 3)?.inflight).toEqual({ count: 0, bytes: 0, full: false })
+})

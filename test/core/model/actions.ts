@@ -3,20 +3,16 @@
 import type { ConfChangeTransition, NodeId } from 'quorate-raft'
 import type { Cluster } from '../../support/cluster.ts'
 import type { Server } from '../../support/server.ts'
-import type { ModelConfig } from './config.ts'
+import type { ModelCluster } from './config.ts'
 
 /**
  * Restarts a server if it is down. A durable state machine resumes if the stored log covers its applied
  * index.
  */
-export function restart(
-  cluster: Cluster,
-  config: ModelConfig,
-  { id, isUp, storage, appliedIndex }: Server,
-): void {
+export function restart(cluster: ModelCluster, { id, isUp, storage, appliedIndex }: Server): void {
   if (isUp) return
   const resumes =
-    config.servers[id - 1]!.durableStateMachine &&
+    cluster.config.servers[id - 1]!.durableStateMachine &&
     appliedIndex >= storage.firstIndex() - 1 &&
     appliedIndex <= (storage.hardState()?.commit ?? 0)
   cluster.restart(id, resumes ? { applied: appliedIndex } : {})
@@ -60,6 +56,12 @@ export function compact(server: Server, trailing: number): void {
 export function isolate(cluster: Cluster, ids: readonly NodeId[]): void {
   const others = cluster.servers.map(({ id }) => id).filter((id) => !ids.includes(id))
   cluster.partition(ids, others)
+}
+
+/** Ends the partition, and resumes every stalled queue. */
+export function heal(cluster: Cluster): void {
+  cluster.heal()
+  for (const { stalled } of cluster.servers) stalled.clear()
 }
 
 export function idsInMask({ servers }: Cluster, mask: number): NodeId[] {

@@ -6,7 +6,7 @@ import type { Cluster } from '../../support/cluster.ts'
 import type { QueueName } from '../../support/server.ts'
 import {
   compact,
-  deliverSingly,
+  heal,
   idsInMask,
   isolate,
   replaceVoters,
@@ -15,21 +15,30 @@ import {
   settle,
   tickAll,
 } from './actions.ts'
-import type { ModelConfig } from './config.ts'
+import type { ModelCluster } from './config.ts'
+import { recover } from './recovery.ts'
 import {
   type Compete,
   compete,
+  type Disconnect,
+  disconnect,
   type Diverge,
   diverge,
   type Failover,
   failover,
+  type Interrupt,
+  interrupt,
   type Lag,
   lag,
-  readEverywhere,
-  rejoin,
+  type Overwrite,
+  overwrite,
+  type Remove,
+  remove,
   replay,
   type SplitJoint,
   splitJoint,
+  type Transfer,
+  transfer,
 } from './situations.ts'
 
 /**
@@ -42,7 +51,10 @@ export type Command =
   | { readonly type: 'process'; readonly server: number; readonly queue: number; readonly times: number }
   | { readonly type: 'deliver' | 'drop' | 'duplicate'; readonly message: number }
   | { readonly type: 'settle'; readonly rounds: number }
-  | { readonly type: 'propose'; readonly server: number; readonly count: number }
+  /**
+   * The first proposal is padded to `size` bytes, so that the limits on size meet entries of unequal sizes.
+   */
+  | { readonly type: 'propose'; readonly server: number; readonly count: number; readonly size: number }
   | {
       readonly type: 'change'
       readonly server: number
@@ -51,11 +63,9 @@ export type Command =
     }
   /** Replaces all voters with the servers in the bit mask. */
   | { readonly type: 'replace'; readonly mask: number; readonly transition: 'auto' | 'explicit' }
-  /** Starts a leadership transfer after a round of heartbeats. During the transfer, all servers read. */
-  | { readonly type: 'transfer'; readonly server: number; readonly to: number; readonly deliveries: number }
   | { readonly type: 'unreachable'; readonly server: number; readonly to: number }
   | { readonly type: 'read'; readonly server: number; readonly requireQuorum: boolean }
-  | { readonly type: 'campaign' | 'restart' | 'forgetLeader' | 'rejoin'; readonly server: number }
+  | { readonly type: 'campaign' | 'restart' | 'forgetLeader'; readonly server: number }
   /** A `reboot` is a crash with an immediate restart. A durable state machine rules out `powerLoss`. */
   | { readonly type: 'crash' | 'reboot'; readonly server: number; readonly powerLoss: boolean }
   /** The queue advances only on `process` commands, until a `heal` or a `lag` resumes it. */
@@ -64,14 +74,22 @@ export type Command =
   | { readonly type: 'compact'; readonly server: number; readonly trailing: number }
   | { readonly type: 'partition'; readonly mask: number }
   | { readonly type: 'heal' }
+  /** Ends the faults, and checks the rules of liveness. The seed chooses the bare quorum. */
+  | { readonly type: 'recover'; readonly seed: number }
+  | Transfer
   | Diverge
   | Failover
   | Lag
   | Compete
   | SplitJoint
+  | Interrupt
+  | Disconnect
+  | Remove
+  | Overwrite
 
 const anyServer = fc.nat(19)
 const anyMessage = fc.nat(40)
+const anyRemoval = fc.constantFrom('RemoveNode' as const, 'AddLearnerNode' as const)
 const changeTypes: readonly ConfChangeType[] = [
   'AddNode',
   'AddNode',
@@ -102,6 +120,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     type: fc.constant('propose' as const),
     server: anyServer,
     count: fc.integer({ min: 1, max: 3 }),
+    size: fc.constantFrom(0, 0, 30),
   }),
   weighted(5, {
     type: fc.constant('change' as const),
@@ -115,6 +134,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     type: fc.constant('transfer' as const),
     server: anyServer,
     to: fc.nat(6),
+    withChange: fc.boolean(),
     deliveries: fc.nat(3),
   }),
   weighted(2, { type: fc.constant('unreachable' as const), server: anyServer, to: fc.nat(6) }),
@@ -135,6 +155,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     mask: fc.constantFrom(1, 2, 4, 3, 5, 6, 8, 16, 24, 96),
   }),
   weighted(4, { type: fc.constant('heal' as const) }),
+  weighted(2, { type: fc.constant('recover' as const), seed: fc.nat() }),
   weighted(3, {
     type: fc.constant('replace' as const),
     mask: fc.integer({ min: 1, max: 127 }),
@@ -159,7 +180,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     receivesEntries: fc.boolean(),
     withChanges: fc.boolean(),
     fault: fc.constantFrom('none' as const, 'stall' as const, 'duplicate' as const),
-    rounds: fc.nat(5),
+    rounds: fc.integer({ min: 2, max: 6 }),
   }),
   weighted(3, {
     type: fc.constant('compete' as const),
@@ -173,7 +194,37 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     mask: fc.oneof(fc.constantFrom(1, 2, 4), fc.integer({ min: 1, max: 127 })),
     candidate: fc.nat(6),
   }),
-  weighted(2, { type: fc.constant('rejoin' as const), server: fc.nat(6) }),
+  weighted(2, {
+    type: fc.constant('disconnect' as const),
+    follower: fc.nat(6),
+    count: fc.nat(3),
+    changesRole: fc.boolean(),
+    compacts: fc.boolean(),
+    seed: fc.nat(),
+  }),
+  weighted(5, {
+    type: fc.constant('interrupt' as const),
+    target: fc.nat(6),
+    removal: anyRemoval,
+    transition: fc.constantFrom('auto' as const, 'implicit' as const),
+    meanwhile: fc.constantFrom('nothing' as const, 'retry' as const, 'transfer' as const),
+    mask: fc.nat(127),
+    crashesLeader: fc.boolean(),
+    seed: fc.nat(),
+  }),
+  weighted(3, {
+    type: fc.constant('remove' as const),
+    server: fc.nat(6),
+    removal: anyRemoval,
+    transfers: fc.boolean(),
+    returnsFirst: fc.boolean(),
+  }),
+  weighted(3, {
+    type: fc.constant('overwrite' as const),
+    server: anyServer,
+    times: fc.integer({ min: 1, max: 2 }),
+    count: fc.integer({ min: 1, max: 3 }),
+  }),
   weighted(8, { type: fc.constant('replay' as const), server: anyServer, age: fc.nat(6) }),
   weighted(4, {
     type: fc.constant('stall' as const),
@@ -186,15 +237,14 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
 const maxInFlight = 300
 
 /** Runs one command. `serial` makes its proposals and reads unique. Throws on a safety violation. */
-export function perform(cluster: Cluster, config: ModelConfig, command: Command, serial: number): void {
-  if ('server' in command) performOnServer(cluster, config, command, serial)
-  else performOnCluster(cluster, config, command, serial)
+export function perform(cluster: ModelCluster, command: Command, serial: number): void {
+  if ('server' in command) performOnServer(cluster, command, serial)
+  else performOnCluster(cluster, command, serial)
   while (cluster.inFlight.length > maxInFlight) cluster.lose(cluster.inFlight.shift()!)
 }
 
 function performOnCluster(
-  cluster: Cluster,
-  config: ModelConfig,
+  cluster: ModelCluster,
   command: Exclude<Command, { server: number }>,
   serial: number,
 ): void {
@@ -229,49 +279,54 @@ function performOnCluster(
       lag(cluster, command, serial)
       break
     case 'compete':
-      compete(cluster, config, command, serial)
+      compete(cluster, command, serial)
       break
     case 'splitJoint':
       splitJoint(cluster, command, serial)
       break
+    case 'interrupt':
+      interrupt(cluster, command, serial)
+      break
+    case 'disconnect':
+      disconnect(cluster, command, serial)
+      break
     case 'heal':
-      cluster.heal()
-      for (const { stalled } of cluster.servers) stalled.clear()
+      heal(cluster)
+      break
+    case 'recover':
+      recover(cluster, command.seed, `recovery ${serial}`)
       break
   }
 }
 
 function performOnServer(
-  cluster: Cluster,
-  config: ModelConfig,
+  cluster: ModelCluster,
   command: Extract<Command, { server: number }>,
   serial: number,
 ): void {
   if (command.type === 'restart') {
     const down = cluster.servers.filter(({ isUp }) => !isUp)
-    if (down.length > 0) restart(cluster, config, down[command.server % down.length]!)
+    if (down.length > 0) restart(cluster, down[command.server % down.length]!)
     return
   }
   const server = selectServer(cluster, command.server)
   if (!server.isUp) return
   switch (command.type) {
     case 'tick':
-      if (!config.leaseReads) cluster.tick(server.id, command.times)
+      if (!cluster.config.leaseReads) cluster.tick(server.id, command.times)
       return
     case 'process':
       for (let i = 0; i < command.times; i++) server.processStep(command.queue)
       return
     case 'propose':
-      for (let i = 0; i < command.count; i++) cluster.propose(server.id, `${serial}.${i}`)
+      for (let i = 0; i < command.count; i++)
+        cluster.propose(server.id, `${serial}.${i}`.padEnd(i === 0 ? command.size : 0))
       return
     case 'change':
       cluster.proposeChange(server.id, toConfChange(cluster, command))
       return
     case 'transfer':
-      tickAll(cluster, 1, 4)
-      server.call((node) => node.transferLeadership(selectServer(cluster, command.to).id))
-      deliverSingly(cluster, command.deliveries)
-      readEverywhere(cluster, serial)
+      transfer(cluster, server, command, serial)
       return
     case 'unreachable':
       server.call((node) => node.reportUnreachable(selectServer(cluster, command.to).id))
@@ -288,11 +343,15 @@ function performOnServer(
     case 'crash':
     case 'reboot':
       server.crash()
-      if (command.powerLoss && !config.servers[server.id - 1]!.durableStateMachine) server.discardUnsynced()
-      if (command.type === 'reboot') restart(cluster, config, server)
+      if (command.powerLoss && !cluster.config.servers[server.id - 1]!.durableStateMachine)
+        server.discardUnsynced()
+      if (command.type === 'reboot') restart(cluster, server)
       return
-    case 'rejoin':
-      rejoin(cluster, server)
+    case 'remove':
+      remove(cluster, server, command)
+      return
+    case 'overwrite':
+      overwrite(cluster, server, command, serial)
       return
     case 'stall':
       server.stalled.add(command.queue)

@@ -4,7 +4,8 @@ import fc from 'fast-check'
 import { seededRandom } from 'quorate-raft'
 import { Cluster } from '../../support/cluster.ts'
 import { SafetyChecker } from '../../support/safety.ts'
-import type { NodeOptions } from '../../support/server.ts'
+import type { History } from '../../support/safety/history.ts'
+import type { NodeOptions, Server } from '../../support/server.ts'
 
 const maxServers = 7
 
@@ -38,15 +39,15 @@ const anyServerConfig: fc.Arbitrary<ServerConfig> = fc.record({
     maxInflightMsgs: fc.constantFrom(256, 1, 3),
     maxCommittedSizePerReady: fc.constantFrom(Infinity, 1, 50),
     maxUncommittedSize: fc.constantFrom(Infinity, 1, 20),
-    maxInflightBytes: fc.constantFrom(Infinity, Infinity, 40),
-    priority: fc.constantFrom(0, 0, 0, 1, -1),
+    maxInflightBytes: fc.constantFrom(Infinity, 1, 40),
+    priority: fc.constantFrom(0, 0, 1, -1),
   }),
   durableStateMachine: fc.boolean(),
   slowApply: fc.boolean(),
 })
 
 export const anyConfig: fc.Arbitrary<ModelConfig> = fc.record({
-  voters: fc.constantFrom(3, 3, 5, 1, 2, 4, 6, 7),
+  voters: fc.constantFrom(3, 3, 5, 5, 1, 2, 2, 4, 4, 6, 7),
   learners: fc.constantFrom(0, 0, 1),
   spares: fc.constantFrom(0, 1),
   preVote: fc.boolean(),
@@ -58,28 +59,45 @@ export const anyConfig: fc.Arbitrary<ModelConfig> = fc.record({
   servers: fc.array(anyServerConfig, { minLength: maxServers, maxLength: maxServers }),
 })
 
-export function createCluster(config: ModelConfig): Cluster {
-  const { voters, learners, spares, leaseReads, servers } = config
-  const ids = Array.from({ length: Math.min(voters + learners + spares, maxServers) }, (_, i) => i + 1)
-  const nodeOptions = servers.map(({ options }, i) => ({
-    ...options,
-    // The window must fit one full message.
-    maxInflightBytes: Math.max(options.maxSizePerMsg ?? 0, options.maxInflightBytes ?? 0),
-    random: seededRandom(config.seed + i + 1),
-  }))
-  const cluster = new Cluster({
-    voters,
-    learners: ids.slice(voters, voters + learners),
-    electionTick: 4,
-    preVote: config.preVote,
-    checkQuorum: config.checkQuorum || leaseReads,
-    stepDownOnRemoval: config.stepDownOnRemoval,
-    readOnly: leaseReads ? 'lease-based' : 'safe',
-    perNode: (id) => nodeOptions[id - 1]!,
-    reportSnapshots: true,
-    observer: new SafetyChecker(),
-  })
-  for (const id of ids.slice(voters + learners)) cluster.add(id)
-  for (const id of ids) if (servers[id - 1]!.slowApply) cluster.stalled(id).add('applies')
-  return cluster
+/** A cluster whose every step is checked for safety. */
+export class ModelCluster extends Cluster {
+  readonly config: ModelConfig
+  readonly history: History
+
+  constructor(config: ModelConfig) {
+    const { voters, learners, spares, leaseReads, servers } = config
+    const ids = Array.from({ length: Math.min(voters + learners + spares, maxServers) }, (_, i) => i + 1)
+    const nodeOptions = servers.map(({ options }, i) => ({
+      ...options,
+      // The window must fit one full message.
+      maxInflightBytes: Math.max(options.maxSizePerMsg ?? 0, options.maxInflightBytes ?? 0),
+      random: seededRandom(config.seed + i + 1),
+    }))
+    const checker = new SafetyChecker()
+    super({
+      voters,
+      learners: ids.slice(voters, voters + learners),
+      electionTick: 4,
+      preVote: config.preVote,
+      checkQuorum: config.checkQuorum || leaseReads,
+      stepDownOnRemoval: config.stepDownOnRemoval,
+      readOnly: leaseReads ? 'lease-based' : 'safe',
+      perNode: (id) => nodeOptions[id - 1]!,
+      reportSnapshots: true,
+      observer: checker,
+    })
+    this.config = config
+    this.history = checker.history
+
+    for (const id of ids.slice(voters + learners)) this.add(id)
+    for (const id of ids) if (servers[id - 1]!.slowApply) this.stalled(id).add('applies')
+  }
+
+  get checksQuorum(): boolean {
+    return this.config.checkQuorum || this.config.leaseReads
+  }
+
+  get running(): Server[] {
+    return this.servers.filter(({ isUp }) => isUp)
+  }
 }

@@ -1,18 +1,13 @@
 /**
- * Runs random commands on random clusters, checking safety after every call and liveness once the faults end.
- * A failure prints its seed and a shrunk command list. Set QUORATE_SEED to replay it, or QUORATE_RUNS to
+ * Runs random commands on random clusters, checking safety after every call and liveness whenever the faults
+ * end. A failure prints its seed and a shrunk command list. Set QUORATE_SEED to replay it, or QUORATE_RUNS to
  * change the number of runs.
  */
 
 import fc from 'fast-check'
-import type { ConfState, NodeId } from 'quorate-raft'
-import type { Cluster } from '../../support/cluster.ts'
-import { restart, tickAll } from './actions.ts'
 import { anyCommand, type Command, perform } from './commands.ts'
-import { anyConfig, createCluster, type ModelConfig } from './config.ts'
-
-/** Long enough for several split votes. */
-const maxRecoveryTicks = 300
+import { anyConfig, ModelCluster, type ModelConfig } from './config.ts'
+import { recover } from './recovery.ts'
 
 const optionalCommands: Command['type'][] = [
   'crash',
@@ -35,8 +30,12 @@ const optionalCommands: Command['type'][] = [
   'lag',
   'compete',
   'splitJoint',
-  'rejoin',
+  'interrupt',
+  'disconnect',
+  'remove',
+  'overwrite',
   'heal',
+  'recover',
 ]
 
 export function checkModel(defaultRuns: number): void {
@@ -48,59 +47,12 @@ export function checkModel(defaultRuns: number): void {
 }
 
 function run(config: ModelConfig, commands: readonly Command[], disabled: readonly Command['type'][]): void {
-  const cluster = createCluster(config)
+  const cluster = new ModelCluster(config)
   if (config.startWithElection) {
     cluster.server(1).call((node) => node.campaign())
     cluster.stabilize()
   }
   for (const [serial, command] of commands.entries())
-    if (!disabled.includes(command.type)) perform(cluster, config, command, serial)
-  checkLiveness(cluster, config)
-}
-
-/** Ends all faults and throws unless every member applies a new proposal in time. */
-function checkLiveness(cluster: Cluster, config: ModelConfig): void {
-  cluster.heal()
-  for (const server of cluster.servers) {
-    server.stalled.clear()
-    restart(cluster, config, server)
-  }
-  // Without these options a removed server can disrupt the cluster forever (thesis §4.2.3).
-  const toleratesRemoved = (config.checkQuorum || config.leaseReads) && config.stepDownOnRemoval
-  for (let tick = 0; tick < maxRecoveryTicks; tick++) {
-    if (!toleratesRemoved) stopRemoved(cluster, config)
-    tickAll(cluster, 1, 20)
-    const leader = cluster.leader()
-    if (leader === undefined) continue
-    cluster.propose(leader.id, 'final')
-    const members = [...membersOf(leader.node.status().confState)].map((id) => cluster.server(id))
-    if (members.every(({ isUp, applied }) => isUp && applied.includes('final'))) return
-  }
-  const states = cluster.servers.map(
-    ({ id, isUp }) => `${id}: ${isUp ? JSON.stringify(cluster.status(id)) : 'down'}`,
-  )
-  throw new Error(`no progress in ${maxRecoveryTicks} ticks without faults:\n${states.join('\n')}`)
-}
-
-/** Stops removed servers once all members have applied the removal. Until then their votes may be needed. */
-function stopRemoved(cluster: Cluster, config: ModelConfig): void {
-  const newest = newestConfig(cluster)
-  const members = membersOf(newest)
-  const converged = [...members].every((id) => {
-    const server = cluster.server(id)
-    return server.isUp && JSON.stringify(server.node.status().confState) === JSON.stringify(newest)
-  })
-  for (const server of cluster.servers) {
-    if (converged && !members.has(server.id)) server.crash()
-    else restart(cluster, config, server)
-  }
-}
-
-function newestConfig(cluster: Cluster): ConfState {
-  const states = cluster.servers.filter(({ isUp }) => isUp).map(({ node }) => node.status())
-  return states.reduce((a, b) => (b.applied > a.applied ? b : a)).confState
-}
-
-function membersOf({ voters, votersOutgoing, learners }: ConfState): ReadonlySet<NodeId> {
-  return new Set([...voters, ...votersOutgoing, ...learners])
+    if (!disabled.includes(command.type)) perform(cluster, command, serial)
+  recover(cluster, config.seed, 'the final recovery')
 }

@@ -1,14 +1,16 @@
 /**
  * Commands of several steps. Each leads to a situation in which a rule of Raft matters, and which independent
- * random commands rarely reach. They assert nothing, because the SafetyChecker checks every step.
+ * random commands rarely reach. They assert nothing themselves. The SafetyChecker checks every step, and
+ * `recover` checks liveness.
  */
 
 import type { Cluster } from '../../support/cluster.ts'
-import { confChange } from '../../support/entries.ts'
+import { confChange, confChangeV2 } from '../../support/entries.ts'
 import type { Server } from '../../support/server.ts'
 import {
   compact,
   deliverSingly,
+  heal,
   idsInMask,
   isolate,
   replaceVoters,
@@ -17,10 +19,35 @@ import {
   settle,
   tickAll,
 } from './actions.ts'
-import type { ModelConfig } from './config.ts'
+import type { ModelCluster } from './config.ts'
+import { recover } from './recovery.ts'
 
 /** Long enough for an election timeout and a split vote. */
 const maxElectionTicks = 16
+
+export interface Transfer {
+  readonly type: 'transfer'
+  readonly server: number
+  readonly to: number
+  /** Whether the target has yet to apply a committed configuration change. */
+  readonly withChange: boolean
+  /** The number of messages that are delivered before the reads. */
+  readonly deliveries: number
+}
+
+/** Starts a leadership transfer after a round of heartbeats. During the transfer, all servers read. */
+export function transfer(cluster: Cluster, server: Server, command: Transfer, serial: number): void {
+  const target = selectServer(cluster, command.to)
+  if (command.withChange) {
+    target.stalled.add('applies')
+    changeMembership(cluster, server)
+  }
+
+  tickAll(cluster, 1, 6)
+  server.call((node) => node.transferLeadership(target.id))
+  deliverSingly(cluster, command.deliveries)
+  readEverywhere(cluster, serial)
+}
 
 export interface Diverge {
   readonly type: 'diverge'
@@ -104,8 +131,8 @@ export interface Lag {
 /**
  * Lets the leader compact the entries that a follower has not acknowledged, so that it sends a snapshot (§7).
  */
-export function lag(cluster: Cluster, command: Lag, serial: number): void {
-  const leader = cluster.leader()
+export function lag(cluster: ModelCluster, command: Lag, serial: number): void {
+  const leader = settledLeader(cluster)
   const follower = selectServer(cluster, command.follower)
   if (leader === undefined || leader === follower) return
 
@@ -116,18 +143,25 @@ export function lag(cluster: Cluster, command: Lag, serial: number): void {
     changeMembership(cluster, leader)
   }
 
+  // The snapshot covers the first of these two entries, which the follower may have without knowing of a
+  // commit.
+  const stopDropping = cluster.drop(({ from }) => from === follower.id)
   if (!command.receivesEntries) isolate(cluster, [follower.id])
-  cluster.propose(leader.id, `${serial}`)
-  settle(cluster, 1)
+  for (let i = 0; i < 2; i++) {
+    cluster.propose(leader.id, `${serial}.${i}`)
+    settle(cluster, 1)
+  }
   isolate(cluster, [follower.id])
-  settle(cluster, 4)
-  for (const server of cluster.servers) if (server.isUp) compact(server, 0)
+  settle(cluster, 1)
+  stopDropping()
+  for (const server of cluster.running) compact(server, 0)
 
   if (command.fault === 'stall') follower.stalled.add('appends')
   leader.call((node) => node.reportUnreachable(follower.id))
   cluster.heal()
   tickAll(cluster, 1, command.rounds)
   follower.stalled.delete('applies')
+  follower.process()
   if (command.fault !== 'duplicate' || !follower.isUp) return
 
   // By the time of the duplicate, the follower has a later snapshot and an uncommitted entry.
@@ -151,7 +185,7 @@ export interface Compete {
 }
 
 /** Starts elections that overlap, so that votes are split or arrive in a later term (§5.2). */
-export function compete(cluster: Cluster, config: ModelConfig, command: Compete, serial: number): void {
+export function compete(cluster: ModelCluster, command: Compete, serial: number): void {
   const leader = cluster.leader()
   if (leader !== undefined) {
     isolate(cluster, [leader.id, ...idsInMask(cluster, command.mask)])
@@ -163,7 +197,7 @@ export function compete(cluster: Cluster, config: ModelConfig, command: Compete,
   for (const selector of command.candidates) {
     for (const server of cluster.servers) {
       if (command.withRestarts && server.isUp && cluster.role(server.id) === 'follower') server.crash()
-      restart(cluster, config, server)
+      restart(cluster, server)
       server.call((node) => node.forgetLeader())
     }
     selectServer(cluster, selector).call((node) => node.campaign())
@@ -200,17 +234,182 @@ export function splitJoint(cluster: Cluster, { mask, candidate }: SplitJoint, se
   cluster.heal()
 }
 
-/** Removes a server and adds it again, while its last responses are delayed (ADR 0005). */
-export function rejoin(cluster: Cluster, { id }: Server): void {
-  const leader = cluster.leader()
+type Removal = 'RemoveNode' | 'AddLearnerNode'
+
+export interface Interrupt {
+  readonly type: 'interrupt'
+  /** The voter to remove or demote, or the other server to make a voter. */
+  readonly target: number
+  readonly removal: Removal
+  readonly transition: 'auto' | 'implicit'
+  /**
+   * During the change, every server may propose it again, or the leader may start a transfer to the target.
+   */
+  readonly meanwhile: 'nothing' | 'retry' | 'transfer'
+  /** The servers that receive the entries after the change. The others learn that the change is committed. */
+  readonly mask: number
+  /** Whether the leader crashes, or else the servers with the shorter logs. */
+  readonly crashesLeader: boolean
+  /** Chooses the quorum of the recovery. */
+  readonly seed: number
+}
+
+/**
+ * Interrupts a configuration change, so that the servers with the longest logs do not know that the change is
+ * committed (ADR 0004). The cluster must recover from that state, before other commands can repair it.
+ */
+export function interrupt(cluster: ModelCluster, command: Interrupt, serial: number): void {
+  const leader = settledLeader(cluster)
   if (leader === undefined) return
 
-  const delayed = cluster.hold(({ from }) => from === id)
-  for (const type of ['RemoveNode', 'AddNode'] as const) {
-    cluster.proposeChange(leader.id, confChange(type, id))
-    settle(cluster, 4)
+  const { voters, votersOutgoing } = leader.node.status().confState
+  const { id } = selectServer(cluster, command.target)
+  const type = voters.includes(id) ? command.removal : 'AddNode'
+  const change =
+    votersOutgoing.length > 0 ? confChangeV2('auto') : confChangeV2(command.transition, [type, id])
+  const { index } = cluster.proposeChange(leader.id, change)
+  if (index === undefined) return
+
+  const longest = idsInMask(cluster, command.mask)
+  const stopDropping = cluster.drop((message) =>
+    longest.includes(message.to)
+      ? 'commit' in message && message.commit >= index
+      : message.type === 'MsgApp' && message.entries.some((entry) => entry.index > index),
+  )
+  leader.process()
+  cluster.propose(leader.id, `${serial}`)
+  if (command.meanwhile === 'retry')
+    for (const server of cluster.running) cluster.proposeChange(server.id, change)
+  if (command.meanwhile === 'transfer') leader.call((node) => node.transferLeadership(id))
+  readEverywhere(cluster, serial)
+  settle(cluster, 5)
+  tickAll(cluster, 1, 2)
+  stopDropping()
+
+  const shorter = cluster.servers.filter((server) => server !== leader && !longest.includes(server.id))
+  for (const server of command.crashesLeader ? [leader] : shorter) server.crash()
+  recover(cluster, command.seed, `recovery ${serial}`)
+}
+
+export interface Remove {
+  readonly type: 'remove'
+  readonly server: number
+  readonly removal: Removal
+  /** Whether the leader starts a transfer to the server first. */
+  readonly transfers: boolean
+  /** Whether the server is added again before its messages arrive (ADR 0005). */
+  readonly returnsFirst: boolean
+}
+
+/**
+ * Removes or demotes a server, and makes it a voter again. Its messages, a MsgTimeoutNow for it and the
+ * transport's reports about it are delayed until after the removal.
+ */
+export function remove(
+  cluster: ModelCluster,
+  { id }: Server,
+  { removal, transfers, returnsFirst }: Remove,
+): void {
+  const leader = settledLeader(cluster)
+  if (leader === undefined) return
+
+  const delayed = cluster.hold(({ type, from }) => from === id || type === 'MsgTimeoutNow')
+  // A transfer to the leader itself aborts the first transfer, which would block the change.
+  if (transfers) for (const target of [id, leader.id]) leader.call((node) => node.transferLeadership(target))
+  cluster.proposeChange(leader.id, confChange(removal, id))
+  if (transfers) leader.call((node) => node.transferLeadership(id))
+  settle(cluster, 4)
+
+  leader.call((node) => node.reportSnapshot(id, 'failure'))
+  leader.call((node) => node.reportUnreachable(id))
+  if (!returnsFirst) delayed.release()
+  settle(cluster, 1)
+
+  cluster.proposeChange(leader.id, confChange('AddNode', id))
+  settle(cluster, 4)
+  if (returnsFirst) delayed.release()
+}
+
+export interface Disconnect {
+  readonly type: 'disconnect'
+  readonly follower: number
+  /** The number of proposals that the follower misses. */
+  readonly count: number
+  /** Whether the follower also misses its own promotion or demotion. */
+  readonly changesRole: boolean
+  /** Whether the leader compacts those entries, so that it must send a snapshot. */
+  readonly compacts: boolean
+  /** Chooses the quorum of the recovery. */
+  readonly seed: number
+}
+
+/**
+ * Lets the connection to a follower fail twice: while entries are in flight, and again during the catch-up.
+ * The second failure loses any snapshot. The transport reports that failure, and then delivers the follower's
+ * responses again. The cluster must recover without a further proposal.
+ */
+export function disconnect(cluster: ModelCluster, command: Disconnect, serial: number): void {
+  const leader = settledLeader(cluster)
+  const { id } = selectServer(cluster, command.follower)
+  if (leader === undefined || leader.id === id) return
+
+  isolate(cluster, [id])
+  if (command.changesRole) {
+    const isVoter = leader.node.status().confState.voters.includes(id)
+    cluster.proposeChange(leader.id, confChange(isVoter ? 'AddLearnerNode' : 'AddNode', id))
   }
-  delayed.release()
+  for (let i = 0; i < command.count; i++) cluster.propose(leader.id, `${serial}.${i}`)
+  settle(cluster, 4)
+  if (command.compacts) compact(leader, 0)
+
+  cluster.heal()
+  const start = cluster.sent.length
+  const stopDropping = cluster.drop(({ type }) => type === 'MsgSnap')
+  tickAll(cluster, 1, 8)
+  stopDropping()
+  leader.call((node) => node.reportUnreachable(id))
+  cluster.inFlight.push(...cluster.sent.slice(start).filter(({ from }) => from === id))
+
+  recover(cluster, command.seed, `recovery ${serial}`)
+}
+
+export interface Overwrite {
+  readonly type: 'overwrite'
+  readonly server: number
+  /** The number of leaders that are replaced. */
+  readonly times: number
+  /** The number of proposals on each of those leaders. */
+  readonly count: number
+}
+
+/**
+ * Stalls a server's disk while one leader after the other replaces its last entries, and then completes the
+ * writes. A write thus completes after its entry was replaced, or even replaced and restored (thesis
+ * §10.2.1).
+ */
+export function overwrite(
+  cluster: ModelCluster,
+  server: Server,
+  { times, count }: Overwrite,
+  serial: number,
+): void {
+  if (server.options.asyncStorageWrites !== true) return
+  let leader = settledLeader(cluster)
+  server.stalled.add('appends')
+
+  for (let i = 0; i < times && leader !== undefined; i++) {
+    isolate(cluster, [leader.id, server.id])
+    for (let j = 0; j < count; j++) {
+      cluster.propose(leader.id, `${serial}.${i}.${j}`)
+      settle(cluster, 2)
+    }
+    leader = awaitSuccessor(cluster, leader)
+  }
+
+  cluster.heal()
+  tickAll(cluster, 1, 4)
+  server.stalled.delete('appends')
+  settle(cluster, 4)
 }
 
 /**
@@ -225,8 +424,17 @@ export function replay(cluster: Cluster, server: Server, age: number): void {
   }
 }
 
-export function readEverywhere(cluster: Cluster, serial: number): void {
+function readEverywhere(cluster: Cluster, serial: number): void {
   for (const { id, isUp } of cluster.servers) if (isUp) cluster.read(id, `read ${serial} on ${id}`)
+}
+
+/** Ends all faults and completes the pending work, for a command that needs a working leader. */
+function settledLeader(cluster: ModelCluster): Server | undefined {
+  heal(cluster)
+  for (const server of cluster.servers) restart(cluster, server)
+  if (cluster.leader() === undefined) awaitSuccessor(cluster, undefined)
+  settle(cluster, 6)
+  return cluster.leader()
 }
 
 /** Runs the cluster until the round in which a server other than `previous` leads. */
@@ -243,10 +451,13 @@ function awaitSuccessor(cluster: Cluster, previous: Server | undefined): Server 
   return undefined
 }
 
-/** Proposes to add a voter, or to demote the last voter if all servers vote. */
-function changeMembership(cluster: Cluster, leader: Server): void {
-  const { voters } = leader.node.status().confState
+/**
+ * Proposes to leave a joint configuration, or to add a voter, or to demote the last voter if all servers
+ * vote.
+ */
+function changeMembership(cluster: Cluster, server: Server): void {
+  const { voters, votersOutgoing } = server.node.status().confState
   const nonVoter = cluster.servers.find(({ id }) => !voters.includes(id))
   const change = nonVoter ? confChange('AddNode', nonVoter.id) : confChange('AddLearnerNode', voters.at(-1)!)
-  cluster.proposeChange(leader.id, change)
+  cluster.proposeChange(server.id, votersOutgoing.length > 0 ? confChangeV2('auto') : change)
 }

@@ -4,19 +4,27 @@
 
 import type { ConfChange, ConfState, NodeId } from 'quorate-raft'
 
-/** The servers that vote. `votersOutgoing` is empty unless the configuration is joint. */
-export type Configuration = Pick<ConfState, 'voters' | 'votersOutgoing'>
+export const noMembers: ConfState = {
+  voters: [],
+  votersOutgoing: [],
+  learners: [],
+  learnersNext: [],
+  autoLeave: false,
+}
 
-export const noVoters: Configuration = { voters: [], votersOutgoing: [] }
+export function isVoter({ voters, votersOutgoing }: ConfState, id: NodeId): boolean {
+  return voters.includes(id) || votersOutgoing.includes(id)
+}
+
+export function isMember(configuration: ConfState, id: NodeId): boolean {
+  return isVoter(configuration, id) || configuration.learners.includes(id)
+}
 
 /**
  * Returns whether the servers that agree are a quorum: more than half of the voters (§5.2), and in a joint
  * configuration also more than half of the outgoing voters (§6). Any two quorums then share a server.
  */
-export function hasQuorum(
-  { voters, votersOutgoing }: Configuration,
-  agrees: (id: NodeId) => boolean,
-): boolean {
+export function hasQuorum({ voters, votersOutgoing }: ConfState, agrees: (id: NodeId) => boolean): boolean {
   const hasMajority = (ids: readonly NodeId[]) => 2 * ids.filter((id) => agrees(id)).length > ids.length
   return hasMajority(voters) && (votersOutgoing.length === 0 || hasMajority(votersOutgoing))
 }
@@ -25,28 +33,52 @@ export function hasQuorum(
  * Returns the configuration that a change produces. A change of several servers enters a joint configuration,
  * and an empty change leaves the joint configuration (thesis §4.3).
  */
-export function configurationAfter(before: Configuration, change: ConfChange | null): Configuration {
+export function configurationAfter(before: ConfState, change: ConfChange | null): ConfState {
   const steps = change?.version === 1 ? [change] : (change?.changes ?? [])
   const voters = new Set(before.voters)
+  const learners = new Set([...before.learners, ...before.learnersNext])
   for (const { type, nodeId } of steps) {
+    if (type === 'UpdateNode') continue
+    voters.delete(nodeId)
+    learners.delete(nodeId)
     if (type === 'AddNode') voters.add(nodeId)
-    else if (type !== 'UpdateNode') voters.delete(nodeId)
+    if (type === 'AddLearnerNode') learners.add(nodeId)
   }
 
+  // An outgoing voter becomes a learner only when the joint configuration ends.
   const isJoint = change?.version === 2 && (steps.length > 1 || change.transition !== 'auto')
-  return { voters: [...voters], votersOutgoing: isJoint ? before.voters : [] }
+  const votersOutgoing = isJoint ? before.voters : []
+  return {
+    voters: [...voters],
+    votersOutgoing,
+    learners: [...learners].filter((id) => !votersOutgoing.includes(id)),
+    learnersNext: [...learners].filter((id) => votersOutgoing.includes(id)),
+    autoLeave: isJoint && change.transition !== 'explicit',
+  }
 }
 
-export function haveSameVoters(a: Configuration, b: Configuration): boolean {
-  return isSameSet(a.voters, b.voters) && isSameSet(a.votersOutgoing, b.votersOutgoing)
+/** The checker compares configurations after every call, so each configuration is formatted only once. */
+const descriptions = new WeakMap<ConfState, string>()
+
+/** Returns a text that is equal for equal configurations. */
+export function formatConfiguration(configuration: ConfState): string {
+  let description = descriptions.get(configuration)
+  if (description === undefined) {
+    const { learners, learnersNext, autoLeave } = configuration
+    description =
+      `voters ${formatVoters(configuration)}, learners ${formatIds(learners)}, ` +
+      `learnersNext ${formatIds(learnersNext)}, autoLeave ${autoLeave}`
+    descriptions.set(configuration, description)
+  }
+  return description
 }
 
-export function formatVoters({ voters, votersOutgoing }: Configuration): string {
+export function formatVoters({ voters, votersOutgoing }: ConfState): string {
   return votersOutgoing.length === 0
-    ? `{${voters.join()}}`
-    : `{${voters.join()}} and {${votersOutgoing.join()}}`
+    ? formatIds(voters)
+    : `${formatIds(voters)} and ${formatIds(votersOutgoing)}`
 }
 
-function isSameSet(a: readonly NodeId[], b: readonly NodeId[]): boolean {
-  return a.length === b.length && a.every((id) => b.includes(id))
+function formatIds(ids: readonly NodeId[]): string {
+  return `{${[...ids].sort((a, b) => a - b).join()}}`
 }

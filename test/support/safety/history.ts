@@ -1,5 +1,5 @@
-import type { Entry, LogIndex, Term } from 'quorate-raft'
-import { type Configuration, configurationAfter, noVoters } from './configuration.ts'
+import type { ConfState, Entry, LogIndex, Term } from 'quorate-raft'
+import { configurationAfter, noMembers } from './configuration.ts'
 import type { Leadership, Read } from './leadership.ts'
 import { LogCopy } from './log-copy.ts'
 
@@ -12,16 +12,25 @@ export class History {
   readonly committed = new LogCopy({ index: 1, term: 1 })
   /** The reads of all clients, by context. */
   readonly reads = new Map<string, Read>()
+  /** The reads that a leader has answered, whether or not the answer has reached the reader. */
+  readonly answeredReads = new Set<Read>()
+  /** The index of the last committed configuration change, or of the bootstrap snapshot. */
+  lastChangeIndex: LogIndex = 1
   readonly #commitTerms = new Map<LogIndex, Term>()
   /** The configuration as of each committed index. */
-  readonly #configurations: Configuration[]
+  readonly #configurations: ConfState[]
 
-  constructor(initial: Configuration) {
-    this.#configurations = [noVoters, initial]
+  constructor(initial: ConfState) {
+    this.#configurations = [noMembers, initial]
   }
 
   get commit(): LogIndex {
     return this.committed.last.index
+  }
+
+  /** The latest committed configuration. */
+  get configuration(): ConfState {
+    return this.configurationAt(this.commit)
   }
 
   /** Records that the leader of `term` has committed the next entry. */
@@ -30,6 +39,7 @@ export class History {
     this.#configurations.push(
       entry.type === 'EntryNormal' ? before : configurationAfter(before, entry.change),
     )
+    if (entry.type !== 'EntryNormal') this.lastChangeIndex = entry.index
     this.#commitTerms.set(entry.index, term)
     this.committed.append(entry)
   }
@@ -39,7 +49,7 @@ export class History {
     return this.committed.entriesAfter(0).filter(({ index }) => this.#commitTerms.get(index)! < term)
   }
 
-  configurationAt(index: LogIndex): Configuration {
-    return this.#configurations[index] ?? noVoters
+  configurationAt(index: LogIndex): ConfState {
+    return this.#configurations[index] ?? noMembers
   }
 }

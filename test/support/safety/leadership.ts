@@ -1,4 +1,5 @@
 import type { ConfState, LogIndex, NodeId, PeerMessage } from 'quorate-raft'
+import { isMember } from './configuration.ts'
 import type { LogCopy } from './log-copy.ts'
 
 /** A read that a client has requested. */
@@ -69,9 +70,9 @@ export class Leadership {
    * A removed server may be added again with an empty log. Its responses to earlier requests then say nothing
    * about its log, even if they arrive later (ADR 0005).
    */
-  reconfigured({ voters, votersOutgoing, learners }: ConfState): void {
+  reconfigured(configuration: ConfState): void {
     for (const [id, session] of this.#sessions) {
-      if ([...voters, ...votersOutgoing, ...learners].includes(id)) continue
+      if (isMember(configuration, id)) continue
       this.#endedSessions.add(session)
       this.#matchIndexes.delete(id)
     }

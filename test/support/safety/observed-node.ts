@@ -1,6 +1,14 @@
-import type { EntryId, HardState, LogIndex, NodeId, PeerMessage, RoleName, Term } from 'quorate-raft'
+import type {
+  ConfState,
+  EntryId,
+  HardState,
+  LogIndex,
+  NodeId,
+  PeerMessage,
+  RoleName,
+  Term,
+} from 'quorate-raft'
 import type { Server } from '../server.ts'
-import type { Configuration } from './configuration.ts'
 import type { History } from './history.ts'
 import type { Leadership, Read } from './leadership.ts'
 import { LogCopy } from './log-copy.ts'
@@ -19,10 +27,14 @@ export class ObservedNode {
   /** The commit index that would survive a power loss. */
   syncedCommit: LogIndex
   /** The configuration in which the node counts quorums. */
-  configuration: Configuration
+  configuration: ConfState
 
-  /** The message that the node is handling, unless the node has traced that it ignores the message. */
+  /** The message that the node is handling. */
   message: PeerMessage | null = null
+  /** Whether the node was allowed to ignore `message` when the message arrived. */
+  mayIgnoreMessage = false
+  /** The requests that await a response. */
+  unansweredRequests: PeerMessage[] = []
   /** The peers whose votes for the current term have reached the node. */
   readonly receivedVotes = new Set<NodeId>()
   /** The node's last entry when it became a candidate, by term. */
@@ -33,11 +45,16 @@ export class ObservedNode {
   readonly answeredReads = new Set<Read>()
   /** The tick at which the node last extended a leader's lease. */
   leaseGrantedAt = -Infinity
+  /** The tick at which the node last heard from the leader of its term. */
+  leaderHeardAt = -Infinity
+  /** The tick at which the node started, if it found the hard state of an earlier node. */
+  readonly restartedAt: number
 
   constructor(server: Server, history: History) {
     this.id = server.id
     this.server = server
     this.history = history
+    this.restartedAt = server.storage.hardState() === null ? -Infinity : server.ticks
     this.term = this.stored.term
     this.vote = this.stored.vote
     this.log = LogCopy.fromStorage(server.storage)

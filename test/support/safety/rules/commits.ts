@@ -1,6 +1,6 @@
 /** When an entry is committed, and how followers learn of that (§5.3, §5.4.2). */
 
-import type { Entry, LogIndex, MsgHeartbeat, NodeId } from 'quorate-raft'
+import type { Entry, LogIndex, MsgHeartbeat, NodeId, Status } from 'quorate-raft'
 import { formatVoters, hasQuorum } from '../configuration.ts'
 import type { Leadership } from '../leadership.ts'
 import { formatEntry, isSameEntry } from '../log-copy.ts'
@@ -28,6 +28,22 @@ export function commitsOnlyOwnTerm(node: ObservedNode, index: LogIndex): void {
     'Commit only entries of the current term (§5.4.2, figure 8)',
     `commits ${index}@${term} as the leader of term ${node.term}`,
   )
+}
+
+/**
+ * A leader commits an entry of its term as soon as a quorum has acknowledged it. In an idle cluster, no later
+ * acknowledgment would make up for a commit that was missed.
+ */
+export function commitsOnceAcknowledged(node: ObservedNode, { commit, progress }: Status): void {
+  for (const { match: index } of progress) {
+    if (index <= commit || node.log.term(index) !== node.term) continue
+    const hasEntry = (id: NodeId) => progress.some((member) => member.id === id && member.match >= index)
+    if (!hasQuorum(node.configuration, hasEntry)) continue
+    throw node.violation(
+      'Commit what a quorum has acknowledged (figure 2)',
+      `has commit index ${commit}, although a quorum of ${formatVoters(node.configuration)} has index ${index}`,
+    )
+  }
 }
 
 /** Only a leader decides that an entry is committed, and all servers commit the same entry at an index. */

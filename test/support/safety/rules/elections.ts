@@ -1,7 +1,7 @@
 /** What a vote and an election require (§5.2, §5.4.1). */
 
-import type { MsgVote, NodeId } from 'quorate-raft'
-import { formatVoters, hasQuorum } from '../configuration.ts'
+import type { MsgPreVote, MsgVote, NodeId } from 'quorate-raft'
+import { formatVoters, hasQuorum, isVoter } from '../configuration.ts'
 import { formatId } from '../log-copy.ts'
 import type { ObservedNode } from '../observed-node.ts'
 
@@ -18,12 +18,31 @@ export function votesOncePerTerm(node: ObservedNode, candidate: NodeId): void {
  * A server votes only for a log that is at least as up-to-date as its own: the later last term wins, and then
  * the longer log. Every quorum has a server with each committed entry, so no candidate wins without them.
  */
-export function votesForUpToDateLog(node: ObservedNode, { from, lastLogIndex, lastLogTerm }: MsgVote): void {
-  const own = node.log.last
-  if (lastLogTerm > own.term || (lastLogTerm === own.term && lastLogIndex >= own.index)) return
+export function votesForUpToDateLog(node: ObservedNode, request: MsgVote): void {
+  if (compareLogs(request, node) >= 0) return
+  const { from, lastLogIndex, lastLogTerm } = request
   throw node.violation(
     'Election restriction (§5.4.1)',
-    `votes for ${from}, whose last entry ${lastLogIndex}@${lastLogTerm} is behind its own, ${formatId(own)}`,
+    `votes for ${from}, whose last entry ${lastLogIndex}@${lastLogTerm} is behind its own, ${formatId(node.log.last)}`,
+  )
+}
+
+/**
+ * In a bare quorum, a candidate needs every vote. A server therefore rejects only a stale term, a second
+ * candidate of its term, or a log that is behind. Between equal logs, a voter may prefer itself for its
+ * priority (ADR 0009).
+ */
+export function rejectsOnlyWithReason(node: ObservedNode, request: MsgVote | MsgPreVote): void {
+  const { type, from, term, transfer, priority } = request
+  const knowsLeader = node.leaderHeardAt > -Infinity
+  const isTermTaken = term === node.term && node.vote !== from && (node.vote !== null || knowsLeader)
+  const hasPriority =
+    !transfer && (node.server.options.priority ?? 0) > priority && isVoter(node.configuration, node.id)
+  const order = compareLogs(request, node)
+  if (term < node.term || isTermTaken || order < 0 || (order === 0 && hasPriority)) return
+  throw node.violation(
+    'Grant a vote unless a rule forbids it (figure 2)',
+    `rejects a ${type} from server ${from} for term ${term}`,
   )
 }
 
@@ -65,4 +84,10 @@ export function leaderCompleteness(node: ObservedNode): void {
     'Leader Completeness (figure 3)',
     `leads term ${node.term} without the committed entry ${formatId(missing)}`,
   )
+}
+
+/** Returns a negative number if the candidate's log is behind the voter's, and 0 if the logs are equal. */
+function compareLogs({ lastLogIndex, lastLogTerm }: MsgVote | MsgPreVote, voter: ObservedNode): number {
+  const { index, term } = voter.log.last
+  return lastLogTerm === term ? lastLogIndex - index : lastLogTerm - term
 }

@@ -5,7 +5,7 @@
  */
 
 import type { Entry, Status } from 'quorate-raft'
-import { formatVoters, haveSameVoters } from '../configuration.ts'
+import { formatConfiguration, formatVoters, isVoter } from '../configuration.ts'
 import type { ObservedNode } from '../observed-node.ts'
 
 /**
@@ -34,7 +34,7 @@ export function campaignsInLatestConfiguration(node: ObservedNode): void {
 /** A learner may still be catching up, and a removed server is about to be shut down, so neither may lead. */
 export function campaignsOnlyAsVoter(node: ObservedNode): void {
   const { id, configuration } = node
-  if (configuration.voters.includes(id) || configuration.votersOutgoing.includes(id)) return
+  if (isVoter(configuration, id)) return
   throw node.violation(
     'Only voters campaign (thesis §4.2.1)',
     `campaigns, but the voters are ${formatVoters(configuration)}`,
@@ -44,11 +44,25 @@ export function campaignsOnlyAsVoter(node: ObservedNode): void {
 /** A server's configuration results from its snapshot and the changes that it has applied since. */
 export function usesCommittedConfiguration(node: ObservedNode, { applied, confIndex }: Status): void {
   const index = Math.max(applied, confIndex, node.log.base.index)
-  const expected = node.history.configurationAt(index)
-  if (haveSameVoters(node.configuration, expected)) return
+  const actual = formatConfiguration(node.configuration)
+  const expected = formatConfiguration(node.history.configurationAt(index))
+  if (actual === expected) return
   throw node.violation(
     'The log determines the configuration (§6, ADR 0004)',
-    `has the voters ${formatVoters(node.configuration)} at index ${index} instead of ${formatVoters(expected)}`,
+    `has ${actual} at index ${index} instead of ${expected}`,
+  )
+}
+
+/**
+ * The application stores the reported configuration in its snapshots, from which other servers take theirs.
+ */
+export function reportsAppliedConfiguration(node: ObservedNode, { confState, confIndex }: Status): void {
+  const actual = formatConfiguration(confState)
+  const expected = formatConfiguration(node.history.configurationAt(confIndex))
+  if (actual === expected) return
+  throw node.violation(
+    'The status has the applied configuration (§7, ADR 0004)',
+    `reports ${actual} for index ${confIndex} instead of ${expected}`,
   )
 }
 

@@ -3,7 +3,7 @@
 import type { Snapshot } from 'quorate-raft'
 import { commands } from '../../entries.ts'
 import { snapshotCommands } from '../../server.ts'
-import { haveSameVoters } from '../configuration.ts'
+import { formatConfiguration } from '../configuration.ts'
 import { formatId } from '../log-copy.ts'
 import type { ObservedNode } from '../observed-node.ts'
 
@@ -40,7 +40,8 @@ export function equalsCommittedPrefix(node: ObservedNode, snapshot: Snapshot): v
   const prefix = history.committed.entriesAfter(0).filter(({ index }) => index <= snapshot.index)
   const isEqual =
     snapshot.term === history.committed.term(snapshot.index) &&
-    haveSameVoters(snapshot.confState, history.configurationAt(snapshot.index)) &&
+    formatConfiguration(snapshot.confState) ===
+      formatConfiguration(history.configurationAt(snapshot.index)) &&
     snapshotCommands(snapshot).join() === commands(prefix).join()
   if (isEqual) return
   throw node.violation(

@@ -21,11 +21,11 @@ export function remembersTermAndVote(node: ObservedNode, { term, vote }: Status)
 /**
  * A server adopts any later term that it sees. Otherwise it would keep acting for a deposed leader. A
  * pre-vote is exempt, because it names a term that has not begun (thesis §9.6). So is a message that the
- * server ignores: a vote request while it has a leader (thesis §4.2.3), or a response from a non-member.
+ * server may ignore (see messages.ts).
  */
 export function adoptsLaterTerm(node: ObservedNode): void {
   const { message, term } = node
-  if (message === null || !('term' in message) || message.term <= term) return
+  if (message === null || !('term' in message) || message.term <= term || node.mayIgnoreMessage) return
   if (message.type === 'MsgPreVote' || (message.type === 'MsgPreVoteResp' && !message.reject)) return
   throw node.violation(
     'Adopt a later term (§5.1)',
