@@ -64,10 +64,9 @@ export function drainOutbox(raft: Raft): {
   immediate: readonly PeerMessage[]
   afterPersist: readonly PeerMessage[]
 } {
-  return {
-    immediate: raft.outbox.takeNow(),
-    afterPersist: [...raft.outbox.takeToSelf(), ...raft.outbox.takeAfterPersist()],
-  }
+  const { immediate, toSelf, afterPersist } = raft.outbox
+  raft.outbox.clear()
+  return { immediate, afterPersist: [...toSelf, ...afterPersist] }
 }
 
 export const typesOf = (events: readonly TraceEvent[]): string[] => events.map(({ type }) => type)

@@ -10,64 +10,61 @@
 import type { PeerMessage } from '../messages.ts'
 import { emptyArray } from '../types.ts'
 
+/** `null` while it is empty, so that an empty queue allocates nothing. */
+type Queue = PeerMessage[] | null
+
 /** The messages queued since the last Ready. */
 export class Outbox {
-  readonly #immediate = new Queue()
-  readonly #afterPersist = new Queue()
-  readonly #toSelf: Queue
+  readonly #isAsync: boolean
+  #immediate: Queue = null
+  #afterPersist: Queue = null
+  #toSelf: Queue = null
 
   /** @param isAsync - with asynchronous writes, all messages that wait for a write share one ordered queue */
   constructor(isAsync: boolean) {
-    this.#toSelf = isAsync ? this.#afterPersist : new Queue()
+    this.#isAsync = isAsync
   }
 
   get isEmpty(): boolean {
-    return this.#immediate.isEmpty && this.#afterPersist.isEmpty && this.#toSelf.isEmpty
+    return this.#immediate === null && this.#afterPersist === null && this.#toSelf === null
+  }
+
+  /** The messages that may be sent before the write. */
+  get immediate(): readonly PeerMessage[] {
+    return this.#immediate ?? emptyArray
+  }
+
+  /** The messages that must wait for the write. */
+  get afterPersist(): readonly PeerMessage[] {
+    return this.#afterPersist ?? emptyArray
+  }
+
+  /** The node's responses to itself. With asynchronous writes, they are in `afterPersist` instead. */
+  get toSelf(): readonly PeerMessage[] {
+    return this.#toSelf ?? emptyArray
   }
 
   /** Queues a message that does not depend on pending writes. */
   send(message: PeerMessage): void {
-    this.#immediate.push(message)
+    this.#immediate = enqueue(this.#immediate, message)
   }
 
   /** Queues a message to be sent once the node's state is durable (figure 2: "before responding to RPCs"). */
   sendAfterPersist(message: PeerMessage): void {
-    if (message.to === message.from) this.#toSelf.push(message)
-    else this.#afterPersist.push(message)
+    if (message.to === message.from && !this.#isAsync) this.#toSelf = enqueue(this.#toSelf, message)
+    else this.#afterPersist = enqueue(this.#afterPersist, message)
   }
 
-  /** Removes and returns the messages that may be sent before the write. */
-  takeNow(): readonly PeerMessage[] {
-    return this.#immediate.take()
-  }
-
-  /** Removes and returns the messages that must wait for the write. */
-  takeAfterPersist(): readonly PeerMessage[] {
-    return this.#afterPersist.take()
-  }
-
-  /** Removes and returns the node's responses to itself. Used only with synchronous writes. */
-  takeToSelf(): readonly PeerMessage[] {
-    return this.#toSelf.take()
+  /** Empties the outbox. The arrays that it has returned stay unchanged from now on. */
+  clear(): void {
+    this.#immediate = null
+    this.#afterPersist = null
+    this.#toSelf = null
   }
 }
 
-/** A message list that allocates nothing while it is empty. */
-class Queue {
-  #messages: PeerMessage[] | null = null
-
-  get isEmpty(): boolean {
-    return this.#messages === null
-  }
-
-  push(message: PeerMessage): void {
-    if (this.#messages === null) this.#messages = [message]
-    else this.#messages.push(message)
-  }
-
-  take(): readonly PeerMessage[] {
-    const messages = this.#messages ?? emptyArray
-    this.#messages = null
-    return messages
-  }
+function enqueue(queue: Queue, message: PeerMessage): PeerMessage[] {
+  if (queue === null) return [message]
+  queue.push(message)
+  return queue
 }

@@ -6,7 +6,8 @@ test('with asynchronous writes, responses to self and to peers keep their relati
   const outbox = new Outbox(true)
   const responses = [message('MsgAppResp', { from: 2, to: 1 }), message('MsgVoteResp', { from: 2, to: 2 })]
   for (const response of responses) outbox.sendAfterPersist(response)
-  expect(outbox.takeAfterPersist()).toEqual(responses)
+  expect(outbox.afterPersist).toEqual(responses)
+  outbox.clear()
   expect(outbox.isEmpty).toBe(true)
 })
 
@@ -17,7 +18,9 @@ test('later sends do not modify a batch that was already taken', () => {
     const from = counts.slice(0, round).reduce((sum, n) => sum + n, 0)
     const batch = sent.slice(from, from + count)
     for (const m of batch) outbox.send(m)
-    return { batch, now: outbox.takeNow() }
+    const now = outbox.immediate
+    outbox.clear()
+    return { batch, now }
   })
   for (const { batch, now } of taken) expect(now).toEqual(batch)
   expect(outbox.isEmpty).toBe(true)
