@@ -133,31 +133,17 @@ export class Autopilot {
 
   /** Answers the requests, and makes at most one change. Returns whether a change was made. */
   async #round(requests: readonly Request[]): Promise<boolean> {
-    const { id: self, electionTimeoutMs } = this.#options
-    const { applier, reports, liveness } = this.#parts
-    // An empty eviction changes nothing, but ends only once a quorum of the voters has applied the
-    // configuration. Until then the voters may need a member that the last change has demoted.
-    await this.#change({ evict: [] }, null)
+    const { applier, liveness } = this.#parts
+    await this.#awaitAppliedConfiguration()
 
-    const { confState, confIndex } = applier.membership
-    const isLive = (id: NodeId): boolean =>
-      liveness.isActive(id) || requests.some(({ member }) => member === id)
-    const responses = await reports.poll(
-      memberIds(confState).filter((id) => id !== self && isLive(id)),
-      electionTimeoutMs,
-    )
+    const { confIndex } = applier.membership
+    const responses = await this.#pollLiveMembers(requests)
     if (applier.membership.confIndex !== confIndex || !this.#isLeader())
       throw new RefusedError('membership-changed', 'The membership or the leader has changed')
 
     liveness.observe()
     const plan = planVoters(this.#facts((id) => responses.get(id) ?? null))
-    // The plan decides whether a member may start or leave, and a member's eviction is confirmed below. A
-    // node that is no longer a member has nothing to give up, so it gets every clearance except `start`.
-    const isCleared = ({ member, clearance }: Request): boolean =>
-      isMember(confState, member)
-        ? clearance !== 'eviction' && plan.cleared[clearance].includes(member)
-        : clearance !== 'start'
-    for (const request of requests.filter(isCleared)) request.answer.resolve(true)
+    const remaining = this.#grantClearedRequests(requests, plan)
 
     const leaving = plan.cleared.leave.filter((id) =>
       requests.some(({ member, clearance }) => member === id && clearance === 'eviction'),
@@ -165,12 +151,58 @@ export class Autopilot {
     let hasChanged = await this.#evict(leaving, confIndex)
     if (!hasChanged) hasChanged = await this.#moveVotes(plan, confIndex)
 
-    for (const { member, clearance, answer } of requests.filter((request) => !isCleared(request))) {
-      if (clearance === 'eviction' && leaving.includes(member)) answer.resolve(true)
+    this.#answerRemainingRequests(remaining, leaving, hasChanged)
+    return hasChanged
+  }
+
+  /**
+   * Waits until a quorum of the voters has applied the configuration. Until then the voters may need a member
+   * that the last change has demoted. An empty eviction serves as that barrier, because it changes nothing,
+   * but waits like any other change.
+   */
+  #awaitAppliedConfiguration(): Promise<unknown> {
+    return this.#change({ evict: [] }, null)
+  }
+
+  /** Asks the other live members for a new report. A member that has sent a request counts as live. */
+  #pollLiveMembers(requests: readonly Request[]): Promise<ReadonlyMap<NodeId, MemberReport>> {
+    const { id: self, electionTimeoutMs } = this.#options
+    const { applier, reports, liveness } = this.#parts
+    const isLive = (id: NodeId): boolean =>
+      liveness.isActive(id) || requests.some(({ member }) => member === id)
+    const others = memberIds(applier.membership.confState).filter((id) => id !== self)
+    return reports.poll(others.filter(isLive), electionTimeoutMs)
+  }
+
+  /**
+   * Grants the requests that need no change, and returns the others. The plan decides whether a member may
+   * start or leave, but a member's eviction needs a change. A node that is no longer a member has nothing to
+   * give up, so it gets every clearance except `start`.
+   */
+  #grantClearedRequests(requests: readonly Request[], plan: VoterPlan): readonly Request[] {
+    const { confState } = this.#parts.applier.membership
+    const isCleared = ({ member, clearance }: Request): boolean =>
+      isMember(confState, member)
+        ? clearance !== 'eviction' && plan.cleared[clearance].includes(member)
+        : clearance !== 'start'
+    for (const { answer } of requests.filter(isCleared)) answer.resolve(true)
+    return requests.filter((request) => !isCleared(request))
+  }
+
+  /**
+   * Confirms the evictions. If the membership has changed, passes the other requests to the next round, whose
+   * plan may clear them. Otherwise denies those requests.
+   */
+  #answerRemainingRequests(
+    requests: readonly Request[],
+    evicted: readonly NodeId[],
+    hasChanged: boolean,
+  ): void {
+    for (const { member, clearance, answer } of requests) {
+      if (clearance === 'eviction' && evicted.includes(member)) answer.resolve(true)
       else if (hasChanged) this.clear(member, clearance).then(answer.resolve, answer.reject)
       else answer.resolve(false)
     }
-    return hasChanged
   }
 
   /**

@@ -2,6 +2,7 @@
 
 import { RefusedError } from '../../common/errors.ts'
 import { isMember } from '../../core/conf-state.ts'
+import type { MsgSnap } from '../../core/messages.ts'
 import type { NodeId, Term } from '../../core/types.ts'
 import type { Driver } from '../driver/driver.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
@@ -11,7 +12,7 @@ import {
   encodeResponse,
   type RequestEnvelope,
 } from '../peers/request-envelope.ts'
-import { ResponseCache } from '../peers/response-cache.ts'
+import { type Deduplication, ResponseCache } from '../peers/response-cache.ts'
 import { isUrgent, leaderTermOf, type RpcRequest, type RpcResponses } from '../peers/rpc.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Autopilot } from './autopilot.ts'
@@ -34,6 +35,60 @@ type Parts = Pick<
   | 'succession'
   | 'reports'
 >
+
+/**
+ * How far this node trusts the sender of a request. Each level includes the levels before it.
+ *
+ * - `authenticated`: the transport has accepted the sender, and its name is not revoked.
+ * - `same-cluster`: the sender has this cluster's identity, and is neither removed nor a copy of a member.
+ * - `known`: the sender is a member, or may be a member that this node does not know yet (see `Strangers`).
+ * - `member`: the sender is in this node's configuration, and this node is serving.
+ * - `leader-in-term`: this node is the sender's leader in the term of the request.
+ */
+type Trust = 'authenticated' | 'same-cluster' | 'known' | 'member' | 'leader-in-term'
+
+/** Any request but a poll, which the response cache answers without executing anything. */
+type Request = Exclude<RpcRequest, { type: 'poll' }>
+
+/** A request with the identity of its sender. */
+interface Call extends RequestEnvelope<Request> {
+  readonly peer: NodeId
+  /** The member name that the transport has authenticated, if any. */
+  readonly peerName: string | undefined
+}
+
+/** The level that each request needs. A new type of request does not compile until it has a level. */
+const requiredTrust = {
+  // These also come from nodes that are not part of the cluster yet.
+  hello: 'authenticated',
+  join: 'authenticated',
+  // This request changes nothing. A leader that has just left sends it to ask whether its successors have
+  // applied its removal.
+  applied: 'same-cluster',
+  // These can come from a node, such as a new leader, that a lagging node does not know as a member yet.
+  snapshot: 'known',
+  report: 'known',
+  readyToLead: 'known',
+  // An evicted member asks again if the response was lost.
+  clearance: 'known',
+  // `Intake` checks the term itself, when it appends the proposals.
+  propose: 'member',
+  // Only the leader of the request's term may execute these. That leader may have cancelled a delayed
+  // request, which the sender has then repeated. Any other leader would not know, and execute it again.
+  transferLeadership: 'leader-in-term',
+  changeMembership: 'leader-in-term',
+} as const satisfies Record<Request['type'], Trust>
+
+/** The requests that need exactly this level. */
+type RequestFor<Level extends Trust> = {
+  [Type in Request['type']]: (typeof requiredTrust)[Type] extends Level
+    ? Extract<Request, { type: Type }>
+    : never
+}[Request['type']]
+
+function requires<Level extends Trust>(request: Request, level: Level): request is RequestFor<Level> {
+  return requiredTrust[request.type] === level
+}
 
 export class RpcServer {
   readonly #options: Options
@@ -62,23 +117,28 @@ export class RpcServer {
   async serve(peer: NodeId, bytes: Uint8Array, peerName?: string): Promise<Uint8Array> {
     try {
       const { request, ...envelope } = decodeRequest(bytes)
-      // `term` is undefined if the request, or the request that a poll asks about, is idempotent.
-      const term = leaderTermOf(request)
-      const termIfLeader = term !== undefined && this.#leads(peer, term) ? term : null
+      const deduplication = this.#deduplicationOf(peer, request)
       // A poll needs no authorization, since it concerns only the sender's own request, which may have
       // removed the sender.
-      if (request.type === 'poll')
-        return encodeResponse(this.#cache.poll(peer, request.id, termIfLeader, term === undefined))
+      if (request.type === 'poll') return encodeResponse(this.#cache.poll(peer, request.id, deduplication))
+
       const execute = (): Promise<Uint8Array> =>
-        this.#dispatch(peer, { request, ...envelope }, peerName)
+        this.#dispatch({ ...envelope, request, peer, peerName })
           .then(encodeResponse)
           .catch(encodeErrorResponse)
       // An urgent request is cheap to repeat, and its response may be large.
       if (request.id === undefined || isUrgent(request)) return await execute()
-      return await this.#cache.serve(peer, request.id, termIfLeader, execute)
+      return await this.#cache.serve(peer, request.id, deduplication, execute)
     } catch (error) {
       return encodeErrorResponse(error)
     }
+  }
+
+  /** Returns how the cache deduplicates a request, or the request that a poll asks about. */
+  #deduplicationOf(peer: NodeId, request: RpcRequest): Deduplication {
+    const term = leaderTermOf(request)
+    if (term === undefined) return { kind: 'idempotent' }
+    return this.#leads(peer, term) ? { kind: 'leader', term } : { kind: 'not-leader' }
   }
 
   /** Returns whether this node is the leader of `term`, and `peer` is a member. */
@@ -88,89 +148,115 @@ export class RpcServer {
     return status.role === 'leader' && status.term === term && isMember(applier.membership.confState, peer)
   }
 
-  async #dispatch(
-    peer: NodeId,
-    { request, fingerprint, incarnation, payloads }: RequestEnvelope<Exclude<RpcRequest, { type: 'poll' }>>,
-    peerName: string | undefined,
-  ): Promise<RpcResponses[RpcRequest['type']]> {
-    const { lifecycle, tasks, applier, peers, formation, filter, snapshots, succession, reports } =
-      this.#parts
-    if (this.#parts.revocations.has(peerName))
-      throw new RefusedError('removed', `The name ${peerName} has been revoked`)
+  /**
+   * Checks the levels of {@link Trust} in order, up to the level that the request needs.
+   * @throws RefusedError at the first level that the sender does not reach
+   */
+  #authorize({ request, peer, peerName, fingerprint, incarnation }: Call): void {
+    const { revocations, filter, strangers, lifecycle, applier, peers } = this.#parts
 
-    // These requests come from nodes that are not part of the cluster yet.
-    if (request.type === 'hello') return formation.handleHello(peer, request.hello)
-    if (request.type === 'join') {
-      const { cluster, name, address, timeoutMs } = request
-      // Otherwise, any node with a certificate could take the place of another.
-      if (name !== (peerName ?? name))
-        throw new RefusedError('join-rejected', `The credentials of node ${name} are for ${peerName}`)
-      // After the sender's discovery, this node may have been recovered into a new cluster under the same id.
-      // If the new cluster admitted a sender with corrupt data, the sender would set that data aside while
-      // still a member of the old cluster.
-      if (cluster !== this.#parts.identity.fingerprint) {
-        throw new RefusedError(
-          'not-leader',
-          `Node ${peers.nameOf(this.#options.id)} is not in the cluster that node ${name} has asked to join`,
-        )
-      }
-      // The sender's timeout derives from its own election timeout, which may be much shorter. This leader
-      // needs two of its election timeouts to replace a member, and starts anew at each request.
-      const context = tasks.context(Math.max(timeoutMs, 10 * this.#options.electionTimeoutMs))
-      return this.#leaderAdmin.join(peer, name, address, context).then(() => null)
-    }
+    if (revocations.has(peerName)) throw new RefusedError('removed', `The name ${peerName} has been revoked`)
+    if (requires(request, 'authenticated')) return
 
     filter.authorize(peer, fingerprint, incarnation)
-    // A leader that has just left asks whether its successors have applied its removal. The
-    // request changes nothing.
-    if (request.type !== 'applied' && !this.#parts.strangers.accepts(peer))
+    if (requires(request, 'same-cluster')) return
+
+    if (!strangers.accepts(peer))
       throw new RefusedError('unknown-sender', `Node ${peers.nameOf(peer)} is not known as a member`)
+    if (requires(request, 'known')) return
 
-    // These requests come from a leader, which a lagging node may not know as a member yet.
-    if (request.type === 'snapshot') {
-      const message = await snapshots.receive(peer, request, payloads)
-      if (message === null) return null
-      // This node may have been shut out while it stored the data.
-      if (filter.isSameCluster(peer, fingerprint)) this.#driver.receiveSnapshot(message)
-      return snapshots.discardIfRejected(message.snapshot).then(() => null)
-    }
-    if (request.type === 'applied') {
-      await succession.confirmApplied(request.index)
-      // The leader may have told this node already that the node can leave, and the node would then stop
-      // as a voter.
-      if (request.isPromotion === true && lifecycle.departure === 'leaving') {
-        throw new RefusedError(
-          'invalid-conf-change',
-          `Node ${peers.nameOf(this.#options.id)} is leaving, and cannot become a voter`,
-        )
+    if (!lifecycle.isServing || !isMember(applier.membership.confState, peer))
+      throw new RefusedError(
+        'not-leader',
+        `Node ${this.#name} is not the leader of node ${peers.nameOf(peer)}`,
+      )
+    if (requires(request, 'member')) return
+
+    if (!this.#leads(peer, request.term))
+      throw new RefusedError('not-leader', `Node ${this.#name} is not the leader of term ${request.term}`)
+  }
+
+  /** Authorizes a request, and passes it to the part that executes it. */
+  async #dispatch(call: Call): Promise<RpcResponses[Request['type']]> {
+    this.#authorize(call)
+
+    const { tasks, formation, snapshots, succession, reports } = this.#parts
+    const { request, peer, payloads } = call
+    switch (request.type) {
+      case 'hello':
+        return formation.handleHello(peer, request.hello)
+      case 'join':
+        return this.#join(call, request)
+      case 'applied':
+        await succession.confirmApplied(request.index)
+        if (request.isPromotion === true) this.#assertCanBecomeVoter()
+        return null
+      case 'snapshot': {
+        const message = await snapshots.receive(peer, request, payloads)
+        return message === null ? null : this.#deliverSnapshot(call, message)
       }
-      return null
+      case 'report':
+        return reports.respond(peer, request.report)
+      case 'readyToLead':
+        return succession.confirmReady(request).then(() => null)
+      case 'clearance':
+        return this.#autopilot.clear(peer, request.clearance)
+      case 'propose':
+        return this.#driver.receiveProposals(peer, request, payloads)
+      case 'transferLeadership':
+        return this.#leaderAdmin.transfer(request.target, tasks.context(request.timeoutMs))
+      case 'changeMembership': {
+        const { change, expectedConfIndex, timeoutMs } = request
+        return this.#leaderAdmin.change(change, expectedConfIndex, tasks.context(timeoutMs), peer)
+      }
     }
+  }
 
-    if (request.type === 'report') return reports.respond(peer, request.report)
-    if (request.type === 'readyToLead') return succession.confirmReady(request).then(() => null)
-    // An evicted member asks again if the response was lost.
-    if (request.type === 'clearance') return this.#autopilot.clear(peer, request.clearance)
+  #join({ peer, peerName }: Call, request: Extract<Request, { type: 'join' }>): Promise<null> {
+    const { cluster, name, address, timeoutMs } = request
+    const { identity, tasks } = this.#parts
 
-    if (!lifecycle.isServing || !isMember(applier.membership.confState, peer)) {
+    // The name must match the credentials, or any node with a certificate could take the place of another.
+    if (name !== (peerName ?? name))
+      throw new RefusedError('join-rejected', `The credentials of node ${name} are for ${peerName}`)
+
+    // After the sender's discovery, this node may have been recovered into a new cluster under the same id.
+    // If the new cluster admitted a sender with corrupt data, the sender would set that data aside while
+    // still a member of the old cluster.
+    if (cluster !== identity.fingerprint) {
       throw new RefusedError(
         'not-leader',
-        `Node ${peers.nameOf(this.#options.id)} is not the leader of node ${peers.nameOf(peer)}`,
+        `Node ${this.#name} is not in the cluster that node ${name} has asked to join`,
       )
     }
-    if (request.type === 'propose') return this.#driver.receiveProposals(peer, request, payloads)
 
-    // Only the leader of the request's term may execute the request. That leader may have cancelled a delayed
-    // request, which the sender has then repeated. Any other leader would not know, and execute it again.
-    if (!this.#leads(peer, request.term)) {
+    // The sender's timeout derives from its own election timeout, which may be much shorter. This leader
+    // needs two of its election timeouts to replace a member, and starts anew at each request.
+    const context = tasks.context(Math.max(timeoutMs, 10 * this.#options.electionTimeoutMs))
+    return this.#leaderAdmin.join(peer, name, address, context).then(() => null)
+  }
+
+  /**
+   * Refuses the promotion of a node that is leaving. The leader may have told this node already that the node
+   * can leave, and the node would then stop as a voter.
+   */
+  #assertCanBecomeVoter(): void {
+    if (this.#parts.lifecycle.departure === 'leaving')
       throw new RefusedError(
-        'not-leader',
-        `Node ${peers.nameOf(this.#options.id)} is not the leader of term ${request.term}`,
+        'invalid-conf-change',
+        `Node ${this.#name} is leaving, and cannot become a voter`,
       )
-    }
-    const context = tasks.context(request.timeoutMs)
-    return request.type === 'transferLeadership'
-      ? this.#leaderAdmin.transfer(request.target, context)
-      : this.#leaderAdmin.change(request.change, request.expectedConfIndex, context, peer)
+  }
+
+  /** Passes a snapshot to the core, once all of its data is stored. */
+  #deliverSnapshot({ peer, fingerprint }: Call, message: MsgSnap): Promise<null> {
+    const { filter, snapshots } = this.#parts
+    // This node may have been shut out while it stored the data.
+    if (filter.isSameCluster(peer, fingerprint)) this.#driver.receiveSnapshot(message)
+    return snapshots.discardIfRejected(message.snapshot).then(() => null)
+  }
+
+  get #name(): string {
+    return this.#parts.peers.nameOf(this.#options.id)
   }
 }

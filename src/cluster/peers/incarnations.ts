@@ -62,6 +62,9 @@ interface Accepted {
   rolledBack?: number
 }
 
+/** Returns whether the copy that a peer accepts prevails over the copy that this node accepts. */
+type ConflictRule = (theirs: Incarnation, ours: Incarnation) => boolean
+
 /** These limits keep the metadata and hellos within their size limits. */
 const maxListed = 200
 const maxAncestors = 8
@@ -213,48 +216,79 @@ export class Incarnations {
     for (const [id, incarnation] of accepted) this.#record(id, incarnation)
   }
 
-  /** Handles the hello of an accepted process of this cluster. */
+  /**
+   * Handles the hello of an accepted process of this cluster. The hello lists the processes that the peer
+   * accepts, which may differ from the processes that this node accepts, even for this member.
+   */
   async merge(peer: NodeId, report: IncarnationReport): Promise<void> {
-    const { lifecycle, applier, identity, peers } = this.#parts
-    const { accepted, hasLeader, challenger } = report
-    const own = identity.incarnation
-    const seen = accepted.find(([id]) => id === this.#options.id)?.[1]
+    const { lifecycle, identity } = this.#parts
+    const seen = report.accepted.find(([id]) => id === this.#options.id)?.[1]
     this.#isAccepted ||= seen?.token === this.#token
+    const prevails = this.#conflictRule(peer, report)
 
-    // Members can accept different copies during a partition. The view of the leader then decides, because a
-    // quorum works with the leader. Without a leader, the order of the incarnations lets all members choose
-    // the same copy.
-    const { leader } = this
-    const prevails = (theirs: Incarnation, ours: Incarnation): boolean =>
-      leader === null ? hasLeader || outranks(theirs, ours) : leader === peer
+    // The other members.
     this.recordReport(peer, report)
-    for (const [id, theirs] of accepted) {
+    this.#adoptPrevailingCopies(report.accepted, prevails)
+
+    // This member. A rival is a copy of this member that the peer accepts instead of this process.
+    const own = identity.incarnation
+    if (own === null || !lifecycle.isServing) return
+    const rival = seen === undefined || includes(identity.lineage, seen) ? null : seen
+    if (rival !== null && prevails(rival, own)) return this.#shutOutInFavorOf(rival, peer)
+
+    const copyToken = rival?.token ?? report.challenger
+    if (copyToken !== null && this.#shouldRaiseProgress(copyToken)) await this.#raiseProgress(copyToken)
+  }
+
+  /**
+   * Returns the rule that decides if this node and the peer accept different copies of a member, as they can
+   * during a partition. The view of the leader decides, because a quorum works with the leader. If neither
+   * node has a leader, the order of the incarnations lets all members choose the same copy.
+   */
+  #conflictRule(peer: NodeId, { hasLeader }: IncarnationReport): ConflictRule {
+    const { leader } = this
+    if (leader !== null) return () => leader === peer
+    return (theirs, ours) => hasLeader || outranks(theirs, ours)
+  }
+
+  /** Switches to the peer's copy of each member for which that copy prevails. */
+  #adoptPrevailingCopies(acceptedByPeer: IncarnationList, prevails: ConflictRule): void {
+    const { applier } = this.#parts
+    for (const [id, theirs] of acceptedByPeer) {
       const ours = this.#accepted.get(id)
       if (ours === undefined || includes([ours.incarnation, ...ours.ancestors], theirs)) continue
+
       // Each copy of a sole voter is a quorum by itself, so the peer's choice proves nothing. This node may
       // have committed entries that the other copy lacks, and a snapshot of that copy would erase them. A
       // restart of the sole voter is still accepted, through `observe`. Until this node has replayed its log,
       // the membership may be outdated, so any member may be the sole voter.
-      if (applier.index < this.#commitAtStart || isSoleVoter(applier.membership.confState, id)) continue
-      if (prevails(theirs, ours.incarnation)) this.#accept(id, theirs)
+      const mayBeSoleVoter =
+        applier.index < this.#commitAtStart || isSoleVoter(applier.membership.confState, id)
+      if (!mayBeSoleVoter && prevails(theirs, ours.incarnation)) this.#accept(id, theirs)
     }
+  }
 
-    if (own === null || !lifecycle.isServing) return
-    const rival = seen === undefined || includes(identity.lineage, seen) ? null : seen
-    if (rival !== null && prevails(rival, own)) {
-      const when = new Date(rival.startedAt).toJSON()
-      return this.shutOut(
-        `node ${peers.nameOf(peer)} has accepted another process of this member, which started at ${when}`,
-      )
-    }
+  /** Shuts this process out, because the peer accepts a copy that prevails. */
+  #shutOutInFavorOf(rival: Incarnation, peer: NodeId): Promise<void> {
+    const when = new Date(rival.startedAt).toJSON()
+    return this.shutOut(
+      `node ${this.#parts.peers.nameOf(peer)} has accepted another process of this member, which started at ${when}`,
+    )
+  }
 
-    // The copy of an idle member looks like a restart of that member, and would be accepted whenever
-    // this process is unreachable for a moment. After this step, the copy lacks something that the peers
-    // have seen.
-    const token = rival?.token ?? challenger
-    if (token === null || token === this.#token || token === this.#lastRival || !this.#isAccepted) return
-    this.#lastRival = token
-    await this.#save(true)
+  /** Only an accepted process raises its progress, and not twice in a row because of the same copy. */
+  #shouldRaiseProgress(copyToken: number): boolean {
+    return this.#isAccepted && copyToken !== this.#token && copyToken !== this.#lastRival
+  }
+
+  /**
+   * Durably raises the progress of this process. The copy of an idle member looks like a restart of that
+   * member, and would be accepted whenever this process is unreachable for a moment. After this step, the
+   * copy lacks something that the peers have seen.
+   */
+  #raiseProgress(copyToken: number): Promise<void> {
+    this.#lastRival = copyToken
+    return this.#save(true)
   }
 
   /** Durably takes this node out of the cluster. A failure to store the evidence is fatal. */

@@ -9,6 +9,21 @@ import type { NodeId, Term } from '../../core/types.ts'
 import type { Config } from '../runtime/config.ts'
 import type { RequestId, RpcResponses } from './rpc.ts'
 
+/** What this node can promise about the executions of a request. */
+export type Deduplication =
+  /** The request may be executed twice, so it does not matter whether this node remembers it. */
+  | { readonly kind: 'idempotent' }
+  /**
+   * The request must not be executed twice. This node leads the request's term and the sender is a member, so
+   * this node pins the sender's record, up to a limit of pinned records.
+   */
+  | { readonly kind: 'leader'; readonly term: Term }
+  /**
+   * The request must not be executed twice, but this node is not the sender's leader in that term. A missing
+   * record proves nothing.
+   */
+  | { readonly kind: 'not-leader' }
+
 /** The requests of one process of a peer. */
 interface Sender {
   /**
@@ -42,18 +57,17 @@ export class ResponseCache {
 
   /**
    * Executes a request, unless it has been executed or cancelled.
-   * @param term - the term of the request, if this node is the leader of that term and the peer is a member
    * @param execute - must not reject
    * @throws RefusedError if the request has been cancelled
    */
   async serve(
     peer: NodeId,
     id: RequestId,
-    term: Term | null,
+    deduplication: Deduplication,
     execute: () => Promise<Uint8Array>,
   ): Promise<Uint8Array> {
     const [, sequence] = id
-    const { requests, floor } = this.#prepareSender(peer, id, term)
+    const { requests, floor } = this.#prepareSender(peer, id, deduplication)
     const known = requests.get(sequence)
     if (known === null)
       throw new RefusedError('unreachable', 'The request has arrived after its cancellation')
@@ -73,28 +87,29 @@ export class ResponseCache {
   /**
    * Returns the state of a request, and cancels the request if it has not arrived. The request may merely be
    * delayed, and would otherwise be executed in addition to the request that the peer sends in its place.
-   * @param term - as for {@link ResponseCache.serve}
    */
-  poll(peer: NodeId, id: RequestId, term: Term | null, isIdempotent: boolean): RpcResponses['poll'] {
+  poll(peer: NodeId, id: RequestId, deduplication: Deduplication): RpcResponses['poll'] {
     const [, sequence] = id
-    const sender = this.#prepareSender(peer, id, term)
+    const sender = this.#prepareSender(peer, id, deduplication)
     const request = sender.requests.get(sequence)
     if (request instanceof Promise) return 'pending'
     if (request === null) return 'cancelled'
     if (request !== undefined) return { response: decodeText(request) }
     // Only a pinned record proves that the request was not executed. Other records may have been evicted.
-    const isRecordComplete = term !== null && sender.term === term && sequence >= sender.floor
-    if (!isRecordComplete && !isIdempotent) return 'unknown'
+    const isRecordComplete =
+      deduplication.kind === 'leader' && sender.term === deduplication.term && sequence >= sender.floor
+    if (!isRecordComplete && deduplication.kind !== 'idempotent') return 'unknown'
     sender.requests.set(sequence, null)
     return 'cancelled'
   }
 
-  /** Returns the record of a process, after pinning it for `term` and making room for one more request. */
-  #prepareSender(peer: NodeId, [process, , oldest]: RequestId, term: Term | null): Sender {
+  /** Returns the record of a process, after pinning it on a leader and making room for one more request. */
+  #prepareSender(peer: NodeId, [process, , oldest]: RequestId, deduplication: Deduplication): Sender {
     const { maxCachedSenders, maxCachedResponses } = this.#options.limits
     const key = `${peer} ${process}`
     const sender = this.#senders.get(key) ?? this.#addSender(key)
-    if (term !== null && sender.term !== term) {
+    if (deduplication.kind === 'leader' && sender.term !== deduplication.term) {
+      const { term } = deduplication
       if (this.#pinned.term !== term) this.#pinned = { term, count: 0 }
       this.#pinned.count++
       // The limit ensures that `#addSender` finds records that it may evict.
