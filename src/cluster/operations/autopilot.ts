@@ -13,7 +13,7 @@ import { type Deferred, deferred } from '../../common/async.ts'
 import { RefusedError, withoutFix } from '../../common/errors.ts'
 import type { RequestContext } from '../../common/waiters.ts'
 import { isMember, memberIds } from '../../core/conf-state.ts'
-import type { LogIndex, NodeId } from '../../core/types.ts'
+import type { ConfState, LogIndex, NodeId } from '../../core/types.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
 import type { MemberReport } from '../peers/member-report.ts'
 import type { Clearance } from '../peers/rpc.ts'
@@ -136,14 +136,14 @@ export class Autopilot {
     const { applier, liveness } = this.#parts
     await this.#awaitAppliedConfiguration()
 
-    const { confIndex } = applier.membership
+    const { confState, confIndex } = applier.membership
     const responses = await this.#pollLiveMembers(requests)
     if (applier.membership.confIndex !== confIndex || !this.#isLeader())
       throw new RefusedError('membership-changed', 'The membership or the leader has changed')
 
     liveness.observe()
     const plan = planVoters(this.#facts((id) => responses.get(id) ?? null))
-    const remaining = this.#grantClearedRequests(requests, plan)
+    const remaining = this.#grantClearedRequests(requests, plan, confState)
 
     const leaving = plan.cleared.leave.filter((id) =>
       requests.some(({ member, clearance }) => member === id && clearance === 'eviction'),
@@ -179,8 +179,11 @@ export class Autopilot {
    * start or leave, but a member's eviction needs a change. A node that is no longer a member has nothing to
    * give up, so it gets every clearance except `start`.
    */
-  #grantClearedRequests(requests: readonly Request[], plan: VoterPlan): readonly Request[] {
-    const { confState } = this.#parts.applier.membership
+  #grantClearedRequests(
+    requests: readonly Request[],
+    plan: VoterPlan,
+    confState: ConfState,
+  ): readonly Request[] {
     const isCleared = ({ member, clearance }: Request): boolean =>
       isMember(confState, member)
         ? clearance !== 'eviction' && plan.cleared[clearance].includes(member)
