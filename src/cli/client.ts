@@ -10,13 +10,14 @@ import type {
   AdminType,
   MemberView,
 } from '../node/admin-protocol.ts'
+import { isChange } from '../node/admin-service.ts'
 import { addressesOf, isAddress, parseAddress } from '../transport/tcp/address.ts'
 import { requestAdmin } from '../transport/tcp/admin-stream.ts'
 import { TransportContext } from '../transport/tcp/context.ts'
-import { connectionError } from '../transport/tcp/errors.ts'
+import { connectionError, stallHint } from '../transport/tcp/errors.ts'
 import { resolveTcpOptions } from '../transport/tcp/options.ts'
 import type { ConnectionOptionName, Values } from './command.ts'
-import { CommandError, exitCodes, fromFailure, toCommandError, usageError } from './errors.ts'
+import { CommandError, exitCodes, fromFailure, toCommandError, toReadError, usageError } from './errors.ts'
 import type { Terminal } from './terminal.ts'
 
 /** A member's view, with the address at which the command has reached it. */
@@ -97,7 +98,7 @@ export class Client {
   /**
    * Sends a request. Yields the parts of a download, and returns the result.
    * @throws CommandError if the member responds with an error
-   * @throws TransportError if it does not respond
+   * @throws TransportError or CommandError if it does not respond
    */
   async *stream<Type extends AdminType>(
     endpoint: string,
@@ -105,13 +106,19 @@ export class Client {
     signal: AbortSignal = this.#signal,
   ): AsyncGenerator<Uint8Array, AdminRequests[Type]['result']> {
     const timeoutMs = this.#timeoutMs
-    const bytes = yield* requestAdmin(
-      this.#context,
-      parseAddress(endpoint),
-      Buffer.from(JSON.stringify({ timeoutMs, ...request })),
-      request.type === 'status' ? (timeoutMs ?? statusTimeoutMs) : maxSilenceMs,
-      signal,
-    )
+    let bytes: Uint8Array
+    try {
+      bytes = yield* requestAdmin(
+        this.#context,
+        parseAddress(endpoint),
+        Buffer.from(JSON.stringify({ timeoutMs, ...request })),
+        request.type === 'status' ? (timeoutMs ?? statusTimeoutMs) : maxSilenceMs,
+        signal,
+      )
+    } catch (error) {
+      throw isChange(request.type) ? error : toReadError(error)
+    }
+
     const response = JSON.parse(new TextDecoder().decode(bytes)) as AdminResponse<Type>
     if ('error' in response) throw fromFailure(response.error)
     return response.result
@@ -132,7 +139,7 @@ export class Client {
   async ask(endpoint: string, limitMs?: number): Promise<Reached | CommandError> {
     const limit = new AbortController()
     const expire = (): void =>
-      limit.abort(connectionError(`${endpoint} has not responded within ${limitMs} ms`, ''))
+      limit.abort(connectionError(`${endpoint} has not responded within ${limitMs} ms, ${stallHint}`, ''))
     const timer = limitMs === undefined ? undefined : setTimeout(expire, limitMs)
     // `AbortSignal.any` would leak memory: in Node.js 20, each call leaves an entry in its source signals,
     // and `status --watch` may run for days.

@@ -11,6 +11,12 @@ import type { RowPage, TableInfo } from '../machines/data/rows.ts'
 import type { TableRange } from '../machines/data/table.ts'
 import type { MachineStatus } from '../machines/replica/status.ts'
 
+/** The names of a member, and of a peer to which its connection for entries and commands keeps failing. */
+export interface FailingLink {
+  readonly from: string
+  readonly to: string
+}
+
 /** What only the `quorate-raft` command needs to know about a member. */
 export interface LocalFacts {
   readonly confIndex: number
@@ -24,6 +30,7 @@ export interface LocalFacts {
   readonly rolledBack: readonly string[]
   /** The running members whose data directory was deleted or moved. */
   readonly withoutDirectory: readonly string[]
+  readonly failingLinks: readonly FailingLink[]
   /** The member's quota, or `null` if it is infinite. */
   readonly maxDataBytes: number | null
   /** Risks that do not affect the member's health. */

@@ -17,6 +17,7 @@ import { accessMachines } from '../machines/machine-set.ts'
 import type { AdminCall, AdminHandler } from '../transport/tcp/admin-call.ts'
 import type { AdminRequest, AdminRequests, AdminResponse, AdminType, LocalFacts } from './admin-protocol.ts'
 import { type Access, authorize } from './authorize.ts'
+import { listFailingLinks } from './failing-links.ts'
 
 type Node = RaftNode<never, unknown, never, unknown>
 
@@ -107,6 +108,11 @@ const handlers: Handlers = {
   },
 }
 
+/** Returns whether a request of this type can change the cluster or its data. */
+export function isChange(type: AdminType): boolean {
+  return handlers[type].kind === 'change'
+}
+
 function machineCaller(type: 'commands' | 'queries'): Handlers['queryMachine']['run'] {
   return async (_, request, options, { machines }) => {
     const call = parseCall(request.call)
@@ -172,6 +178,7 @@ export class AdminService {
       withoutDirectory: memberIds(confState)
         .filter((id) => liveness.isAlive(id) && reports.latest(id)?.hasLostDirectory === true)
         .map((id) => peers.nameOf(id)),
+      failingLinks: listFailingLinks(this.node as StartedNode),
       maxDataBytes: config.maxDataBytes === Infinity ? null : config.maxDataBytes,
       warnings: this.warnings,
     }

@@ -54,6 +54,7 @@ const leader: Reached = {
   lastWriteAt: 0,
   rolledBack: [],
   withoutDirectory: [],
+  failingLinks: [],
   warnings: [],
   clients: 0,
   toleratesZoneLoss: null,

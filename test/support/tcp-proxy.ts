@@ -18,6 +18,8 @@ export class TcpProxy {
   cutAfterBytes = Infinity
   /** Bandwidth limit per connection and direction. */
   bytesPerSecond = Infinity
+  /** Like a wrong MTU, a larger chunk stalls its direction of the connection for good. */
+  maxChunkBytes = Infinity
   /** Receives both sockets of each connection, to observe its traffic. */
   onConnection: (client: Socket, server: Socket) => void = () => {}
   readonly #targetPort: number
@@ -80,7 +82,10 @@ export class TcpProxy {
     }
     // Chain the writes so that jitter never reorders the byte stream.
     let lastWrite = Promise.resolve()
+    let isStalled = false
     source.on('data', (chunk: Buffer) => {
+      isStalled ||= chunk.length > this.maxChunkBytes
+      if (isStalled) return
       const dueAt = performance.now() + (this.#state.delayMs ?? 0) * (0.5 + Math.random())
       lastWrite = lastWrite.then(() => deliver(chunk, dueAt))
       if (this.bytesPerSecond < Infinity) void this.#throttle(source, chunk.length)

@@ -139,15 +139,17 @@ export async function discover(
 
   const ask = async (address: string): Promise<void> => {
     const controller = new AbortController()
+    const response = promiseTry(
+      () => transport.discover?.(address, controller.signal, isInvitation) as Promise<Uint8Array>,
+    )
+    // By default, the TCP transport has the same timeout. Its timer is set first and so fires first, which
+    // matters because only its error tells whether the host has accepted the connection.
     const cancel = clock.setTimer(timeoutMs, () => controller.abort(new Error('timed out')))
     const explain = (problem: string): string =>
       problem.includes(address) ? problem : `${address}: ${problem}`
 
     try {
-      const bytes = await promiseTry(
-        () => transport.discover?.(address, controller.signal, isInvitation) as Promise<Uint8Array>,
-      )
-      const description = decodeResponse(bytes, address, isDescription) as Description | NonMember
+      const description = decodeResponse(await response, address, isDescription) as Description | NonMember
       // This node may be among the addresses, under any name.
       const isSelf = 'advertised' in description && description.advertised === transport.advertisedAddress
       isReachable ||= !isSelf

@@ -15,6 +15,12 @@ export interface MemberReport {
   readonly hasFoundSplit?: true | undefined
   /** Present while the member's data directory is missing. See `node/watch-directory.ts`. */
   readonly hasLostDirectory?: true | undefined
+  /**
+   * The members to which this member's bulk connection keeps failing. See `node/failing-links.ts`. The field
+   * holds only ids and is absent if empty, because a report that needs a full packet would be lost to the
+   * same wrong MTU, and would block the heartbeats behind it.
+   */
+  readonly failingLinks?: readonly NodeId[] | undefined
   readonly incarnation: Incarnation
   /** The wall time at which the cluster was created, as far as the member knows. */
   readonly createdAt: number
@@ -60,6 +66,7 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
   health: (value) => typeof value === 'string',
   hasFoundSplit: (value) => value === undefined || value === true,
   hasLostDirectory: (value) => value === undefined || value === true,
+  failingLinks: (value) => value === undefined || (Array.isArray(value) && value.every(isNodeId)),
   incarnation: isIncarnation,
   createdAt: isUint,
   applied: isUint,

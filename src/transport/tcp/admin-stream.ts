@@ -13,7 +13,7 @@ import { formatAddress, type PeerAddress } from './address.ts'
 import type { AdminHandler } from './admin-call.ts'
 import type { TransportContext } from './context.ts'
 import { dial, type DialResult } from './dial.ts'
-import { connectionError, TransportError } from './errors.ts'
+import { connectionError, stallHint, TransportError } from './errors.ts'
 import { encodeHeader, FrameReader, FrameType } from './framing.ts'
 
 /** The limit is low because each connection may hold a backup that is staged in the snapshot store. */
@@ -163,7 +163,10 @@ async function* readResponse(
       if (type === FrameType.response) return payload
       if (type === FrameType.data) yield payload
     }
-    const timer = setTimeout(() => socket.destroy(new Error(`no response for ${silenceMs} ms`)), silenceMs)
+    const timer = setTimeout(
+      () => socket.destroy(new Error(`no response for ${silenceMs} ms, ${stallHint}`)),
+      silenceMs,
+    )
     chunk = (await chunks.next().finally(() => clearTimeout(timer))).value
   }
   throw new Error('the member closed it')

@@ -11,7 +11,7 @@ import { formatAddress, isAddress, type PeerAddress } from './address.ts'
 import { maxAdminConnections, serveAdminStream } from './admin-stream.ts'
 import { ClientConnections, maxClientConnections } from './client-stream.ts'
 import type { TransportContext } from './context.ts'
-import { connectionError, handshakeError, TransportError } from './errors.ts'
+import { connectionError, handshakeError, stallHint, TransportError } from './errors.ts'
 import { encodeHeader, FrameType, maxDescriptionBytes } from './framing.ts'
 import {
   decodeHello,
@@ -190,8 +190,8 @@ export class Listener {
       this.#closeWithError(
         socket,
         handshakeError(
-          `Handshake with ${hostOf(socket)} timed out after ${this.#context.options.connectTimeoutMs} ms`,
-          'Check that only nodes of this cluster connect to this port',
+          `Handshake with ${hostOf(socket)} timed out after ${this.#context.options.connectTimeoutMs} ms, ${stallHint}`,
+          'If that host is unknown, check that only nodes of this cluster connect to this port',
         ),
       )
     }, this.#context.options.connectTimeoutMs)

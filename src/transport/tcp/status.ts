@@ -11,6 +11,12 @@ export interface TcpPeerStatus {
   readonly address: PeerAddress | null
   /** Whether an outbound connection for messages is open. */
   readonly isConnected: boolean
+  /**
+   * Whether the bulk connection, which carries entries and commands, has kept failing for more than 5 seconds
+   * while the peer answers on the connection for heartbeats. With the default timeouts, it is cleared 15
+   * seconds after the last failure.
+   */
+  readonly isBulkFailing: boolean
   /** Bytes queued for sending, excluding kernel buffers. */
   readonly queuedBytes: number
   /** Messages and requests accepted for sending. They may have been lost afterward. */

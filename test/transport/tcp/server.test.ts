@@ -56,7 +56,7 @@ describe('before the handshake', () => {
     const node = await startNode(1, { connectTimeoutMs: 60 })
     const client = new RawClient(node.port)
     client.write(bytes)
-    await expectRejected(node, client, /Handshake with .* timed out after 60 ms/)
+    await expectRejected(node, client, /Handshake with .* timed out after 60 ms, .* wrong MTU/)
   })
 
   test('times out a handshake that trickles in byte by byte', async () => {
