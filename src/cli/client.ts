@@ -3,6 +3,7 @@
 import { setMaxListeners } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { timeoutHint } from '../common/errors.ts'
 import type {
   AdminRequest,
   AdminRequests,
@@ -14,7 +15,7 @@ import { isChange } from '../node/admin-service.ts'
 import { addressesOf, isAddress, parseAddress } from '../transport/tcp/address.ts'
 import { requestAdmin } from '../transport/tcp/admin-stream.ts'
 import { TransportContext } from '../transport/tcp/context.ts'
-import { connectionError, stallHint } from '../transport/tcp/errors.ts'
+import { connectionError } from '../transport/tcp/errors.ts'
 import { resolveTcpOptions } from '../transport/tcp/options.ts'
 import type { ConnectionOptionName, Values } from './command.ts'
 import { CommandError, exitCodes, fromFailure, toCommandError, toReadError, usageError } from './errors.ts'
@@ -139,7 +140,7 @@ export class Client {
   async ask(endpoint: string, limitMs?: number): Promise<Reached | CommandError> {
     const limit = new AbortController()
     const expire = (): void =>
-      limit.abort(connectionError(`${endpoint} has not responded within ${limitMs} ms, ${stallHint}`, ''))
+      limit.abort(connectionError(`${endpoint} has not responded within ${limitMs} ms, ${timeoutHint}`, ''))
     const timer = limitMs === undefined ? undefined : setTimeout(expire, limitMs)
     // `AbortSignal.any` would leak memory: in Node.js 20, each call leaves an entry in its source signals,
     // and `status --watch` may run for days.

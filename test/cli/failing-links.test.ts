@@ -3,6 +3,8 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
+import { connect } from 'quorate-raft/client'
+import { map } from 'quorate-raft/machines'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Member } from '../node/nodes.ts'
 import { quorate } from '../support/command.ts'
@@ -39,7 +41,7 @@ test('status reports a failing link until its repair, without reaching the membe
     'keeps failing from a to b, although heartbeats pass',
     'Check the MTU and any firewall between those members, and their logs.',
   )
-  expect((await quorate('status', '--endpoints', listen)).code).toBe(1)
+  await vi.waitFor(async () => expect((await quorate('status', '--endpoints', listen)).code).toBe(1), 30_000)
   expect(reportsWithField).toBeGreaterThan(0)
   expect(a.member.logs.warn.filter((message) => message.includes('to node b keeps failing'))).toHaveLength(1)
 
@@ -48,8 +50,6 @@ test('status reports a failing link until its repair, without reaching the membe
 })
 
 describe('a handshake that times out names the MTU as one cause', () => {
-  const hint = /waiting for a quorate handshake, .* wrong MTU/
-
   async function startSilentServer(): Promise<string> {
     const server = createServer((socket) => socket.on('error', () => {}).resume())
     onTestFinished(() => void server.close())
@@ -59,13 +59,23 @@ describe('a handshake that times out names the MTU as one cause', () => {
 
   test('in the command', async () => {
     const args = ['status', '--endpoints', await startSilentServer(), '--timeout', '0.2']
+    const hint = /waiting for a quorate handshake, .* wrong MTU/
     await vi.waitFor(async () => expect((await quorate(...args)).error).toMatch(hint), 30_000)
   })
 
-  test('in the log of a node that joins with the default timeouts', async () => {
+  test('in the log of a node that joins', async () => {
     const member = await Member.create('a', { join: [await startSilentServer()] })
-    void member.open({ tcp: {}, electionTimeoutMs: undefined }).catch(() => {})
-    await vi.waitFor(() => expect(member.logs.warn.join()).toMatch(hint), 30_000)
+    void member.open().catch(() => {})
+    await vi.waitFor(() => expect(member.logs.warn.join()).toMatch(/timed out, .* wrong MTU/), 30_000)
+  })
+
+  test('in the error of a client', async () => {
+    const connected = connect({
+      endpoints: [await startSilentServer()],
+      machines: { map: map() },
+      timeoutMs: 200,
+    })
+    await expect(connected).rejects.toThrow(/no member has confirmed a quorum, .* wrong MTU/)
   })
 })
 

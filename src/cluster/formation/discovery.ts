@@ -2,7 +2,7 @@
 
 import { encodeText } from '../../codec/bytes.ts'
 import { promiseTry, settlesWithin } from '../../common/async.ts'
-import { JoinError, withoutFix } from '../../common/errors.ts'
+import { JoinError, timeoutHint, withoutFix } from '../../common/errors.ts'
 import type { Fields } from '../../common/fields.ts'
 import { describeCause } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
@@ -139,17 +139,15 @@ export async function discover(
 
   const ask = async (address: string): Promise<void> => {
     const controller = new AbortController()
-    const response = promiseTry(
-      () => transport.discover?.(address, controller.signal, isInvitation) as Promise<Uint8Array>,
-    )
-    // By default, the TCP transport has the same timeout. Its timer is set first and so fires first, which
-    // matters because only its error tells whether the host has accepted the connection.
-    const cancel = clock.setTimer(timeoutMs, () => controller.abort(new Error('timed out')))
+    const cancel = clock.setTimer(timeoutMs, () => controller.abort(new Error(`timed out, ${timeoutHint}`)))
     const explain = (problem: string): string =>
       problem.includes(address) ? problem : `${address}: ${problem}`
 
     try {
-      const description = decodeResponse(await response, address, isDescription) as Description | NonMember
+      const bytes = await promiseTry(
+        () => transport.discover?.(address, controller.signal, isInvitation) as Promise<Uint8Array>,
+      )
+      const description = decodeResponse(bytes, address, isDescription) as Description | NonMember
       // This node may be among the addresses, under any name.
       const isSelf = 'advertised' in description && description.advertised === transport.advertisedAddress
       isReachable ||= !isSelf

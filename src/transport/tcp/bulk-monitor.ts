@@ -69,10 +69,10 @@ export class BulkMonitor {
   /** Called when the peer answers the ping with this sequence number on the control connection. */
   onControlPong(sequence: number): void {
     // Each connection has its own timer, so a pause or a partition that lasts about as long as the idle
-    // timeout may close only the bulk connection. Failures during such a silence do not count.
+    // timeout may close only the bulk connection. Such a silence therefore ends a series that is unconfirmed.
     const now = performance.now()
     const maxSilenceMs = (maxIdleIntervals - 1) * this.#context.options.pingIntervalMs
-    if (now - this.#answeredAt >= maxSilenceMs) this.#series = null
+    if (now - this.#answeredAt >= maxSilenceMs && !this.isFailing) this.#series = null
     this.#answeredAt = now
 
     // An answer to an earlier ping proves nothing. If the peer has crashed, this node may notice the end of

@@ -97,11 +97,13 @@ describe('on a virtual clock', () => {
     expect(link.reports).toEqual([])
   })
 
-  test('the fault ends when the control connection fails too', () => {
+  test('a confirmed fault outlasts a pause, and ends when the control connection fails too', () => {
     const link = createLink()
     link.fail()
     link.wait(6)
     link.fail()
+    link.wait(1)
+    vi.advanceTimersByTime(3000)
     link.wait(1)
     expect(link.monitor.isFailing).toBe(true)
     link.monitor.onControlFailure()
