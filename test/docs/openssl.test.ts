@@ -1,6 +1,5 @@
 /** Runs the documented commands with the `openssl` on the PATH. */
 
-import { execFileSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,6 +11,7 @@ import { expect, test } from 'vitest'
 import { Member } from '../node/nodes.ts'
 import { TestCa } from '../support/certificates.ts'
 import { heartbeat, until } from '../support/recorder.ts'
+import { execFileSync } from '../support/sync-processes.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { startNode, startPair } from '../transport/tcp/nodes.ts'
 import { readSource } from './repository.ts'

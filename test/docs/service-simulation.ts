@@ -1,9 +1,9 @@
 /** Runs the property test of examples/raw-service in edited copies of the example. */
 
-import { spawnSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
+import { spawnSync } from '../support/sync-processes.ts'
 import { runnable } from './project.ts'
 import { repository } from './repository.ts'
 import type { Edit } from './service-variants.ts'

@@ -1,7 +1,7 @@
-import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { spawnSync } from '../support/sync-processes.ts'
 import { runnable, useProject } from './project.ts'
 import { readSource, repository, repositoryFiles } from './repository.ts'
 import { excerpts, snippets } from './snippets.ts'

@@ -1,8 +1,9 @@
 /** Builds the Go and Rust programs of the differential tests and the benchmarks. */
 
-import { spawn, spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { createInterface } from 'node:readline'
+import { spawnSync } from './sync-processes.ts'
 
 type Command = readonly [string, ...string[]]
 

@@ -1,6 +1,6 @@
-import { execFileSync } from 'node:child_process'
 import { setTimeout } from 'node:timers/promises'
 import { expect, test, vi } from 'vitest'
+import { execFileSync } from '../../../test/support/sync-processes.ts'
 import { temporaryDirectory } from '../../../test/support/temporary.ts'
 import { type Member, pollOptions, Service } from '../../test/service.ts'
 

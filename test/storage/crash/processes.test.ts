@@ -1,6 +1,5 @@
 /** Runs the WAL in child processes on real files, kills them, and injects system call failures. */
 
-import { execFileSync, spawnSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
@@ -10,6 +9,7 @@ import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { readEnvironment } from '../../../src/storage/fs/lock-holder.ts'
 import { bundleProgram } from '../../support/bundle.ts'
 import { TestProcess } from '../../support/processes.ts'
+import { execFileSync, spawnSync } from '../../support/sync-processes.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import { batchOf, entriesFrom } from '../../support/wal.ts'
 

@@ -15,7 +15,7 @@ export interface LockTask {
   readonly hasProc: boolean
   /** The worker reports `ready`, and then waits until the first element is not 0. */
   readonly barrier?: Int32Array
-  /** A FIFO that the worker starts to open, which leaves a file system call in flight. */
+  /** A FIFO with a reader. The worker's write exceeds its capacity, and so stays in flight. */
   readonly fifo?: string
 }
 
@@ -34,11 +34,11 @@ function tryLock(): string {
 
 if (parentPort === null) process.stdout.write(tryLock())
 else {
-  if (fifo !== undefined) fs.open(fifo, 'r', () => {})
   if (barrier !== undefined) {
     parentPort.postMessage('ready', [])
     Atomics.wait(barrier, 0, 0)
   }
+  if (fifo !== undefined) fs.write(fs.openSync(fifo, 'w'), Buffer.alloc(4 * 2 ** 20), () => {})
   parentPort.postMessage(tryLock(), [])
   const [how] = (await once(parentPort, 'message')) as [string]
   if (how === 'process.exit') process.exit(1)

@@ -1,8 +1,8 @@
 /** The directory lock with real worker threads. The bundled program has its own copy of the module. */
 
-import { execFileSync } from 'node:child_process'
+import { pbkdf2 } from 'node:crypto'
 import { once } from 'node:events'
-import { closeSync, openSync, readdirSync, writeFileSync } from 'node:fs'
+import { closeSync, constants, openSync, readdirSync, readSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Worker, type WorkerOptions } from 'node:worker_threads'
@@ -11,6 +11,7 @@ import { readEnvironment } from '../../../src/storage/fs/lock-holder.ts'
 import { lockDirectory } from '../../../src/storage/fs/lock.ts'
 import { bundleProgram } from '../../support/bundle.ts'
 import { until } from '../../support/recorder.ts'
+import { execFileSync } from '../../support/sync-processes.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import type { LockTask } from './lock-process.ts'
 
@@ -40,6 +41,26 @@ function lockInProcess(task: LockTask): string {
   return execFileSync(process.execPath, [program, JSON.stringify(task)], { encoding: 'utf8' })
 }
 
+function openBarrier(barrier: Int32Array): void {
+  Atomics.store(barrier, 0, 1)
+  Atomics.notify(barrier, 0)
+}
+
+/** Keeps the four threads of the pool busy for a moment, so that the next call has to wait for its turn. */
+function occupyThreadPool(): void {
+  for (let thread = 0; thread < 4; thread++) pbkdf2('', '', 500_000, 32, 'sha256', () => {})
+}
+
+/** Reads from a non-blocking descriptor, and returns whether a byte was available. */
+function tryReadByte(descriptor: number): boolean {
+  try {
+    return readSync(descriptor, Buffer.alloc(1)) === 1
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EAGAIN') return false
+    throw error
+  }
+}
+
 describe.each(isLinux ? [true, false] : [false])('with /proc: %s', (hasProc) => {
   test.each(deaths)('this process takes over from a worker that ended by %s', async (how) => {
     const task = { directory: temporaryDirectory(), hasProc }
@@ -63,8 +84,7 @@ describe.each(isLinux ? [true, false] : [false])('with /proc: %s', (hasProc) => 
       const barrier = new Int32Array(new SharedArrayBuffer(4))
       const racers = await Promise.all([1, 2, 3].map(() => startWorker({ directory, hasProc, barrier })))
       const outcomes = Promise.all(racers.map(({ next }) => next()))
-      Atomics.store(barrier, 0, 1)
-      Atomics.notify(barrier, 0)
+      openBarrier(barrier)
       const losers = (await outcomes).filter((outcome) => outcome !== 'acquired')
       expect(losers.length).toBeGreaterThanOrEqual(2)
       for (const message of losers) expect(message).toMatch(/is locked by|is acquiring/)
@@ -79,14 +99,29 @@ describe.each(isLinux ? [true, false] : [false])('with /proc: %s', (hasProc) => 
     const task = { directory: temporaryDirectory(), hasProc }
     const fifo = join(temporaryDirectory(), 'fifo')
     execFileSync('mkfifo', [fifo])
-    const ended = (await startWorker({ ...task, fifo })).end('terminate')
+
+    const reader = openSync(fifo, constants.O_RDONLY | constants.O_NONBLOCK)
+    let ended: Promise<void>
     try {
+      // Loading a worker needs the thread pool too, so the pool becomes busy only afterward.
+      const barrier = new Int32Array(new SharedArrayBuffer(4))
+      const worker = await startWorker({ ...task, fifo, barrier })
+      occupyThreadPool()
+      openBarrier(barrier)
+      expect(await worker.next()).toBe('acquired')
+
+      // Terminating a worker cancels a call that the thread pool has not begun yet.
+      await until(() => tryReadByte(reader), 'the write to begin')
+      ended = worker.end('terminate')
+
       const hasSocket = (): boolean => readdirSync(task.directory).some((name) => name.endsWith('.sock'))
-      await until(() => !hasSocket(), 'the worker to close its socket', 30_000)
+      await until(() => !hasSocket(), 'the worker to close its socket')
       expect((await startWorker(task)).outcome).toMatch(/locked by a worker thread/)
     } finally {
-      closeSync(openSync(fifo, 'w'))
+      // Without a reader, the write ends.
+      closeSync(reader)
     }
+
     await ended
     lockHere(task)
   })

@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process'
 import { Socket } from 'node:net'
 import { setImmediate as turn } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -8,6 +7,7 @@ import { resolveTcpOptions } from '../../../src/transport/tcp/options.ts'
 import { bundleProgram } from '../../support/bundle.ts'
 import { TestCa } from '../../support/certificates.ts'
 import { TestProcess } from '../../support/processes.ts'
+import { spawnSync } from '../../support/sync-processes.ts'
 import { local, startNode } from './nodes.ts'
 
 const selfDial = bundleProgram(new URL('self-dial-process.ts', import.meta.url))

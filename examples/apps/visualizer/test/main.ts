@@ -1,5 +1,6 @@
 /** Runs the visualizer's browser tests. Exits with 2 if Chromium is not available. */
 
+// oxlint-disable-next-line no-restricted-imports -- This runs Vitest itself, whose tests have timeouts.
 import { spawnSync } from 'node:child_process'
 import { chromiumPath } from '../../../../test/support/browser/chromium.ts'
 

@@ -1,11 +1,12 @@
 /** Runs the containers of the deployment files as local processes. */
 
-import { execFile, execFileSync } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import { cpSync, readFileSync, symlinkSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { expect } from 'vitest'
 import type { TestProcess } from '../../../../../test/support/processes.ts'
+import { execFileSync } from '../../../../../test/support/sync-processes.ts'
 import { temporaryDirectory } from '../../../../../test/support/temporary.ts'
 import { tokenVariable } from '../../token.ts'
 import { TestCluster } from '../support/cluster.ts'

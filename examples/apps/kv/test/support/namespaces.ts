@@ -3,9 +3,10 @@
  * the `raft` bridge, so the test can still reach every node through the `http` bridge.
  */
 
-import { execFileSync, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { randomBytes, randomInt } from 'node:crypto'
 import { once } from 'node:events'
+import { execFileSync } from '../../../../../test/support/sync-processes.ts'
 import type { Host } from './cluster.ts'
 
 /** Deletes the namespaces once stdin closes, which also happens if the test process is killed. */
