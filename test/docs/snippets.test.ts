@@ -271,6 +271,36 @@ test('the addLearner of the guide proposes only an address that setPeer accepts'
   expect(runBesideGuides('invalid-address.ts', code)).toEqual({ status: 0, stdout, stderr: '' })
 })
 
+test('the addLearner of the guide demotes no voter, also if the promotion is not applied yet', () => {
+  const code = `
+    import { TcpTransport } from 'quorate-raft/tcp'
+    import { addLearner } from './add-learner.ts'
+    import { createCluster } from './raw-cluster.ts'
+    const { members: [leader, follower], settle } = createCluster()
+    const transport = new TcpTransport({ cluster: 'sum', listen: { port: 0 } })
+    function add({ raw }, nodeId) {
+      try {
+        console.log(addLearner(raw, transport, nodeId, '127.0.0.1:7103').dropped ?? 'proposed')
+      } catch (error) {
+        console.log(error.message)
+      }
+      settle()
+    }
+    add(leader, 3)
+    add(follower, 4)
+    add(leader, 4)
+    leader.raw.proposeConfChange({ version: 2, changes: [{ type: 'AddNode', nodeId: 4 }] })
+    add(leader, 4)
+    console.log(leader.raw.status().confState.voters.join())`
+  expect(runBesideGuides('add-voter-again.ts', code).stdout.trim().split('\n')).toEqual([
+    'Cannot add node 3: it is already a voter',
+    'Cannot add node 4: node 2 is not the leader',
+    'proposed',
+    'conf-change-in-progress',
+    '1,2,3,4',
+  ])
+})
+
 test('the LeaseNode of the guide uses its lease for local and forwarded reads, except after a pause', () => {
   const code = `
     import { equal } from 'node:assert/strict'
