@@ -10,7 +10,8 @@ export const snapshot: Lesson = {
   title: 'Snapshots',
   summary: 'Nodes discard old entries, and a node that is far behind receives the state instead.',
   section: '§7',
-  config: { ...faultFreeConfig(9), voters: 3, snapshotEvery: 4, trailingEntries: 1 },
+  // Without trailing entries, the bar of a snapshot in the logs ends at the snapshot's index.
+  config: { ...faultFreeConfig(9), voters: 3, snapshotEvery: 4, trailingEntries: 0 },
   steps: [
     {
       cues: [1600, crash(3), ...writes(1, 2), 50],
@@ -26,8 +27,8 @@ export const snapshot: Lesson = {
         [
           'So each saves a *snapshot* of its state machine, and discards the old entries that produced it.',
           highlight(
-            subjectsOf('entry', [1, 2], 4),
-            each([1, 2], (node) => [node.snapshot, node.log.base], [5, 4]),
+            subjectsOf('entry', [1, 2], 5),
+            each([1, 2], (node) => [node.snapshot, node.log.base], [5, 5]),
           ),
         ],
       ],
@@ -39,7 +40,7 @@ export const snapshot: Lesson = {
           'n3 restarts and needs the entries after index 2, but the leader has discarded them.',
           logEnds(3, 2, 1),
           down([]),
-          each(2, ({ log }) => log.base, 4),
+          each(2, ({ log }) => log.base, 5),
         ],
       ],
     },

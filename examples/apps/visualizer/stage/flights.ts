@@ -7,7 +7,6 @@ import { lossDuration } from '../trace/reduce.ts'
 import type { FlightView, LossView } from '../trace/view.ts'
 import { formatMessage } from './format-message.ts'
 import {
-  boxAround,
   type Curve,
   curveBetween,
   fractionBeforeWall,
@@ -50,11 +49,16 @@ export class FlightLayer {
   readonly arrows = s('g', { 'aria-hidden': 'true' })
   /** Belongs in front of the nodes. */
   readonly labels = s('g', { 'aria-hidden': 'true' })
-  /** Belongs behind the nodes and the labels, so that a target never takes a tap from something visible. */
+  /** Belongs behind the nodes, so that a dot covers no text. */
+  readonly dots = s('g', { 'aria-hidden': 'true' })
+  /** Belongs behind the nodes and the dots, so that a target never takes a tap from something visible. */
   readonly targets = s('g', { 'aria-hidden': 'true' })
   readonly #losses = s('g', {})
   readonly #drawn = new Map<FlightView, Drawing>()
+  /** The center of each label in the previous frame, or `null` for a dot. */
+  readonly #centers = new Map<FlightView, Point | null>()
   #layout: Layout | null = null
+  #t = 0
 
   constructor() {
     this.arrows.append(this.#losses)
@@ -71,8 +75,13 @@ export class FlightLayer {
       target.remove()
       this.#drawn.delete(flight)
     }
+    for (const flight of this.#centers.keys()) if (!flights.has(flight)) this.#centers.delete(flight)
 
+    // If the nodes move during a pause, as after opening a link, place all labels afresh.
+    if (layout !== this.#layout && t === this.#t) this.#centers.clear()
     this.#layout = layout
+    this.#t = t
+
     const isCrowded = flights.size > maxLabeled
     this.arrows.classList.toggle('crowded', isCrowded)
 
@@ -84,28 +93,27 @@ export class FlightLayer {
         ? 0.5
         : Math.min(1, (t - flight.sentAt) / (flight.arrival - flight.sentAt || 1))
       const fraction = margin + (1 - 2 * margin) * progress
-      return { drawing, fraction, isSubject: scope.subjects.has(drawing.subject) }
+      return { flight, drawing, fraction, isSubject: scope.subjects.has(drawing.subject) }
     })
 
-    // A lesson's subjects get their space first, and dots get theirs last.
-    const rank = ({ isSubject, drawing }: (typeof messages)[number]): number =>
-      isSubject ? 0 : drawing.text === null ? 2 : 1
+    // A lesson's subjects get their space first. The other messages follow, from the oldest to the newest.
     const scale = Math.max(0.85, layout.scale)
-    for (const { drawing, fraction, isSubject } of messages.sort((a, b) => rank(a) - rank(b))) {
+    messages.sort((a, b) => Number(b.isSubject) - Number(a.isSubject))
+    for (const { flight, drawing, fraction, isSubject } of messages) {
       const { curve, text, label, target } = drawing
-      const point = pointOn(curve, fraction)
 
-      // Where a moving label has no room, a dot replaces it. A subject must stay readable, and stands still,
-      // so its label moves aside instead.
-      let center: Point | null = null
-      if (text !== null && isSubject) center = space.claimNear(curve, fraction, pillSize(text, scale))
-      else if (text !== null && !isCrowded)
-        center = space.claim(boxAround(point, pillSize(text, scale))) ? point : null
+      // A label moves aside to avoid other text. If it finds no room, it becomes a dot for the rest of the
+      // flight, because it would blink if it returned wherever it fits. Only a subject's label returns.
+      const previous = this.#centers.get(flight)
+      const wantsLabel = text !== null && (isSubject || (previous !== null && !isCrowded))
+      const center = wantsLabel ? space.claimNear(curve, fraction, pillSize(text, scale), previous) : null
+      this.#centers.set(flight, center)
 
-      const diameter = 2 * dotRadius * scale
-      const hasDot = center === null && space.claim(boxAround(point, { width: diameter, height: diameter }))
-      setAttr(label, 'data-shape', center !== null ? 'label' : hasDot ? 'dot' : 'none')
-      for (const element of [label, target]) setAttr(element, 'transform', translate(center ?? point, scale))
+      const layer = center === null ? this.dots : this.labels
+      if (label.parentNode !== layer) layer.append(label)
+      setAttr(label, 'data-shape', center === null ? 'dot' : 'label')
+      const transform = translate(center ?? pointOn(curve, fraction), scale)
+      for (const element of [label, target]) setAttr(element, 'transform', transform)
     }
 
     this.#losses.replaceChildren(
@@ -133,7 +141,6 @@ export class FlightLayer {
     const label = s('g', { class: className, ...tappable }, s('circle', { r: dotRadius }), pill.element)
     const target = s('circle', { class: 'tap-target', r: targetRadius, ...tappable })
     this.arrows.append(arrow)
-    this.labels.append(label)
     this.targets.append(target)
 
     const drawing = { curve, text, subject, arrow, label, target }

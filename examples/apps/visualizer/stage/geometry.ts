@@ -19,10 +19,10 @@ export interface Curve {
 /** The radius of a node at scale 1. */
 export const radius = 31
 /** The distance from a node's center to the stage edge, allowing for labels and configuration outlines. */
-const wideMargins = { top: 66, bottom: 72, side: 72 }
+const wideMargins = { top: 66, bottom: 80, side: 72 }
 /** On narrow screens, the outlines may touch the edge. */
 const narrowMargins = { top: 46, bottom: 62, side: 54 }
-const columnMargins = { top: 46, bottom: 62, side: 64 }
+const columnMargins = { top: 46, bottom: 80, side: 64 }
 type Margins = typeof wideMargins
 /** A node's bounding box, including its timer, label and padding. */
 const nodeBox = { width: 104, height: 104 }
@@ -214,7 +214,7 @@ function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0)
 }
 
-function distance(a: Point, b: Point): number {
+export function distance(a: Point, b: Point): number {
   return Math.hypot(a.x - b.x, a.y - b.y)
 }
 

@@ -1,6 +1,15 @@
 /** Tracks which parts of the stage have text in the current frame, so that no label covers other text. */
 
-import { type Box, boxAround, contains, type Curve, type Point, pointOn, type Size } from './geometry.ts'
+import {
+  type Box,
+  boxAround,
+  contains,
+  type Curve,
+  distance,
+  type Point,
+  pointOn,
+  type Size,
+} from './geometry.ts'
 
 /** Labels may overlap by this many pixels, which covers only their padding. */
 const tolerance = 2
@@ -8,6 +17,8 @@ const tolerance = 2
 /** The positions that `claimNear` tries: fractions of the curve, and distances to its side in pixels. */
 const fractions = Array.from({ length: 21 }, (_, step) => step / 20)
 const offsets = [0, 8, -8, 16, -16, 24, -24, 36, -36]
+/** The cost of each pixel that a label moves in a frame. It is below 1, or a label would never move. */
+const jumpCost = 0.8
 
 export class LabelSpace {
   readonly bounds: Box
@@ -32,8 +43,10 @@ export class LabelSpace {
   /**
    * Reserves the free position on or beside a curve that is closest to its point at `fraction`. Returns the
    * center of the label, or `null` if there is no room.
+   * @param previous - The label's center in the previous frame. Positions near it are preferred, so that the
+   * label does not jump between two that are equally good.
    */
-  claimNear(curve: Curve, fraction: number, size: Size): Point | null {
+  claimNear(curve: Curve, fraction: number, size: Size, previous: Point | null = null): Point | null {
     const { from, to } = curve
     const length = Math.hypot(to.x - from.x, to.y - from.y) || 1
     const candidates = [fraction, ...fractions].flatMap((along) => {
@@ -44,6 +57,11 @@ export class LabelSpace {
         cost: Math.abs(along - fraction) * length + 3 * Math.abs(offset),
       }))
     })
+
+    if (previous !== null) {
+      for (const candidate of candidates) candidate.cost += jumpCost * distance(candidate.center, previous)
+      candidates.push({ center: previous, cost: distance(previous, pointOn(curve, fraction)) })
+    }
 
     const best = candidates
       .sort((a, b) => a.cost - b.cost)

@@ -34,6 +34,7 @@ export class Stage {
   #area: Box = { x: 0, y: 0, width: 0, height: 0 }
   #bounds = this.#area
   #clientBox = this.#area
+  #captionBox = this.#area
   #clientOrigin: Point = { x: 0, y: 0 }
   #lastInputs: readonly unknown[] = []
   readonly #reducedMotion = matchMedia('(prefers-reduced-motion: reduce)')
@@ -45,6 +46,7 @@ export class Stage {
       client.paths,
       flights.arrows,
       flights.targets,
+      flights.dots,
       this.#nodes,
       flights.labels,
       client.labels,
@@ -73,6 +75,7 @@ export class Stage {
 
     // Text is placed in order of importance: names and roles, ballots and values, requests, and messages.
     const space = new LabelSpace(this.#bounds)
+    space.reserve(this.#captionBox)
     if (scope.parts.has('client')) space.reserve(this.#clientBox)
 
     // A live feed does not report the tick, so assume that of a RaftNode with the default heartbeat interval.
@@ -103,12 +106,9 @@ export class Stage {
       ? { x: offsetLeft, y: offsetTop + offsetHeight / 2 }
       : { x: offsetLeft + offsetWidth / 2, y: offsetTop + offsetHeight }
     const [x, y] = isWide ? [width - offsetLeft + 16, 10] : [2, 42]
-    this.#area = {
-      x,
-      y,
-      width: width - 2 * x,
-      height: height - y - Math.max(6, byId('caption').offsetHeight),
-    }
+    const captionHeight = byId('caption').offsetHeight
+    this.#captionBox = { x: 0, y: height - captionHeight, width, height: captionHeight }
+    this.#area = { x, y, width: width - 2 * x, height: height - y - Math.max(6, captionHeight) }
   }
 
   #syncGlyphs({ nodes }: ClusterView): void {

@@ -417,6 +417,67 @@ test.each([
   expect((await readLogs(page)).join()).toContain('learner n7')
 })
 
+/**
+ * Plays 300 frames of 2 ms. Returns the text of each message, and its shape in every frame of its flight. It
+ * runs in the page.
+ */
+function recordShapes(): { text: string; shapes: string[] }[] {
+  const { visualizer } = globalThis as unknown as {
+    visualizer: { player: { t: number }; seek(t: number): void; draw(now: number): void }
+  }
+  const shapes = new Map<Element, string[]>()
+  for (let frame = 0; frame < 300; frame++) {
+    visualizer.seek(visualizer.player.t + 2000)
+    visualizer.draw(performance.now())
+    for (const message of document.querySelectorAll('.message[data-shape]'))
+      shapes.set(message, [...(shapes.get(message) ?? []), message.getAttribute('data-shape')!])
+  }
+  return [...shapes].map(([message, list]) => ({ text: message.textContent, shapes: list }))
+}
+
+describe.each([
+  [390, 750],
+  [1366, 768],
+])('on a screen of %i by %i', (width, height) => {
+  beforeAll(() => page.setViewportSize({ width, height }))
+
+  test.each([3, 5, 9])('a label changes at most once in a flight between %i nodes', async (voters) => {
+    const script: ScheduledAction[] = [
+      { at: 1, action: { kind: 'campaign', node: 1 } },
+      { at: 300_000, action: { kind: 'submit', node: 'leader', key: 'color', value: 'maroon' } },
+    ]
+    await navigate(page, runLink({ voters }, script, 0))
+
+    // With reduced motion, every label would stay in the middle of its arrow.
+    await page.emulateMedia({ reducedMotion: 'no-preference' })
+    const flights = await page.evaluate(recordShapes)
+    await page.emulateMedia({ reducedMotion: 'reduce' })
+
+    const changes = (shapes: string[]): number =>
+      shapes.slice(1).filter((shape, i) => shape !== shapes[i]).length
+    expect(flights.filter(({ shapes }) => changes(shapes) > 1)).toEqual([])
+
+    // Drawing only dots would satisfy the rule above.
+    const requests = flights.filter(({ text }) => text === 'vote for me?')
+    expect(requests).toHaveLength(voters - 1)
+    const readable = requests.filter(({ shapes }) => shapes.every((shape) => shape === 'label'))
+    expect(readable.length).toBeGreaterThanOrEqual(Math.min(requests.length, 4))
+  })
+
+  test('the ballot and the value of a bottom node do not cover the caption', async () => {
+    const script: ScheduledAction[] = [
+      { at: 1, action: { kind: 'campaign', node: 1 } },
+      { at: 300_000, action: { kind: 'submit', node: 'leader', key: 'x', value: '2' } },
+      { at: 700_000, action: { kind: 'partition', nodes: [1, 2] } },
+      { at: 800_000, action: { kind: 'campaign', node: 4 } },
+    ]
+    await navigate(page, runLink({ voters: 6 }, script, 830_000))
+    expect(await page.evaluate(findStageFaults)).toEqual([])
+    expect(await texts('.node[data-node="4"] :is(.ballot, .value)')).toEqual(['1 vote', 'x=2'])
+    expect(await page.locator('#caption').innerText()).toContain('n4')
+  })
+})
+
 test('keeps the compressed page under 175 kB', () => {
   const files = readdirSync(site.folder, { recursive: true, withFileTypes: true }).filter((file) =>
     file.isFile(),

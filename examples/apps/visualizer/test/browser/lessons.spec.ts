@@ -152,3 +152,14 @@ test('on a phone, the client shows the command whose outcome arrived last', asyn
   await navigate(page, '#lesson=partition&step=8')
   await expect.poll(() => page.locator('#client li:visible').allTextContents()).toEqual(['set x=1 failed'])
 })
+
+test('the bar of a snapshot ends at the index that the lesson names', async () => {
+  await navigate(page, '#lesson=snapshot&step=4')
+  await expectStep('#lesson=snapshot&step=4')
+  expect(await page.locator('#lesson').innerText()).toMatch(/up to index\s5/)
+  const bars = page.locator('#logs td', { hasText: 'snapshot' })
+  expect(await bars.evaluateAll((cells) => cells.map((cell) => cell.getAttribute('colspan')))).toEqual([
+    '5',
+    '5',
+  ])
+})
