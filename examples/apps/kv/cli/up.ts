@@ -34,6 +34,10 @@ const visualizerUrl = 'http://127.0.0.1:7117/'
 const pollIntervalMs = 200
 const statusTimeoutMs = 2000
 
+interface UpOptions extends Omit<LocalClusterOptions, 'directory'> {
+  readonly data?: string
+}
+
 interface NodeProcess {
   readonly name: string
   readonly http: Address
@@ -56,7 +60,7 @@ export function addUpCommand(program: Command): void {
     .action(up)
 }
 
-async function up(options: Omit<LocalClusterOptions, 'directory'> & { data?: string }): Promise<void> {
+async function up(options: UpOptions, command: Command): Promise<void> {
   const { nodes, port, data: directory = mkdtempSync(join(tmpdir(), 'quorate-kv-')) } = options
   const endpoints = nodeIds(nodes).map((id) => formatAddress(httpAddress(port, id)))
   console.log(
@@ -71,18 +75,48 @@ async function up(options: Omit<LocalClusterOptions, 'directory'> & { data?: str
 
   const isReady = await waitUntilReady(processes, output)
   if (isReady) {
-    // A fresh clone has no built `quorate-raft` command. Flags work in every shell, unlike `export`.
-    const raft = nodeIds(nodes).map((id) => formatAddress(raftAddress(port, id)))
-    console.log(
-      `The cluster is ready at http://${endpoints[0]}/. To see its status, run in another terminal:`,
-    )
-    console.log(
-      `  node --import tsx src/cli/main.ts status --cluster ${defaultCluster} --endpoints ${raft.join(',')}`,
-    )
+    const { tokenFile } = command.optsWithGlobals<{ tokenFile?: string }>()
+    console.log(`The cluster is ready at http://${endpoints[0]}/. Try these commands in another terminal:`)
+    for (const line of clientCommands(options, tokenFile)) console.log(`  ${line}`)
+
+    // Repeat all arguments, because options such as `--nodes` must stay the same.
+    const args = [...process.argv.slice(2), ...(options.data === undefined ? ['--data', directory] : [])]
+    console.log('To resume the cluster with its data after Ctrl-C, run:')
+    console.log(`  npm run kv -- ${args.map(quoteArgument).join(' ')}`)
   }
 
   const exitCodes = await exited
+  if (output.isPortInUse) {
+    console.error(
+      `A port is in use. The HTTP ports start at ${port}, and the Raft ports at ${raftAddress(port, 1).port}. To move both, pass another first HTTP port in --port.`,
+    )
+  }
   if (exitCodes.some((code) => code !== 0)) process.exitCode = exitCodes.includes(2) ? 2 : 1
+}
+
+/**
+ * Returns commands that write a key, read it and show the status. They use flags, which work in every shell,
+ * unlike `export`.
+ */
+function clientCommands({ nodes, port }: UpOptions, tokenFile: string | undefined): string[] {
+  const endpointsOf = (addressOf: typeof httpAddress): string =>
+    nodeIds(nodes)
+      .map((id) => formatAddress(addressOf(port, id)))
+      .join(',')
+  const endpointsFlag = port === defaultBasePort ? '' : ` --endpoints ${endpointsOf(httpAddress)}`
+  const tokenFlag = tokenFile === undefined ? '' : ` --token-file ${quoteArgument(tokenFile)}`
+  return [
+    `npm run -s kv -- put greeting hello${endpointsFlag}${tokenFlag}`,
+    `npm run -s kv -- get greeting${endpointsFlag}${tokenFlag}`,
+    // A fresh clone has no built `quorate-raft` command.
+    `node --import tsx src/cli/main.ts status --cluster ${defaultCluster} --endpoints ${endpointsOf(raftAddress)}`,
+  ]
+}
+
+/** Quotes an argument for the user's shell, if necessary. */
+function quoteArgument(text: string): string {
+  if (/^[\w=:,./-]+$/.test(text)) return text
+  return process.platform === 'win32' ? `"${text}"` : `'${text.replaceAll("'", `'\\''`)}'`
 }
 
 function startNode(options: LocalClusterOptions, id: number, output: StartupOutput): NodeProcess {

@@ -1,4 +1,4 @@
-import { writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import packageJson from '../../../../../package.json' with { type: 'json' }
@@ -162,5 +162,43 @@ describe('up', () => {
     const result = await run(...upArgs(port))
     expectExit(result, 2, 'node n1 cannot start: listen EADDRINUSE')
     expect(result.output).not.toContain('is ready')
+  })
+
+  test.each([
+    ['HTTP', 0],
+    ['Raft', 1000],
+  ])('mentions --port if the first %s port is in use', async (_, offset) => {
+    const port = await freeBasePort(3)
+    await stubServer({}, port + offset)
+    expectExit(await run(...upArgs(port)), 2, /EADDRINUSE[^]*^A port is in use.* --port\.$/m)
+  })
+
+  test('prints commands that write a key, resume the cluster and read the key', async ({ skip }) => {
+    skip(process.platform === 'win32', 'requires sh')
+    const directory = join(temporaryDirectory(), "user's $files")
+    const tokenFile = join(directory, 'token')
+    mkdirSync(directory)
+    writeFileSync(tokenFile, 't'.repeat(16))
+
+    /** Runs a printed command in a shell, with the bundle in place of the npm script. */
+    function runInShell(line: string): TestProcess {
+      const script = line.replace(/^ *npm run (-s )?kv --/, () => 'exec "$0" "$1"')
+      const shell = new TestProcess(['-c', script, process.execPath, bundle], { runtime: 'sh' })
+      onTestFinished(async () => void (await shell.kill()))
+      return shell
+    }
+
+    const args = ['up', '--nodes=2', `--port=${await freeBasePort(3)}`, '--token-file', tokenFile]
+    const first = new TestProcess([bundle, ...args], { env: { TMPDIR: directory } })
+    onTestFinished(async () => void (await first.kill()))
+    await prints(first, 'npm run kv -- up')
+    const [put = '', get = '', resume = ''] = first.stdout.match(/^ {2}npm run .+/gm)!
+    expect(await runInShell(put).exited).toBe(0)
+    await first.kill('SIGINT')
+
+    const second = runInShell(resume)
+    await prints(second, resume)
+    expect(await runInShell(get).result()).toMatchObject({ code: 0, out: 'hello' })
+    await second.kill('SIGINT')
   })
 })
