@@ -9,6 +9,7 @@ export const reasons: Readonly<
   'not-promotable': 'the node is not a voter, or is installing a snapshot',
   'in-lease': 'the lease of the leader has not expired (thesis §6.4.1)',
   'unapplied-conf-change': 'the node has to apply a membership change first',
+  'uncommitted-conf-change': 'the node has to learn first that a membership change is committed',
   'term-overflow': 'the term has reached its maximum',
 
   // Leadership transfers

@@ -96,7 +96,8 @@ export const allDeviations = {
   /**
    * Liveness. The leader repeats MsgTimeoutNow whenever the target of a transfer responds to a heartbeat, and
    * the target repeats its vote requests every heartbeat interval. etcd/raft sends each once, so if one is
-   * lost or the target cannot campaign yet, the cluster drops proposals for an election timeout.
+   * lost or the target cannot campaign yet, the cluster drops proposals for an election timeout. With
+   * `commitByVote`, the target also waits until the configuration changes in its log are committed.
    *
    * Test: features/transfer.test.ts
    */

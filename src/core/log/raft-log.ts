@@ -314,6 +314,11 @@ export class RaftLog {
     return this.confChanges(lo, this.#committed + 1).next().done !== true
   }
 
+  /** Returns whether `(committed, lastIndex]` contains a configuration change. */
+  hasUncommittedConfChange(): boolean {
+    return this.confChanges(this.#committed + 1, this.lastIndex + 1).next().done !== true
+  }
+
   /** Yields the configuration changes in `[lo, hi)`, which must not be compacted. */
   *confChanges(lo: LogIndex, hi: LogIndex): Generator<ConfChangeEntry, void> {
     for (let index = lo; index < hi;) {

@@ -31,8 +31,21 @@ function campaignRefusal(raft: Raft, reason: ElectionReason): ElectionRefusal | 
   // Suppose that it still uses {1,2,3} while the others have added 4 and then 5. It could win with the votes
   // of {1,2} while {3,4,5} elect another leader in the same term (etcd#11284, etcd-io/raft#456).
   if (raft.log.hasUnappliedConfChange()) return 'unapplied-conf-change'
+  if (reason === 'transfer' && mustAwaitCommit(raft)) return 'uncommitted-conf-change'
   if (raft.term >= Number.MAX_SAFE_INTEGER - 1) return 'term-overflow'
   return hasIndexesFor(raft.log, 1) ? null : 'index-overflow'
+}
+
+/**
+ * Returns whether the target of a transfer must wait until it knows that a configuration change is committed.
+ *
+ * Suppose that it campaigned now. Its vote request would depose the leader, and the votes could carry the
+ * commit of the change. The target would then abandon the election (see commit-by-vote.ts), and the cluster
+ * would have no leader for an election timeout. The wait relies on a leader that repeats MsgTimeoutNow.
+ */
+function mustAwaitCommit({ log, options }: Raft): boolean {
+  const { commitByVote, repeatTransferMessages } = options.deviations
+  return commitByVote && repeatTransferMessages && log.hasUncommittedConfChange()
 }
 
 /** Returns whether this node may become leader: it is a voter and has no snapshot waiting to be installed. */

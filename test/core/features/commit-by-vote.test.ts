@@ -126,13 +126,20 @@ describe('vote messages carry the commit index (as in raft-rs)', () => {
       c.stabilize()
       expect([c.status(1).confState.voters, c.status(2).confState.voters]).toEqual([[2], [1, 2]])
       c.partition([1], [2])
-      c.step({ type: 'MsgTimeoutNow', from: 1, to: 2, term: 1 })
+
+      // Only an election without a pre-vote raises the term of an isolated node.
+      c.crash(2)
+      c.restart(2, { preVote: false })
+      c.node(2).campaign()
       c.stabilize()
-      c.crash(1)
-      c.restart(1)
-      c.stabilize(1)
+      for (const id of [1, 2]) {
+        c.crash(id)
+        c.restart(id)
+      }
+      c.stabilize()
       c.heal()
       expect([c.term(1), c.term(2)]).toEqual([1, 2])
+      expect(c.status(2)).toMatchObject({ commit: 2, confState: { voters: [1, 2] } })
 
       expect(electsLeader(c, 1, 2)).toBe(true)
 

@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
+import { withDeviations } from '../../../src/core/deviations.ts'
 import { Cluster } from '../../support/cluster.ts'
 import { confChange, confChangeV2 } from '../../support/entries.ts'
 
@@ -101,6 +102,81 @@ test('a transfer completes one heartbeat after its target has applied its own pr
   c.run(1, [1])
 
   expect(c.role(3)).toBe('leader')
+})
+
+describe('a transfer during an uncommitted configuration change', () => {
+  describe.each([false, true])('with asyncStorageWrites: %s', (asyncStorageWrites) => {
+    test.each([
+      ['adds a learner', confChange('AddLearnerNode', 5)],
+      ['removes another voter', confChange('RemoveNode', 3)],
+      ['enters a joint configuration', confChangeV2('implicit', ['AddNode', 4], ['RemoveNode', 3])],
+    ])('completes one heartbeat after the commit if the change %s', (_, change) => {
+      const c = new Cluster({ asyncStorageWrites, learners: [4] })
+      c.add(5)
+      c.elect(1)
+
+      c.proposeChange(1, change)
+      c.node(1).transferLeadership(2)
+      c.stabilize()
+      expect(c.status(1)).toMatchObject({ role: 'leader', term: 1, transferee: 2 })
+      expect(c.trace(2)).toContainEqual({
+        node: 2,
+        term: 1,
+        type: 'electionSkipped',
+        reason: 'uncommitted-conf-change',
+      })
+
+      c.run(1, [1])
+      expect(c.status(2)).toMatchObject({ role: 'leader', term: 2, confState: { votersOutgoing: [] } })
+    })
+  })
+
+  /** Node 2 has a change, and does not know that the change is committed. */
+  function withUncommittedChange(options: object = {}): Cluster {
+    const c = new Cluster({ learners: [4], electionTick: 10, ...options })
+    c.elect(1)
+    c.drop((m) => m.to === 2 && 'commit' in m && m.commit >= 3)
+    c.proposeChange(1, confChange('RemoveNode', 4))
+    c.stabilize()
+    expect(c.status(2)).toMatchObject({ commit: 2, lastIndex: 3 })
+    return c
+  }
+
+  test('times out and keeps the leader if the target does not learn of the commit', () => {
+    const c = withUncommittedChange()
+
+    c.node(1).transferLeadership(2)
+    c.run(10, [1])
+
+    expect(abortedTransfers(c)).toEqual([[2, 'timeout']])
+    expect(c.status(1)).toMatchObject({ role: 'leader', term: 1 })
+  })
+
+  // If the leader has crashed, only an election can commit the change.
+  test('is the only election that waits for the commit', () => {
+    expect(withUncommittedChange().node(2).campaign()).toEqual({ started: true })
+  })
+
+  // Without the first, no vote carries the commit. Without the second, the target gets no second request.
+  test.each(['commitByVote', 'repeatTransferMessages'])('does not wait without %s', (deviation) => {
+    const c = withUncommittedChange(withDeviations({ [deviation]: false }))
+
+    c.node(1).transferLeadership(2)
+    c.round()
+
+    expect(c.status(2)).toMatchObject({ role: 'candidate', term: 2 })
+  })
+})
+
+test('a transfer does not wait for the commit of a command', () => {
+  const c = new Cluster()
+  c.elect(1)
+
+  c.propose(1, 'x')
+  c.node(1).transferLeadership(2)
+  c.stabilize()
+
+  expect(c.role(2)).toBe('leader')
 })
 
 test('a transfer completes one heartbeat after MsgTimeoutNow was lost', () => {
