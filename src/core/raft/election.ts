@@ -13,6 +13,12 @@ import { leaderOf, type Raft, trace } from './state.ts'
 import { becomeCandidate, becomePreCandidate } from './transitions.ts'
 
 /**
+ * The number of election timeouts for which a voter may reject candidates for their priority. A voter
+ * campaigns at least once in two timeouts, so a preferred voter that can win gets two attempts or more.
+ */
+const maxPriorityTimeouts = 5
+
+/**
  * Starts an election and returns null, or returns the reason why this node cannot. The target of a leadership
  * transfer skips the pre-vote (thesis §3.10).
  */
@@ -108,8 +114,8 @@ export function handleVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): void {
   const preVote = m.type === 'MsgPreVote'
   const { priority } = raft.options
   // A node that cannot campaign must not block an election with its priority. The priorities are compared
-  // first, because the second check reads all unapplied entries.
-  const usesPriority = priority > m.priority && campaignRefusal(raft, 'timeout') === null
+  // first, because the last check reads all unapplied entries.
+  const usesPriority = priority > m.priority && !isPriorityExpired(raft) && campaignRefusal(raft, 'timeout') === null
   const refusal = decideVote(m, {
     ownTerm: raft.term,
     vote: raft.vote,
@@ -117,6 +123,7 @@ export function handleVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): void {
     ownLast: { term: raft.log.lastTerm, index: raft.log.lastIndex },
     ownPriority: usesPriority ? priority : -Infinity,
   })
+  if (refusal === 'lower-priority') raft.firstPriorityRejectionAt ??= raft.ticks
   if (refusal !== null) return rejectVote(raft, m, refusal)
   // A grant carries the requested term. Otherwise a pre-candidate would discard it as stale.
   respond(raft, m, m.term, false)
@@ -124,6 +131,19 @@ export function handleVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): void {
   if (preVote) return // A pre-vote is not recorded and does not reset the election timer (thesis §9.6).
   raft.electionElapsed = 0
   raft.vote = m.from
+}
+
+/**
+ * Returns whether this node's priority has delayed an election for too long.
+ *
+ * Suppose that only one node reaches a majority, and needs the vote of a preferred voter. The preferred voter
+ * cannot win, and without a limit it would reject that node forever. The time counts from the first
+ * rejection. If it counted from the start of the node, a voter that starts long before its peers would have
+ * no priority in the first election.
+ */
+function isPriorityExpired({ firstPriorityRejectionAt, ticks, options }: Raft): boolean {
+  if (firstPriorityRejectionAt === null) return false
+  return ticks - firstPriorityRejectionAt >= maxPriorityTimeouts * options.electionTick
 }
 
 /**

@@ -65,6 +65,7 @@ export function leaderImpliedBy(raft: Raft, m: PeerMessage): NodeId | null {
 
 /** Resets the election timer and records the current leader (§5.2). */
 export function recordLeaderContact(raft: Raft, self: Follower, m: PeerMessage): void {
+  raft.firstPriorityRejectionAt = null
   raft.electionElapsed = 0
   const leader = leaderImpliedBy(raft, m) ?? self.leader
   if (self.leader === leader) return

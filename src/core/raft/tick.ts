@@ -41,6 +41,7 @@ function onElectionTimeout(raft: Raft): void {
 }
 
 function tickLeader(raft: Raft, leader: Leader): void {
+  raft.firstPriorityRejectionAt = null
   raft.heartbeatElapsed++
   if (raft.electionElapsed >= raft.options.electionTick) {
     raft.electionElapsed = 0

@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest'
+import { seededRandom } from 'quorate-raft'
+import { describe, expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { msgPreVote, msgVote } from '../../support/messages.ts'
 
@@ -90,4 +91,116 @@ test('a learner does not reject a candidate based on priority', () => {
   c.stabilize(3)
 
   expect(c.sentOf('MsgVoteResp')).toMatchObject([{ from: 3, reject: false }])
+})
+
+describe('a priority only delays an election', () => {
+  const electionTick = 10
+  const limit = 5 * electionTick
+
+  describe.each([
+    { preVote: false, checkQuorum: false },
+    { preVote: false, checkQuorum: true },
+    { preVote: true, checkQuorum: false },
+    { preVote: true, checkQuorum: true },
+  ])('with %o', (options) => {
+    test.each([
+      ['one preferred voter', [0, 1, 0]],
+      ['two preferred voters', [0, 1, 2]],
+    ])('the only node that reaches a majority is elected despite %s', (_, priorities) => {
+      const random = seededRandom(1)
+      const c = new Cluster({ voters: 5, electionTick, random, ...options, ...withPriorities(...priorities) })
+      c.crash(4)
+      c.crash(5)
+      c.drop(({ from, to }) => from !== 1 && to !== 1)
+
+      c.run(limit)
+      expect(c.leader()).toBeUndefined()
+
+      // Without pre-vote, the other two nodes keep raising their terms, which slows down any election.
+      c.run((options.preVote ? 4 : 200) * electionTick)
+      expect(c.leader()?.id).toBe(1)
+    })
+  })
+
+  /** Node 1 is preferred. Its own requests are lost, so it cannot win. */
+  function withPreferredVoter(): Cluster {
+    const c = new Cluster({ preVote: true, electionTick, ...withPriorities(1) })
+    c.drop(({ type, from }) => type === 'MsgPreVote' && from === 1)
+    return c
+  }
+
+  /** Returns whether node 1 rejects a pre-vote of node 2 for a log that equals its own. */
+  function rejects(c: Cluster): boolean {
+    const { term, lastIndex: lastLogIndex } = c.status(1)
+    c.step(msgPreVote([2, 1, term + 1], { lastLogIndex, lastLogTerm: c.terms(1).at(-1) ?? 1 }))
+    c.stabilize(1)
+    return c.sentOf('MsgPreVoteResp', ({ from, to }) => from === 1 && to === 2).at(-1)!.reject
+  }
+
+  /** Lets node 1 reject node 2 until its priority has expired. */
+  function expirePriority(c: Cluster): void {
+    expect(rejects(c)).toBe(true)
+    c.run(limit - 1, [1])
+    expect(rejects(c)).toBe(true)
+    c.run(1, [1])
+    expect(rejects(c)).toBe(false)
+  }
+
+  test('the rejections end five election timeouts after the first, and do not resume without a leader', () => {
+    const c = withPreferredVoter()
+
+    expirePriority(c)
+
+    c.run(3 * limit, [1])
+    expect(rejects(c)).toBe(false)
+  })
+
+  test('a voter that starts long before its peers keeps its priority', () => {
+    const c = withPreferredVoter()
+
+    c.run(3 * limit, [1])
+
+    expirePriority(c)
+  })
+
+  test('a rejection for another reason does not start the time', () => {
+    const c = withPreferredVoter()
+
+    c.step(msgPreVote([2, 1, 1], { lastLogIndex: 0, lastLogTerm: 0 }))
+    c.run(limit, [1])
+
+    expect(c.trace(1)).toContainEqual(expect.objectContaining({ reason: 'stale-log' }))
+    expirePriority(c)
+  })
+
+  test('the priority applies again after the voter has heard from a leader', () => {
+    const c = withPreferredVoter()
+    expirePriority(c)
+
+    c.elect(3)
+    c.crash(3)
+
+    expirePriority(c)
+  })
+
+  test('the priority applies again after a restart', () => {
+    const c = withPreferredVoter()
+    expirePriority(c)
+
+    c.crash(1)
+    c.restart(1)
+
+    expirePriority(c)
+  })
+
+  // Without checkQuorum, a leader responds to pre-votes.
+  test('the priority of a leader does not expire', () => {
+    const c = new Cluster({ preVote: true, electionTick, ...withPriorities(1) })
+    c.elect(1)
+    expect(rejects(c)).toBe(true)
+
+    c.run(limit)
+
+    expect(rejects(c)).toBe(true)
+  })
 })
