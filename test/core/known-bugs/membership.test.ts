@@ -116,6 +116,24 @@ test('a server that installed a snapshot cannot be elected by its old configurat
   expect(c.role(3)).toBe('candidate')
 })
 
+// Bug: a learner takes the promotion of another learner in a snapshot for its own, and campaigns although it
+// is not a voter.
+test('a learner stays a learner after a snapshot in which another learner is promoted', () => {
+  const c = new Cluster({ voters: 1, learners: [2, 3] })
+  c.elect(1)
+  c.partition([1, 2], [3])
+  c.proposeChange(1, confChange('AddNode', 2))
+  c.stabilize()
+  c.snapshot(1)
+
+  c.heal()
+  c.run(2, [1])
+
+  expect(c.sentOf('MsgSnap').map(({ to }) => to)).toEqual([3])
+  expect(c.status(3).confState).toMatchObject({ voters: [1, 2], learners: [3] })
+  expect(c.node(3).campaign()).toEqual({ refused: 'not-promotable' })
+})
+
 // Bug (etcd#12136): auto-leave is proposed only once, by the leader that entered the joint configuration. If
 // that proposal is lost, the cluster needs both majorities forever.
 test('a new leader leaves the joint configuration that its predecessor entered', () => {
