@@ -200,8 +200,7 @@ function onEvent(node: ObservedNode, event: TraceEvent): void {
   else if (event.type === 'configChanged') onConfiguration(node, event.confState)
   else if (event.type === 'electionStarted' && !event.preVote) onCampaign(node)
   else if (event.type === 'voteGranted' && !event.preVote) onVote(node, node.message as MsgVote)
-  else if (event.type === 'voteRejected')
-    elections.rejectsOnlyWithReason(node, node.message as MsgVote | MsgPreVote)
+  else if (event.type === 'voteRejected') onRejection(node, node.message as MsgVote | MsgPreVote)
   else if (event.type === 'leaderElected') onElected(node)
   else if (event.type === 'entriesAppended') for (const entry of event.entries) onAppend(node, entry)
   else if (event.type === 'committed') onCommit(node, event.to)
@@ -219,6 +218,7 @@ function onHandled(node: ObservedNode, message: PeerMessage): void {
     message.term === node.term &&
     node.history.leaderships.get(node.term)?.id === message.from
   if (isFromLeader) node.leaderHeardAt = node.server.ticks
+  if (isFromLeader || node.role === 'leader') node.firstPriorityRejectionAt = null
 
   if ((message.type === 'MsgApp' || message.type === 'MsgSnap') && message.term === node.term) {
     const end =
@@ -262,6 +262,12 @@ function onVote(node: ObservedNode, request: MsgVote): void {
   if (node.leaderHeardAt > -Infinity) node.leaderHeardAt = node.server.ticks
 }
 
+function onRejection(node: ObservedNode, request: MsgVote | MsgPreVote): void {
+  elections.rejectsOnlyWithReason(node, request)
+
+  if (!elections.mustReject(node, request)) node.firstPriorityRejectionAt ??= node.server.ticks
+}
+
 function onElected(node: ObservedNode): void {
   elections.winsWithQuorum(node)
   durability.storesVoteFirst(node, node.term, node.id)
@@ -269,6 +275,7 @@ function onElected(node: ObservedNode): void {
   elections.electionSafety(node)
   elections.leaderCompleteness(node)
 
+  node.firstPriorityRejectionAt = null
   node.history.leaderships.set(node.term, new Leadership(node.id, node.log.clone()))
 }
 

@@ -16,8 +16,11 @@ import {
   tickAll,
 } from './actions.ts'
 import type { ModelCluster } from './config.ts'
+import { type Handover, handover } from './handover.ts'
 import { recover } from './recovery.ts'
 import {
+  type Bridge,
+  bridge,
   type Compete,
   compete,
   type Disconnect,
@@ -76,11 +79,13 @@ export type Command =
   | { readonly type: 'heal' }
   /** Ends the faults, and checks the rules of liveness. The seed chooses the bare quorum. */
   | { readonly type: 'recover'; readonly seed: number }
+  | Handover
   | Transfer
   | Diverge
   | Failover
   | Lag
   | Compete
+  | Bridge
   | SplitJoint
   | Interrupt
   | Disconnect
@@ -97,6 +102,7 @@ const changeTypes: readonly ConfChangeType[] = [
   'AddLearnerNode',
   'UpdateNode',
 ]
+const anyChangeStep = fc.record({ type: fc.constantFrom(...changeTypes), node: fc.nat(6) })
 
 /** Weighted toward normal operation, so that the cluster makes progress between faults. */
 export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
@@ -125,9 +131,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   weighted(5, {
     type: fc.constant('change' as const),
     server: anyServer,
-    changes: fc.array(fc.record({ type: fc.constantFrom(...changeTypes), node: fc.nat(6) }), {
-      maxLength: 3,
-    }),
+    changes: fc.array(anyChangeStep, { maxLength: 3 }),
     transition: fc.constantFrom('v1' as const, 'auto' as const, 'implicit' as const, 'explicit' as const),
   }),
   weighted(4, {
@@ -136,6 +140,17 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     to: fc.nat(6),
     withChange: fc.boolean(),
     deliveries: fc.nat(3),
+  }),
+  weighted(3, {
+    type: fc.constant('handover' as const),
+    target: fc.nat(6),
+    requester: fc.nat(6),
+    isRetry: fc.constantFrom(false, false, false, true),
+    lag: fc.constantFrom('none' as const, 'none' as const, 'entries' as const, 'snapshot' as const),
+    count: fc.nat(3),
+    changes: fc.array(anyChangeStep, { maxLength: 2 }),
+    transition: fc.constantFrom('auto' as const, 'implicit' as const),
+    rounds: fc.nat(4),
   }),
   weighted(2, { type: fc.constant('unreachable' as const), server: anyServer, to: fc.nat(6) }),
   weighted(6, { type: fc.constant('read' as const), server: anyServer, requireQuorum: fc.boolean() }),
@@ -189,6 +204,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     deliveries: fc.constantFrom(0, 0, 1, 3, 6),
     withRestarts: fc.boolean(),
   }),
+  weighted(1, { type: fc.constant('bridge' as const), center: fc.nat(6), mask: fc.nat(127) }),
   weighted(2, {
     type: fc.constant('splitJoint' as const),
     mask: fc.oneof(fc.constantFrom(1, 2, 4), fc.integer({ min: 1, max: 127 })),
@@ -281,6 +297,9 @@ function performOnCluster(
     case 'compete':
       compete(cluster, command, serial)
       break
+    case 'bridge':
+      bridge(cluster, command)
+      break
     case 'splitJoint':
       splitJoint(cluster, command, serial)
       break
@@ -289,6 +308,9 @@ function performOnCluster(
       break
     case 'disconnect':
       disconnect(cluster, command, serial)
+      break
+    case 'handover':
+      handover(cluster, command, serial)
       break
     case 'heal':
       heal(cluster)

@@ -8,6 +8,7 @@ import type { History } from '../../support/safety/history.ts'
 import type { NodeOptions, Server } from '../../support/server.ts'
 
 const maxServers = 7
+export const electionTick = 4
 
 interface ServerConfig {
   readonly options: NodeOptions
@@ -77,7 +78,7 @@ export class ModelCluster extends Cluster {
     super({
       voters,
       learners: ids.slice(voters, voters + learners),
-      electionTick: 4,
+      electionTick,
       preVote: config.preVote,
       checkQuorum: config.checkQuorum || leaseReads,
       stepDownOnRemoval: config.stepDownOnRemoval,

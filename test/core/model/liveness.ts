@@ -7,7 +7,7 @@
  * that the clocks run at the same rate, and that the running servers satisfy {@link canMakeProgress}.
  */
 
-import type { NodeId } from 'quorate-raft'
+import type { NodeId, Term } from 'quorate-raft'
 import { hasQuorum, isMember, isVoter } from '../../support/safety/configuration.ts'
 import type { Server } from '../../support/server.ts'
 import type { ModelCluster } from './config.ts'
@@ -70,6 +70,26 @@ export function endsTransfer(cluster: ModelCluster): string | null {
   const { id, transferee } = leaderOf(cluster).node.status()
   if (transferee === null) return null
   return violation('A transfer ends (thesis §3.10)', id, `is still transferring to server ${transferee}`)
+}
+
+/**
+ * A transfer that starts in `term` makes its target the leader of the next term, in less than an election
+ * timeout. The target may lag, and writes or a configuration change may be in flight. The rule assumes that:
+ *
+ * - Every member runs and follows the leader, and no message is lost once the transfer has started.
+ * - No server outside the configuration takes part, because its term may be later than the leader's.
+ * - The target stays a voter.
+ * - With `stepDownOnRemoval`, the leader also stays a voter. A removed leader steps down without waiting for
+ *   its transfer (ADR 0009).
+ */
+export function completesTransfer(cluster: ModelCluster, target: NodeId, term: Term): string | null {
+  const status = cluster.status(target)
+  if (status.role === 'leader' && status.term === term + 1) return null
+  return violation(
+    'A transfer succeeds (thesis §3.10)',
+    target,
+    `is a ${status.role} in term ${status.term}, after a transfer to it in term ${term}`,
+  )
 }
 
 /**

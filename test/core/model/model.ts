@@ -36,6 +36,8 @@ const optionalCommands: Command['type'][] = [
   'overwrite',
   'heal',
   'recover',
+  'handover',
+  'bridge',
 ]
 
 export function checkModel(defaultRuns: number): void {

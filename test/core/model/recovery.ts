@@ -42,20 +42,20 @@ export function recover(cluster: ModelCluster, seed: number, label: string): voi
   checkRules(cluster, order, `${label} with every server`)
 }
 
+/** Ends the faults, and returns the leader once every member runs and the cluster is idle. */
+export function idleLeader(cluster: ModelCluster, label: string): Server {
+  heal(cluster)
+  // A pending change may add a server again that was stopped because of its removal.
+  do {
+    for (const server of cluster.servers) restart(cluster, server)
+    runUntilIdle(cluster, cluster.servers, label)
+  } while (cluster.servers.some(({ id, isUp }) => !isUp && isMember(cluster.history.configuration, id)))
+  return cluster.leader()!
+}
+
 function checkRules(cluster: ModelCluster, order: readonly Server[], phase: string): void {
   const runUntil = (check: () => string | null) => runUntilMet(cluster, order, phase, check)
-  const becomesIdle = () =>
-    rules.electsLeader(cluster) ??
-    rules.endsTransfer(cluster) ??
-    rules.commitsItsLog(cluster) ??
-    rules.leavesJointConfiguration(cluster) ??
-    rules.membersCatchUp(cluster) ??
-    rules.answersEarlierReads(cluster) ??
-    rules.releasesBudgets(cluster)
-
-  // A leader that has been without a quorum may still step down at its next tick.
-  runTick(cluster, order)
-  runUntil(becomesIdle)
+  runUntilIdle(cluster, order, phase)
 
   const members = rules.runningMembers(cluster)
   for (const { id } of members) cluster.read(id, `read ${phase} on ${id}`)
@@ -63,7 +63,25 @@ function checkRules(cluster: ModelCluster, order: readonly Server[], phase: stri
 
   const writer = order.find((server) => members.includes(server))!
   cluster.propose(writer.id, phase)
-  runUntil(() => rules.completesWrite(cluster, phase) ?? becomesIdle())
+  runUntil(() => rules.completesWrite(cluster, phase) ?? becomesIdle(cluster))
+}
+
+function runUntilIdle(cluster: ModelCluster, order: readonly Server[], phase: string): void {
+  // A leader that has been without a quorum may still step down at its next tick.
+  runTick(cluster, order)
+  runUntilMet(cluster, order, phase, () => becomesIdle(cluster))
+}
+
+function becomesIdle(cluster: ModelCluster): string | null {
+  return (
+    rules.electsLeader(cluster) ??
+    rules.endsTransfer(cluster) ??
+    rules.commitsItsLog(cluster) ??
+    rules.leavesJointConfiguration(cluster) ??
+    rules.membersCatchUp(cluster) ??
+    rules.answersEarlierReads(cluster) ??
+    rules.releasesBudgets(cluster)
+  )
 }
 
 function runUntilMet(
@@ -99,7 +117,8 @@ function runTick(cluster: ModelCluster, order: readonly Server[]): void {
   if (!rules.toleratesRemovedServers(cluster)) stopUnneeded(cluster, removed)
 }
 
-function deliverAll(cluster: ModelCluster): void {
+/** Delivers messages until none is left. Throws if the servers keep sending. */
+export function deliverAll(cluster: ModelCluster): void {
   settle(cluster, maxRounds)
   // A round ends with its deliveries, so the responses to those are not in flight yet.
   for (const server of cluster.running) server.process()

@@ -6,6 +6,7 @@
 
 import type { Cluster } from '../../support/cluster.ts'
 import { confChange, confChangeV2 } from '../../support/entries.ts'
+import { maxPriorityTimeouts } from '../../support/safety/rules/elections.ts'
 import type { Server } from '../../support/server.ts'
 import {
   compact,
@@ -19,7 +20,7 @@ import {
   settle,
   tickAll,
 } from './actions.ts'
-import type { ModelCluster } from './config.ts'
+import { electionTick, type ModelCluster } from './config.ts'
 import { recover } from './recovery.ts'
 
 /** Long enough for an election timeout and a split vote. */
@@ -204,6 +205,32 @@ export function compete(cluster: ModelCluster, command: Compete, serial: number)
     deliverSingly(cluster, command.deliveries)
   }
   deliverSingly(cluster, 4 * cluster.servers.length)
+}
+
+export interface Bridge {
+  readonly type: 'bridge'
+  /** The only server whose links work. */
+  readonly center: number
+  /** The servers that the center reaches. */
+  readonly mask: number
+}
+
+/**
+ * Crashes the leader, and lets only the links of one server work. A preferred voter may then be unable to win,
+ * and reject that server until its priority expires (ADR 0009).
+ */
+export function bridge(cluster: ModelCluster, command: Bridge): void {
+  settledLeader(cluster)?.crash()
+  const { id } = selectServer(cluster, command.center)
+  isolate(cluster, [id, ...idsInMask(cluster, command.mask)])
+  const stopDropping = cluster.drop(({ from, to }) => from !== id && to !== id)
+
+  // The first request, and the first request after the expiry, may each take two election timeouts.
+  const ticks = (maxPriorityTimeouts + 4) * electionTick
+  for (let i = 0; i < ticks && cluster.leader() === undefined; i++) tickAll(cluster, 1, 4)
+
+  stopDropping()
+  cluster.heal()
 }
 
 export interface SplitJoint {

@@ -47,6 +47,8 @@ export class ObservedNode {
   leaseGrantedAt = -Infinity
   /** The tick at which the node last heard from the leader of its term. */
   leaderHeardAt = -Infinity
+  /** The tick of the node's first rejection for its priority, since it last led or heard from a leader. */
+  firstPriorityRejectionAt: number | null = null
   /** The tick at which the node started, if it found the hard state of an earlier node. */
   readonly restartedAt: number
 

@@ -5,6 +5,9 @@ import { formatVoters, hasQuorum, isVoter } from '../configuration.ts'
 import { formatId } from '../log-copy.ts'
 import type { ObservedNode } from '../observed-node.ts'
 
+/** The number of election timeouts for which a priority may delay an election (ADR 0009). */
+export const maxPriorityTimeouts = 5
+
 /** Two quorums share a server. If each server votes once per term, two candidates cannot both win. */
 export function votesOncePerTerm(node: ObservedNode, candidate: NodeId): void {
   if (node.vote === null || node.vote === candidate) return
@@ -30,20 +33,23 @@ export function votesForUpToDateLog(node: ObservedNode, request: MsgVote): void 
 /**
  * In a bare quorum, a candidate needs every vote. A server therefore rejects only a stale term, a second
  * candidate of its term, or a log that is behind. Between equal logs, a voter may prefer itself for its
- * priority (ADR 0009).
+ * priority, but only for a limited time, because that voter may be unable to win (ADR 0009).
  */
 export function rejectsOnlyWithReason(node: ObservedNode, request: MsgVote | MsgPreVote): void {
-  const { type, from, term, transfer, priority } = request
-  const knowsLeader = node.leaderHeardAt > -Infinity
-  const isTermTaken = term === node.term && node.vote !== from && (node.vote !== null || knowsLeader)
-  const hasPriority =
-    !transfer && (node.server.options.priority ?? 0) > priority && isVoter(node.configuration, node.id)
-  const order = compareLogs(request, node)
-  if (term < node.term || isTermTaken || order < 0 || (order === 0 && hasPriority)) return
+  if (mustReject(node, request) || mayPreferItself(node, request)) return
+  const { type, from, term } = request
   throw node.violation(
     'Grant a vote unless a rule forbids it (figure 2)',
     `rejects a ${type} from server ${from} for term ${term}`,
   )
+}
+
+/** Returns whether the server has to reject the request, whatever the priorities are. */
+export function mustReject(node: ObservedNode, request: MsgVote | MsgPreVote): boolean {
+  const { from, term } = request
+  const knowsLeader = node.leaderHeardAt > -Infinity
+  const isTermTaken = term === node.term && node.vote !== from && (node.vote !== null || knowsLeader)
+  return term < node.term || isTermTaken || compareLogs(request, node) < 0
 }
 
 /** The election restriction works only if a candidate reports its true last entry. */
@@ -84,6 +90,14 @@ export function leaderCompleteness(node: ObservedNode): void {
     'Leader Completeness (figure 3)',
     `leads term ${node.term} without the committed entry ${formatId(missing)}`,
   )
+}
+
+function mayPreferItself(node: ObservedNode, request: MsgVote | MsgPreVote): boolean {
+  const { options, ticks } = node.server
+  const isPreferred = (options.priority ?? 0) > request.priority && isVoter(node.configuration, node.id)
+  const hasExpired =
+    ticks - (node.firstPriorityRejectionAt ?? ticks) >= maxPriorityTimeouts * node.electionTick
+  return isPreferred && !hasExpired && !request.transfer && compareLogs(request, node) === 0
 }
 
 /** Returns a negative number if the candidate's log is behind the voter's, and 0 if the logs are equal. */
