@@ -115,7 +115,8 @@ export function handleVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): void {
   const { priority } = raft.options
   // A node that cannot campaign must not block an election with its priority. The priorities are compared
   // first, because the last check reads all unapplied entries.
-  const usesPriority = priority > m.priority && !isPriorityExpired(raft) && campaignRefusal(raft, 'timeout') === null
+  const usesPriority =
+    priority > m.priority && !isPriorityExpired(raft) && campaignRefusal(raft, 'timeout') === null
   const refusal = decideVote(m, {
     ownTerm: raft.term,
     vote: raft.vote,

@@ -18,6 +18,12 @@ export function restart(cluster: ModelCluster, { id, isUp, storage, appliedIndex
   cluster.restart(id, resumes ? { applied: appliedIndex } : {})
 }
 
+/** Crashes a server. A durable state machine rules out a power loss. */
+export function crash(cluster: ModelCluster, server: Server, powerLoss: boolean): void {
+  server.crash()
+  if (powerLoss && !cluster.config.servers[server.id - 1]!.durableStateMachine) server.discardUnsynced()
+}
+
 /** Ticks all running servers `ticks` times, with at most `rounds` rounds of processing after each tick. */
 export function tickAll(cluster: Cluster, ticks: number, rounds: number): void {
   for (let i = 0; i < ticks; i++) {
@@ -73,17 +79,21 @@ export function selectServer(cluster: Cluster, selector: number): Server {
   return leader ?? cluster.servers[selector % cluster.servers.length]!
 }
 
+/** How a server stops being a voter. */
+export type Removal = 'RemoveNode' | 'AddLearnerNode'
+
 export function replaceVoters(
   cluster: Cluster,
   voters: readonly NodeId[],
   transition: ConfChangeTransition,
+  removal: Removal = 'RemoveNode',
 ): void {
   const leader = cluster.leader()
   if (leader === undefined) return
   const leaving = leader.node.status().confState.voters.filter((id) => !voters.includes(id))
   const changes = [
     ...voters.map((nodeId) => ({ type: 'AddNode', nodeId }) as const),
-    ...leaving.map((nodeId) => ({ type: 'RemoveNode', nodeId }) as const),
+    ...leaving.map((nodeId) => ({ type: removal, nodeId })),
   ]
   cluster.proposeChange(leader.id, { version: 2, transition, changes, context: null })
 }

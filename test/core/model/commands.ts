@@ -6,9 +6,11 @@ import type { Cluster } from '../../support/cluster.ts'
 import type { QueueName } from '../../support/server.ts'
 import {
   compact,
+  crash,
   heal,
   idsInMask,
   isolate,
+  type Removal,
   replaceVoters,
   restart,
   selectServer,
@@ -35,6 +37,8 @@ import {
   lag,
   type Overwrite,
   overwrite,
+  type Reelect,
+  reelect,
   type Remove,
   remove,
   replay,
@@ -65,11 +69,16 @@ export type Command =
       readonly transition: ConfChangeTransition | 'v1'
     }
   /** Replaces all voters with the servers in the bit mask. */
-  | { readonly type: 'replace'; readonly mask: number; readonly transition: 'auto' | 'explicit' }
+  | {
+      readonly type: 'replace'
+      readonly mask: number
+      readonly transition: 'auto' | 'explicit'
+      readonly removal: Removal
+    }
   | { readonly type: 'unreachable'; readonly server: number; readonly to: number }
   | { readonly type: 'read'; readonly server: number; readonly requireQuorum: boolean }
   | { readonly type: 'campaign' | 'restart' | 'forgetLeader'; readonly server: number }
-  /** A `reboot` is a crash with an immediate restart. A durable state machine rules out `powerLoss`. */
+  /** A `reboot` is a crash with an immediate restart. */
   | { readonly type: 'crash' | 'reboot'; readonly server: number; readonly powerLoss: boolean }
   /** The queue advances only on `process` commands, until a `heal` or a `lag` resumes it. */
   | { readonly type: 'stall'; readonly server: number; readonly queue: QueueName }
@@ -83,6 +92,7 @@ export type Command =
   | Transfer
   | Diverge
   | Failover
+  | Reelect
   | Lag
   | Compete
   | Bridge
@@ -94,6 +104,8 @@ export type Command =
 
 const anyServer = fc.nat(19)
 const anyMessage = fc.nat(40)
+/** Half of these masks select a sole voter. */
+const anyVoterMask = fc.oneof(fc.constantFrom(1, 2, 4), fc.integer({ min: 1, max: 127 }))
 const anyRemoval = fc.constantFrom('RemoveNode' as const, 'AddLearnerNode' as const)
 const changeTypes: readonly ConfChangeType[] = [
   'AddNode',
@@ -173,8 +185,9 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   weighted(2, { type: fc.constant('recover' as const), seed: fc.nat() }),
   weighted(3, {
     type: fc.constant('replace' as const),
-    mask: fc.integer({ min: 1, max: 127 }),
+    mask: anyVoterMask,
     transition: fc.constantFrom('auto' as const, 'explicit' as const),
+    removal: anyRemoval,
   }),
   weighted(3, {
     type: fc.constant('diverge' as const),
@@ -188,6 +201,12 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     count: fc.nat(4),
     withChange: fc.boolean(),
     heals: fc.boolean(),
+  }),
+  weighted(3, {
+    type: fc.constant('reelect' as const),
+    withChange: fc.boolean(),
+    steps: fc.nat(8),
+    powerLoss: fc.boolean(),
   }),
   weighted(5, {
     type: fc.constant('lag' as const),
@@ -207,7 +226,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   weighted(1, { type: fc.constant('bridge' as const), center: fc.nat(6), mask: fc.nat(127) }),
   weighted(2, {
     type: fc.constant('splitJoint' as const),
-    mask: fc.oneof(fc.constantFrom(1, 2, 4), fc.integer({ min: 1, max: 127 })),
+    mask: anyVoterMask,
     candidate: fc.nat(6),
   }),
   weighted(2, {
@@ -283,13 +302,16 @@ function performOnCluster(
       isolate(cluster, idsInMask(cluster, command.mask))
       break
     case 'replace':
-      replaceVoters(cluster, idsInMask(cluster, command.mask), command.transition)
+      replaceVoters(cluster, idsInMask(cluster, command.mask), command.transition, command.removal)
       break
     case 'diverge':
       diverge(cluster, command, serial)
       break
     case 'failover':
       failover(cluster, command, serial)
+      break
+    case 'reelect':
+      reelect(cluster, command, serial)
       break
     case 'lag':
       lag(cluster, command, serial)
@@ -364,9 +386,7 @@ function performOnServer(
       return
     case 'crash':
     case 'reboot':
-      server.crash()
-      if (command.powerLoss && !cluster.config.servers[server.id - 1]!.durableStateMachine)
-        server.discardUnsynced()
+      crash(cluster, server, command.powerLoss)
       if (command.type === 'reboot') restart(cluster, server)
       return
     case 'remove':

@@ -18,9 +18,13 @@ interface ServerConfig {
   readonly slowApply: boolean
 }
 
-export interface ModelConfig {
+interface Members {
   readonly voters: number
   readonly learners: number
+}
+
+export interface ModelConfig {
+  readonly members: Members
   /** Servers that start empty and outside the configuration. */
   readonly spares: number
   readonly preVote: boolean
@@ -47,9 +51,24 @@ const anyServerConfig: fc.Arbitrary<ServerConfig> = fc.record({
   slowApply: fc.boolean(),
 })
 
+/**
+ * A sole voter is a quorum by itself, and several learners can outnumber the voters. Both invite shortcuts
+ * that are wrong, and independent numbers of voters and learners would rarely produce either.
+ */
+const anyMembers: fc.Arbitrary<Members> = fc.oneof(
+  {
+    weight: 4,
+    arbitrary: fc.record({
+      voters: fc.constantFrom(3, 3, 5, 5, 2, 2, 4, 4, 6, 7),
+      learners: fc.constantFrom(0, 0, 1),
+    }),
+  },
+  { weight: 1, arbitrary: fc.record({ voters: fc.constant(1), learners: fc.constantFrom(0, 1, 2) }) },
+  { weight: 1, arbitrary: fc.record({ voters: fc.constantFrom(1, 2, 3), learners: fc.constantFrom(2, 3) }) },
+)
+
 export const anyConfig: fc.Arbitrary<ModelConfig> = fc.record({
-  voters: fc.constantFrom(3, 3, 5, 5, 1, 2, 2, 4, 4, 6, 7),
-  learners: fc.constantFrom(0, 0, 1),
+  members: anyMembers,
   spares: fc.constantFrom(0, 1),
   preVote: fc.boolean(),
   checkQuorum: fc.boolean(),
@@ -66,7 +85,8 @@ export class ModelCluster extends Cluster {
   readonly history: History
 
   constructor(config: ModelConfig) {
-    const { voters, learners, spares, leaseReads, servers } = config
+    const { members, spares, leaseReads, servers } = config
+    const { voters, learners } = members
     const ids = Array.from({ length: Math.min(voters + learners + spares, maxServers) }, (_, i) => i + 1)
     const nodeOptions = servers.map(({ options }, i) => ({
       ...options,

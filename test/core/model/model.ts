@@ -27,6 +27,7 @@ const optionalCommands: Command['type'][] = [
   'stall',
   'replay',
   'failover',
+  'reelect',
   'lag',
   'compete',
   'splitJoint',

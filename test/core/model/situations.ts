@@ -10,10 +10,12 @@ import { maxPriorityTimeouts } from '../../support/safety/rules/elections.ts'
 import type { Server } from '../../support/server.ts'
 import {
   compact,
+  crash,
   deliverSingly,
   heal,
   idsInMask,
   isolate,
+  type Removal,
   replaceVoters,
   restart,
   selectServer,
@@ -25,6 +27,8 @@ import { recover } from './recovery.ts'
 
 /** Long enough for an election timeout and a split vote. */
 const maxElectionTicks = 16
+/** Enough steps of processing for a pre-vote and an election. */
+const maxElectionSteps = 24
 
 export interface Transfer {
   readonly type: 'transfer'
@@ -114,6 +118,46 @@ export function failover(cluster: Cluster, command: Failover, serial: number): v
   if (successor === undefined) return
   cluster.read(successor.id, `read ${serial}`)
   if (withChange) changeMembership(cluster, successor)
+}
+
+export interface Reelect {
+  readonly type: 'reelect'
+  /** Whether the leader proposes a configuration change before its crash, and again after its election. */
+  readonly withChange: boolean
+  /** The steps of processing between the leader's last proposals and its crash. */
+  readonly steps: number
+  readonly powerLoss: boolean
+}
+
+/**
+ * Restarts the leader while its last entries are only partly processed, and stops at the step in which it is
+ * elected again. It then receives requests before it has committed anything (§8). Unlike a failover, this
+ * also works for a sole voter, which elects itself and commits without a round of messages.
+ */
+export function reelect(cluster: ModelCluster, command: Reelect, serial: number): void {
+  const leader = cluster.leader()
+  if (leader === undefined) return
+  const sendRequests = (label: string) => {
+    cluster.read(leader.id, `read ${label}`)
+    if (command.withChange) changeMembership(cluster, leader)
+    cluster.propose(leader.id, label)
+  }
+
+  sendRequests(`${serial}.before`)
+  for (let i = 0; i < command.steps; i++) leader.processStep(i)
+  crash(cluster, leader, command.powerLoss)
+  restart(cluster, leader)
+
+  // A restarted server does not campaign while a lease may be valid.
+  if (cluster.config.leaseReads) tickAll(cluster, electionTick, 0)
+  for (const server of cluster.running) server.call((node) => node.forgetLeader())
+  leader.call((node) => node.campaign())
+  for (let i = 0; i < maxElectionSteps && cluster.role(leader.id) !== 'leader'; i++) {
+    leader.processStep(i)
+    cluster.round(cluster.running.map(({ id }) => id).filter((id) => id !== leader.id))
+    cluster.deliver(({ to }) => to === leader.id)
+  }
+  sendRequests(`${serial}.after`)
 }
 
 export interface Lag {
@@ -260,8 +304,6 @@ export function splitJoint(cluster: Cluster, { mask, candidate }: SplitJoint, se
   settle(cluster, 4)
   cluster.heal()
 }
-
-type Removal = 'RemoveNode' | 'AddLearnerNode'
 
 export interface Interrupt {
   readonly type: 'interrupt'
