@@ -84,6 +84,7 @@ export class SafetyChecker implements Observer {
 
     if (message.term > node.term) return
     if (message.type === 'MsgVoteResp' && !message.reject) node.receivedVotes.add(message.from)
+    if (message.type === 'MsgHeartbeatResp') node.leadership?.respondedAt.set(message.from, server.ticks)
     node.leadership?.received(message)
   }
 
@@ -202,6 +203,8 @@ function onEvent(node: ObservedNode, event: TraceEvent): void {
   else if (event.type === 'voteGranted' && !event.preVote) onVote(node, node.message as MsgVote)
   else if (event.type === 'voteRejected') onRejection(node, node.message as MsgVote | MsgPreVote)
   else if (event.type === 'leaderElected') onElected(node)
+  else if (event.type === 'steppedDown' && event.reason === 'no-quorum')
+    elections.keepsLeadingWithQuorum(node)
   else if (event.type === 'entriesAppended') for (const entry of event.entries) onAppend(node, entry)
   else if (event.type === 'committed') onCommit(node, event.to)
   else if (event.type === 'snapshotRestored') onSnapshot(node, node.message as MsgSnap)

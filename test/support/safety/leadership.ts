@@ -32,6 +32,8 @@ export class Leadership {
    * The reads that have reached the leader. A read is confirmed once the leader has proof of its leadership.
    */
   readonly reads = new Map<Read, 'waiting' | 'confirmed'>()
+  /** The leader's tick at the last heartbeat response of each follower. */
+  readonly respondedAt = new Map<NodeId, number>()
   hasSentTimeoutNow = false
   readonly #acknowledgedIndexes = new Map<NodeId, LogIndex>()
   readonly #matchIndexes = new Map<NodeId, LogIndex>()

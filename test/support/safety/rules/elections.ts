@@ -72,6 +72,22 @@ export function winsWithQuorum(node: ObservedNode): void {
   )
 }
 
+/**
+ * A leader steps down for a lack of responses only if no quorum has responded within an election timeout.
+ * Learners do not count, so a sole voter never does. The cluster would recover from each needless election,
+ * so no rule of liveness would notice them.
+ */
+export function keepsLeadingWithQuorum(node: ObservedNode): void {
+  const since = node.server.ticks - node.electionTick
+  const isActive = (id: NodeId) =>
+    id === node.id || (node.leadership?.respondedAt.get(id) ?? -Infinity) >= since
+  if (!hasQuorum(node.configuration, isActive)) return
+  throw node.violation(
+    'Step down only without a quorum (thesis §6.2)',
+    `steps down, although a quorum of ${formatVoters(node.configuration)} has responded`,
+  )
+}
+
 /** A term has at most one leader. */
 export function electionSafety(node: ObservedNode): void {
   const other = node.history.leaderships.get(node.term)
