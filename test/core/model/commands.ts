@@ -157,7 +157,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     type: fc.constant('handover' as const),
     target: fc.nat(6),
     requester: fc.nat(6),
-    isRetry: fc.constantFrom(false, false, false, true),
+    earlier: fc.constantFrom('none' as const, 'none' as const, 'timed-out' as const, 'replaced' as const),
     lag: fc.constantFrom('none' as const, 'none' as const, 'entries' as const, 'snapshot' as const),
     count: fc.nat(3),
     changes: fc.array(anyChangeStep, { maxLength: 2 }),
@@ -207,6 +207,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     withChange: fc.boolean(),
     steps: fc.nat(8),
     powerLoss: fc.boolean(),
+    stalls: fc.boolean(),
   }),
   weighted(5, {
     type: fc.constant('lag' as const),

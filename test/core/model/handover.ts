@@ -17,8 +17,8 @@ export interface Handover {
   readonly target: number
   /** Selects the member that is asked for the transfer, and that receives the writes during the transfer. */
   readonly requester: number
-  /** Whether an earlier transfer of the same leader has timed out. */
-  readonly isRetry: boolean
+  /** Whether an earlier transfer to the target has timed out, or a transfer to another voter is replaced. */
+  readonly earlier: 'none' | 'timed-out' | 'replaced'
   /** Whether the target misses the last entries, and whether the leader then compacts its log. */
   readonly lag: 'none' | 'entries' | 'snapshot'
   /** The number of proposals before the transfer. */
@@ -52,9 +52,16 @@ export function handover(cluster: ModelCluster, command: Handover, serial: numbe
 
   // A server outside the configuration may have a later term, which would depose the leader.
   isolate(cluster, members)
-  if (command.isRetry) letTransferTimeOut(cluster, parties)
+  if (command.earlier === 'timed-out') letTransferTimeOut(cluster, parties)
   proposeEntries(cluster, parties, command, serial)
+
+  // The target of the replaced transfer must not campaign, or it would win the next term.
+  const replaced = command.earlier === 'replaced' ? targets.find((id) => id !== parties.target) : undefined
+  const stopDropping = cluster.drop(({ type, to }) => type === 'MsgTimeoutNow' && to === replaced)
+  if (replaced !== undefined) cluster.server(leader).call((node) => node.transferLeadership(replaced))
+
   checkTransfer(cluster, parties, serial)
+  stopDropping()
   cluster.heal()
 }
 

@@ -76,7 +76,7 @@ export function endsTransfer(cluster: ModelCluster): string | null {
  * A transfer that starts in `term` makes its target the leader of the next term, in less than an election
  * timeout. The target may lag, and writes or a configuration change may be in flight. The rule assumes that:
  *
- * - Every member runs and follows the leader, and no message is lost once the transfer has started.
+ * - Every member runs and follows the leader, and no message of the transfer is lost.
  * - No server outside the configuration takes part, because its term may be later than the leader's.
  * - The target stays a voter.
  * - With `stepDownOnRemoval`, the leader also stays a voter. A removed leader steps down without waiting for

@@ -127,6 +127,8 @@ export interface Reelect {
   /** The steps of processing between the leader's last proposals and its crash. */
   readonly steps: number
   readonly powerLoss: boolean
+  /** Whether the leader's disk stalls after the election, so that the other members store its entries first. */
+  readonly stalls: boolean
 }
 
 /**
@@ -157,6 +159,8 @@ export function reelect(cluster: ModelCluster, command: Reelect, serial: number)
     cluster.round(cluster.running.map(({ id }) => id).filter((id) => id !== leader.id))
     cluster.deliver(({ to }) => to === leader.id)
   }
+
+  if (command.stalls) leader.stalled.add('appends')
   sendRequests(`${serial}.after`)
 }
 
