@@ -1,6 +1,6 @@
 /**
- * The rules of liveness: what a cluster achieves once its faults have ended. recovery.ts says when each rule
- * applies.
+ * The rules of liveness: what a cluster achieves once its faults have ended. recovery.ts and handover.ts say
+ * when each rule applies.
  *
  * Unlike a rule of safety, a rule of liveness may be unmet for a while. Each function therefore returns what
  * is still missing, or `null` if the rule is met. All rules assume that every message arrives within a tick,
