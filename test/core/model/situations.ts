@@ -169,8 +169,8 @@ export interface Lag {
   readonly follower: number
   /** Whether the follower still receives the first entries, so that only its acknowledgments are lost. */
   readonly receivesEntries: boolean
-  /** Whether the snapshot overtakes configuration changes that the follower has yet to apply. */
-  readonly withChanges: boolean
+  /** The number of configuration changes that the snapshot overtakes before the follower applies them. */
+  readonly changes: number
   /** Whether the follower's disk stalls before the snapshot arrives, or a duplicate arrives much later. */
   readonly fault: 'none' | 'stall' | 'duplicate'
   /** The rounds of messages after the follower is reconnected. */
@@ -185,10 +185,9 @@ export function lag(cluster: ModelCluster, command: Lag, serial: number): void {
   const follower = selectServer(cluster, command.follower)
   if (leader === undefined || leader === follower) return
 
-  if (command.withChanges) {
-    follower.stalled.add('applies')
-    changeMembership(cluster, leader)
-    settle(cluster, 5)
+  if (command.changes > 0) follower.stalled.add('applies')
+  for (let i = 0; i < command.changes; i++) {
+    if (i > 0) settle(cluster, 5)
     changeMembership(cluster, leader)
   }
 
@@ -408,8 +407,8 @@ export interface Disconnect {
   readonly follower: number
   /** The number of proposals that the follower misses. */
   readonly count: number
-  /** Whether the follower also misses its own promotion or demotion. */
-  readonly changesRole: boolean
+  /** Whose promotion or demotion the follower also misses: its own, or that of the server before it. */
+  readonly changesRole: 'none' | 'own' | 'other'
   /** Whether the leader compacts those entries, so that it must send a snapshot. */
   readonly compacts: boolean
   /** Chooses the quorum of the recovery. */
@@ -427,9 +426,10 @@ export function disconnect(cluster: ModelCluster, command: Disconnect, serial: n
   if (leader === undefined || leader.id === id) return
 
   isolate(cluster, [id])
-  if (command.changesRole) {
-    const isVoter = leader.node.status().confState.voters.includes(id)
-    cluster.proposeChange(leader.id, confChange(isVoter ? 'AddLearnerNode' : 'AddNode', id))
+  if (command.changesRole !== 'none') {
+    const changed = command.changesRole === 'own' ? id : cluster.servers.at(id - 2)!.id
+    const isVoter = leader.node.status().confState.voters.includes(changed)
+    cluster.proposeChange(leader.id, confChange(isVoter ? 'AddLearnerNode' : 'AddNode', changed))
   }
   for (let i = 0; i < command.count; i++) cluster.propose(leader.id, `${serial}.${i}`)
   settle(cluster, 4)
