@@ -3,5 +3,5 @@ import { checkModel } from './model.ts'
 
 // No timeout, because QUORATE_RUNS can be arbitrarily large.
 test('a cluster stays safe under random faults and recovers when they end (figure 3)', { timeout: 0 }, () => {
-  checkModel(100)
+  checkModel(120)
 })

@@ -57,7 +57,7 @@ const anyServerConfig: fc.Arbitrary<ServerConfig> = fc.record({
  */
 const anyMembers: fc.Arbitrary<Members> = fc.oneof(
   {
-    weight: 4,
+    weight: 3,
     arbitrary: fc.record({
       voters: fc.constantFrom(3, 3, 5, 5, 2, 2, 4, 4, 6, 7),
       learners: fc.constantFrom(0, 0, 1),
