@@ -127,7 +127,7 @@ export interface Reelect {
   /** The steps of processing between the leader's last proposals and its crash. */
   readonly steps: number
   readonly powerLoss: boolean
-  /** Whether the leader's disk stalls after the election, so that the other members store its entries first. */
+  /** Whether the leader's disk stalls after the election, so that the others store its entries first. */
   readonly stalls: boolean
 }
 
@@ -263,8 +263,8 @@ export interface Bridge {
 }
 
 /**
- * Crashes the leader, and lets only the links of one server work. A preferred voter may then be unable to win,
- * and reject that server until its priority expires (ADR 0009).
+ * Crashes the leader, and lets only the links of one server work. A preferred voter may then be unable to
+ * win, and reject that server until its priority expires (ADR 0009).
  */
 export function bridge(cluster: ModelCluster, command: Bridge): void {
   settledLeader(cluster)?.crash()
