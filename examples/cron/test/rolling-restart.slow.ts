@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import { pollOptions, Service } from '../../test/service.ts'
 
 test('ten rolling restarts under a job of three seconds repeat no run and miss no slot', async () => {
+  // The example up to this comment opens the node, and ends inside its function `main`.
   const [setup] = readFileSync('examples/cron/main.ts', 'utf8').split('// One member')
   const source = `${setup}
     process.once('SIGTERM', () => node.stop())
@@ -12,7 +13,9 @@ test('ten rolling restarts under a job of three seconds repeat no run and miss n
       console.log('ended', String(slot))
     })
     await jobs.list()
-    console.log('joined')`
+    console.log('joined')
+  }
+  await main()`
   const { members } = await Service.start('examples/cron/main.ts', { source, hasHttp: false })
   const slotsIn = (lines: readonly string[], word: string): number[] =>
     lines.filter((line) => line.startsWith(word)).map((line) => Number(line.split(' ')[1]))
