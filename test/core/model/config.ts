@@ -52,8 +52,8 @@ const anyServerConfig: fc.Arbitrary<ServerConfig> = fc.record({
 })
 
 /**
- * A sole voter is a quorum by itself, and several learners can outnumber the voters. Both invite shortcuts
- * that are wrong, and independent numbers of voters and learners would rarely produce either.
+ * A sole voter is a quorum by itself, and several learners can outnumber the voters. Bugs in these special
+ * cases are common, but independent numbers of voters and learners would rarely produce either case.
  */
 const anyMembers: fc.Arbitrary<Members> = fc.oneof(
   {

@@ -77,7 +77,8 @@ export function endsTransfer(cluster: ModelCluster): string | null {
  * timeout. The target may lag, and writes or a configuration change may be in flight. The rule assumes that:
  *
  * - Every member runs and follows the leader, and no message of the transfer is lost.
- * - No server outside the configuration takes part, because its term may be later than the leader's.
+ * - No server outside the configuration takes part, because its term may be later than the leader's. A change
+ *   therefore gives a vote only to a server that is already a member.
  * - The target stays a voter.
  * - With `stepDownOnRemoval`, the leader also stays a voter. A removed leader steps down without waiting for
  *   its transfer (ADR 0009).

@@ -407,7 +407,7 @@ export interface Disconnect {
   readonly follower: number
   /** The number of proposals that the follower misses. */
   readonly count: number
-  /** Whose promotion or demotion the follower also misses: its own, or that of the server before it. */
+  /** Whose promotion or demotion the follower also misses: its own, or the preceding server's. */
   readonly changesRole: 'none' | 'own' | 'other'
   /** Whether the leader compacts those entries, so that it must send a snapshot. */
   readonly compacts: boolean

@@ -74,8 +74,8 @@ export function winsWithQuorum(node: ObservedNode): void {
 
 /**
  * A leader steps down for a lack of responses only if no quorum has responded within an election timeout.
- * Learners do not count, so a sole voter never does. The cluster would recover from each needless election,
- * so no rule of liveness would notice them.
+ * Learners do not count, so a sole voter never steps down. The cluster would recover from each needless
+ * election, so no rule of liveness would notice them.
  */
 export function keepsLeadingWithQuorum(node: ObservedNode): void {
   const since = node.server.ticks - node.electionTick
