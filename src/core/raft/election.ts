@@ -7,16 +7,11 @@ import type { VoteResult } from '../quorum/majority.ts'
 import type { ElectionReason, ElectionRefusal, VoteRejectReason } from '../trace.ts'
 import type { EntryId, NodeId, Term } from '../types.ts'
 import { committedEntry } from './commit-by-vote.ts'
+import { isPriorityExpired, recordVoteRequest } from './priority.ts'
 import { hasIndexesFor } from './proposal.ts'
 import type { Candidate, PreCandidate } from './role.ts'
 import { leaderOf, type Raft, trace } from './state.ts'
 import { becomeCandidate, becomePreCandidate } from './transitions.ts'
-
-/**
- * The number of election timeouts for which a voter may reject candidates for their priority. A voter
- * campaigns at least once in two timeouts, so a preferred voter that can win gets two attempts or more.
- */
-const maxPriorityTimeouts = 5
 
 /**
  * Starts an election and returns null, or returns the reason why this node cannot. The target of a leadership
@@ -124,7 +119,7 @@ export function handleVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): void {
     ownLast: { term: raft.log.lastTerm, index: raft.log.lastIndex },
     ownPriority: usesPriority ? priority : -Infinity,
   })
-  if (refusal === 'lower-priority') raft.firstPriorityRejectionAt ??= raft.ticks
+  recordVoteRequest(raft, refusal === 'lower-priority')
   if (refusal !== null) return rejectVote(raft, m, refusal)
   // A grant carries the requested term. Otherwise a pre-candidate would discard it as stale.
   respond(raft, m, m.term, false)
@@ -132,19 +127,6 @@ export function handleVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): void {
   if (preVote) return // A pre-vote is not recorded and does not reset the election timer (thesis §9.6).
   raft.electionElapsed = 0
   raft.vote = m.from
-}
-
-/**
- * Returns whether this node's priority has delayed an election for too long.
- *
- * Suppose that only one node reaches a majority, and needs the vote of a preferred voter. The preferred voter
- * cannot win, and without a limit it would reject that node forever. The time counts from the first
- * rejection. If it counted from the start of the node, a voter that starts long before its peers would have
- * no priority in the first election.
- */
-function isPriorityExpired({ firstPriorityRejectionAt, ticks, options }: Raft): boolean {
-  if (firstPriorityRejectionAt === null) return false
-  return ticks - firstPriorityRejectionAt >= maxPriorityTimeouts * options.electionTick
 }
 
 /**

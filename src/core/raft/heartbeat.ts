@@ -4,6 +4,7 @@ import type { MsgHeartbeat, MsgHeartbeatResp, PeerMessage } from '../messages.ts
 import type { Progress } from '../tracker/progress.ts'
 import type { NodeId } from '../types.ts'
 import { commitTo } from './commit.ts'
+import { renewPriority } from './priority.ts'
 import type { Follower, Leader } from './role.ts'
 import { leaderOf, type Raft, trace } from './state.ts'
 
@@ -65,7 +66,7 @@ export function leaderImpliedBy(raft: Raft, m: PeerMessage): NodeId | null {
 
 /** Resets the election timer and records the current leader (§5.2). */
 export function recordLeaderContact(raft: Raft, self: Follower, m: PeerMessage): void {
-  raft.firstPriorityRejectionAt = null
+  renewPriority(raft)
   raft.electionElapsed = 0
   const leader = leaderImpliedBy(raft, m) ?? self.leader
   if (self.leader === leader) return

@@ -193,6 +193,54 @@ describe('a priority only delays an election', () => {
     expirePriority(c)
   })
 
+  test('without checkQuorum, the heartbeats of a leader that has lost its quorum do not renew the priority', () => {
+    const c = new Cluster({ preVote: true, electionTick, random: seededRandom(1), ...withPriorities(1, 1) })
+    c.elect(1)
+    c.drop(({ from, to }) => to === 1 || (from === 1 && to === 3))
+
+    c.run(limit)
+    expect(c.status(3).role).not.toBe('leader')
+
+    c.run(4 * electionTick)
+    expect(c.status(3).role).toBe('leader')
+  })
+
+  test.each([
+    { checkQuorum: true, ticksWithLeader: 1 },
+    { checkQuorum: false, ticksWithLeader: limit },
+  ])('the priority applies again after the same leader has recovered, with %o', (options) => {
+    const { checkQuorum, ticksWithLeader } = options
+    const c = new Cluster({
+      preVote: true,
+      checkQuorum,
+      electionTick,
+      random: () => 0.99,
+      ...withPriorities(1),
+    })
+    c.drop(({ type, from }) => type === 'MsgPreVote' && from === 1)
+    c.elect(3)
+    c.run(electionTick, [1])
+    expect([rejects(c), c.status(1).leader]).toEqual([true, 3])
+
+    c.run(ticksWithLeader)
+    c.crash(3)
+    c.run(electionTick, [1])
+
+    expirePriority(c)
+  })
+
+  test('without checkQuorum, the leader of a later term renews the priority at once', () => {
+    const c = withPreferredVoter()
+    c.elect(3)
+    expect(rejects(c)).toBe(true)
+
+    c.crash(3)
+    c.step({ type: 'MsgHeartbeat', from: 3, to: 1, term: c.status(1).term + 1, commit: 0, context: null })
+    c.run(1, [1])
+
+    expirePriority(c)
+  })
+
   // Without checkQuorum, a leader responds to pre-votes.
   test('the priority of a leader does not expire', () => {
     const c = new Cluster({ preVote: true, electionTick, ...withPriorities(1) })
