@@ -21,12 +21,6 @@ export class StartupOutput {
   /** The latest withheld warning of each node, by its name. */
   readonly #withheld = new Map<string, string>()
   #progressAt = performance.now()
-  #isPortInUse = false
-
-  /** Whether a node could not start because another program listens on one of its ports. */
-  get isPortInUse(): boolean {
-    return this.#isPortInUse
-  }
 
   /** Handles a line on a node's stdout. During the start, the only such line says that the node listens. */
   onStdout(line: string): void {
@@ -37,8 +31,6 @@ export class StartupOutput {
   }
 
   onStderr(name: string, line: string): void {
-    if (line.startsWith(`node ${name} cannot start`) && line.includes('EADDRINUSE')) this.#isPortInUse = true
-
     const isExpected = expectedWarnings.some((text) => line.startsWith(`quorate: node ${name}: ${text}`))
     if (isExpected && this.#state === 'starting') this.#withheld.set(name, line)
     else console.error(line)

@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -62,6 +63,7 @@ export function addUpCommand(program: Command): void {
 
 async function up(options: UpOptions, command: Command): Promise<void> {
   const { nodes, port, data: directory = mkdtempSync(join(tmpdir(), 'quorate-kv-')) } = options
+  const occupied = await findOccupiedAddress(options)
   const endpoints = nodeIds(nodes).map((id) => formatAddress(httpAddress(port, id)))
   console.log(
     `Starting ${nodes} ${nodes === 1 ? 'node' : 'nodes'} in ${directory}. Ctrl-C stops the cluster and keeps the data.`,
@@ -86,12 +88,30 @@ async function up(options: UpOptions, command: Command): Promise<void> {
   }
 
   const exitCodes = await exited
-  if (output.isPortInUse) {
+  if (occupied !== null && !isReady) {
     console.error(
-      `A port is in use. The HTTP ports start at ${port}, and the Raft ports at ${raftAddress(port, 1).port}. To move both, pass another first HTTP port in --port.`,
+      `${formatAddress(occupied)} is in use. The HTTP ports start at ${port}, and the Raft ports at ${raftAddress(port, 1).port}. To move both, pass another first HTTP port in --port.`,
     )
   }
   if (exitCodes.some((code) => code !== 0)) process.exitCode = exitCodes.includes(2) ? 2 : 1
+}
+
+/**
+ * Returns the first address of the cluster on which another program listens. The nodes cannot be relied on to
+ * report it, because a peer that dials that program may fail first, with another error.
+ */
+async function findOccupiedAddress({ nodes, port }: UpOptions): Promise<Address | null> {
+  for (const address of nodeIds(nodes).flatMap((id) => [httpAddress(port, id), raftAddress(port, id)])) {
+    const server = createServer((socket) => socket.destroy())
+    try {
+      await once(server.listen(address), 'listening')
+      await once(server.close(), 'close')
+    } catch (error) {
+      // The node reports any other error.
+      if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') return address
+    }
+  }
+  return null
 }
 
 /**

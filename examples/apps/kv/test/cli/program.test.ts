@@ -170,7 +170,7 @@ describe('up', () => {
   ])('mentions --port if the first %s port is in use', async (_, offset) => {
     const port = await freeBasePort(3)
     await stubServer({}, port + offset)
-    expectExit(await run(...upArgs(port)), 2, /EADDRINUSE[^]*^A port is in use.* --port\.$/m)
+    expectExit(await run(...upArgs(port)), 2, new RegExp(`:${port + offset} is in use.* --port\\.$`, 'm'))
   })
 
   test('prints commands that write a key, resume the cluster and read the key', async ({ skip }) => {
