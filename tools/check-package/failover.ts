@@ -1,6 +1,6 @@
 /**
- * Runs three processes on another runtime, with certificates from the commands in docs/reference/transport.md.
- * They must reload renewed certificates, and keep their writes when the leader is killed.
+ * Runs three processes on another runtime. They must keep their writes when the leader is killed. With TLS,
+ * they use certificates from the commands in docs/reference/transport.md, and must reload renewed ones.
  */
 
 import assert from 'node:assert/strict'
@@ -8,24 +8,30 @@ import { mkdtempSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { guidePorts } from '../../test/support/ports.ts'
 import { NodeProcesses, TestProcess } from '../../test/support/processes.ts'
-import { run } from './project.ts'
+import { type OtherRuntime, run } from './project.ts'
 import { until } from './until.ts'
 
 const names = ['orders-0', 'orders-1', 'orders-2']
 const everyone = [0, 1, 2]
 
-/** @param runtimeArgs - The arguments that the runtime needs before the path of a program. */
-export async function checkFailover(project: string, runtime: string, runtimeArgs: string[]): Promise<void> {
+export async function checkFailover(
+  project: string,
+  runtime: OtherRuntime,
+  security: 'tls' | 'plaintext',
+): Promise<void> {
   const cwd = mkdtempSync(join(project, 'failover-'))
   const page = readFileSync(join(project, 'node_modules/quorate-raft/docs/reference/transport.md'), 'utf8')
   const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(page) ?? []
-  await run('sh', ['-ec', commands], cwd)
+  if (security === 'tls') await run('sh', ['-ec', commands], cwd)
 
   const ports = await guidePorts()
   const addresses = Object.fromEntries(names.map((name, n) => [name, `127.0.0.1:${ports.raft(n)}`]))
   const members = new NodeProcesses((n) => {
-    const args = ['../tls-member.mjs', `orders-${n}`, JSON.stringify(addresses), String(ports.http(n))]
-    return new TestProcess([...runtimeArgs, ...args], { cwd, runtime })
+    const args = [`orders-${n}`, JSON.stringify(addresses), String(ports.http(n)), security]
+    return new TestProcess([...runtime.args, '../failover-member.mjs', ...args], {
+      cwd,
+      runtime: runtime.path,
+    })
   })
   const request = async (n: number, method: 'GET' | 'PUT', path: string): Promise<string> =>
     (await fetch(`http://127.0.0.1:${ports.http(n)}/${path}`, { method })).text()
@@ -45,10 +51,12 @@ export async function checkFailover(project: string, runtime: string, runtimeArg
     members.start(...everyone)
     await writeThrough(everyone)
 
-    // The loop of the commands issues the members' certificates, and leaves the CA as it is.
-    await run('sh', ['-ec', commands.slice(commands.indexOf('for name in'))], cwd)
-    for (const member of members.all)
-      await until(/^info: .*reloaded the TLS files/m, () => Promise.resolve(member.output))
+    if (security === 'tls') {
+      // The loop of the commands issues the members' certificates, and leaves the CA as it is.
+      await run('sh', ['-ec', commands.slice(commands.indexOf('for name in'))], cwd)
+      for (const member of members.all)
+        await until(/^info: .*reloaded the TLS files/m, () => Promise.resolve(member.output))
+    }
 
     let leader = -1
     await until(/^orders-\d$/, async () => {
@@ -59,7 +67,7 @@ export async function checkFailover(project: string, runtime: string, runtimeArg
     await members.kill(leader)
     await writeThrough(everyone.filter((n) => n !== leader))
 
-    // The new connections of the restarted member use the renewed certificates.
+    // With TLS, the new connections of the restarted member use the renewed certificates.
     members.start(leader)
     for (const n of everyone) for (const key of keys) await until('stored', () => request(n, 'GET', key))
     assert.doesNotMatch(logs(), /^error: /m)

@@ -1,14 +1,17 @@
 /** Uses the entry points that need files, sockets or other Node.js APIs. */
 
-import { createReadStream, createWriteStream, mkdtempSync } from 'node:fs'
+import { createReadStream, createWriteStream, existsSync, mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { CommandRejectedError, connect } from 'quorate-raft/client'
-import { defineMachine } from 'quorate-raft/machines'
+import { defineMachine, map } from 'quorate-raft/machines'
 import { openNode, OptionsError, restoreBackup, TransportError, WalError } from 'quorate-raft/node'
 import { counter, expectEqual } from './portable.js'
 
-const tls = { ca: 'tls/ca.pem', cert: 'tls/cert.pem', key: 'tls/key.pem' }
+const isDeno = 'deno' in process.versions
+const tlsFiles = { ca: 'tls/ca.pem', cert: 'tls/cert.pem', key: 'tls/key.pem' }
+/** Deno refuses `tls`, so its members and clients use plaintext on loopback. */
+const tls = isDeno ? undefined : tlsFiles
 
 /** Returns an address on one of the ports that tools/check-package has reserved. */
 function reservedAddress(n: number): string {
@@ -57,9 +60,8 @@ export async function runServer(): Promise<void> {
     tls: undefined,
     secret: 'correct horse battery staple',
   })
-  if ('bun' in process.versions || 'deno' in process.versions) {
-    const refusal: unknown = await openNode(withSecret('e')).catch((error: unknown) => error)
-    expectEqual(refusal instanceof OptionsError && refusal.option, 'secret')
+  if ('bun' in process.versions || isDeno) {
+    await expectRefusal(openNode(withSecret('e')), 'secret')
   } else {
     const e = await openNode({ ...withSecret('e'), listen: address })
     const f = await openNode({ ...withSecret('f'), listen: reservedAddress(2), join: [address] })
@@ -67,7 +69,20 @@ export async function runServer(): Promise<void> {
     await Promise.all([e, f].map((node) => node.stop({ transfer: false })))
   }
 
+  if (isDeno) {
+    await expectRefusal(openNode({ ...options('e'), tls: tlsFiles }), 'tls')
+    await expectRefusal(connect({ endpoints: [address], machines: { flags: map() }, tls: tlsFiles }), 'tls')
+    expectEqual(existsSync(join(root, 'e')), false)
+  }
+
   await runClient(join(root, 'g'), address)
+}
+
+/** Expects an error that refuses `option` because of the runtime. */
+async function expectRefusal(call: Promise<unknown>, option: 'secret' | 'tls'): Promise<void> {
+  const refusal: unknown = await call.catch((error: unknown) => error)
+  expectEqual(refusal instanceof OptionsError && refusal.option, option)
+  expectEqual(String(refusal).includes(`because ${isDeno ? 'Deno' : 'Bun'} `), true)
 }
 
 async function runClient(directory: string, address: string): Promise<void> {

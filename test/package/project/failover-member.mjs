@@ -1,10 +1,11 @@
-// One of the three members that tools/check-package/failover.ts runs. Usage: `tls-member.mjs NAME MEMBERS PORT`
+// One of the three members that tools/check-package/failover.ts runs.
+// Usage: `failover-member.mjs NAME MEMBERS PORT tls|plaintext`
 
 import { createServer } from 'node:http'
 import { map } from 'quorate-raft/machines'
 import { openNode } from 'quorate-raft/node'
 
-const [name, membersJson, httpPort] = process.argv.slice(2)
+const [name, membersJson, httpPort, security] = process.argv.slice(2)
 const members = JSON.parse(membersJson)
 const logAt = (level) => (_fields, message) => process.stdout.write(`${level}: ${message}\n`)
 
@@ -14,7 +15,7 @@ const node = await openNode({
   directory: `data/${name}`,
   listen: members[name],
   members,
-  tls: { ca: 'ca.crt', cert: `${name}.crt`, key: `${name}.key` },
+  tls: security === 'tls' ? { ca: 'ca.crt', cert: `${name}.crt`, key: `${name}.key` } : undefined,
   machines: { orders: map() },
   logger: { info: logAt('info'), warn: logAt('warn'), error: logAt('error') },
 })
