@@ -4,7 +4,7 @@ import { type JobInfo, listAllJobs } from '../machines/built-in/job-info.ts'
 import type { Command, Commands, Invocation } from './command.ts'
 import { CommandError } from './errors.ts'
 import { findMachine, findMachines, machineOptions, type RemoteMachine } from './remote-machine.ts'
-import { formatTime, style, table, wrap } from './terminal.ts'
+import { escapeControls, formatTime, printable, style, table, wrap } from './terminal.ts'
 
 export const jobCommands: Commands = {
   'job list': {
@@ -18,8 +18,8 @@ export const jobCommands: Commands = {
       const machines = await findMachines(invocation, 'scheduler')
       const jobs = (await Promise.all(machines.map(jobsOf))).flat()
       const rows = jobs.map((job) => [
-        machines.length > 1 ? `${job.machine}/${job.name}` : job.name,
-        job.schedule,
+        printable(machines.length > 1 ? `${job.machine}/${job.name}` : job.name),
+        escapeControls(job.schedule),
         stateOf(job),
         formatSlot(job.nextSlot),
         String(job.completed),
@@ -42,8 +42,8 @@ export const jobCommands: Commands = {
       if (job === undefined) throw new CommandError('ERR_REFUSED', `No job is named ${JSON.stringify(name)}`)
       const { current, history } = job
       const lines = [
-        `${name}: ${stateOf(job)}`,
-        `Schedule: ${job.schedule}`,
+        `${printable(name)}: ${stateOf(job)}`,
+        `Schedule: ${escapeControls(job.schedule)}`,
         `Next slot: ${formatSlot(job.nextSlot)}`,
       ]
       if (current !== null) {
@@ -54,7 +54,7 @@ export const jobCommands: Commands = {
       const rows = history.map(({ from, to, outcome, reason }) => [
         formatTime(from),
         formatTime(to),
-        reason === null ? outcome : `${outcome}: ${reason.replaceAll(/\s+/g, ' ')}`,
+        reason === null ? outcome : `${outcome}: ${escapeControls(reason.replaceAll(/\s+/g, ' '))}`,
       ])
       if (rows.length > 0) lines.push('', ...table([['FROM', 'TO', 'OUTCOME'], ...rows]))
       return { json: job, lines }
@@ -99,10 +99,11 @@ function change(
     async run(invocation: Invocation) {
       const [name] = invocation.args
       const machine = await findMachine(invocation, 'scheduler')
+      const job = `The job ${printable(name)}`
       if (warning !== undefined)
-        await invocation.terminal.confirm(`The job ${name} ${warning}.`, invocation.values.yes === true)
+        await invocation.terminal.confirm(`${job} ${warning}.`, invocation.values.yes === true)
       await machine.command(method, name)
-      return { json: { [participle]: name }, lines: [`The job ${name} has been ${participle}.`] }
+      return { json: { [participle]: name }, lines: [`${job} has been ${participle}.`] }
     },
   }
 }

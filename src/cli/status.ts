@@ -23,7 +23,8 @@ export function formatStatus(
     unavailable: 'The cluster has no leader, so it cannot serve requests.',
     split: 'The members form separate groups. The view of one of them follows.',
   }[verdict]
-  const lines = wrap(`${style(colors[verdict], `${verdict.toUpperCase()}:`)} ${summary}`)
+  const label = `${verdict.toUpperCase()}:`
+  const lines = wrap(`${label} ${summary}`).map((line) => line.replace(label, style(colors[verdict], label)))
 
   if (members.length > 0) {
     const facts = [
