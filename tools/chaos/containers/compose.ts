@@ -34,7 +34,7 @@ export const compose: Scenario = {
   deleteData: 'docker compose down --volumes',
   restore: `
     docker compose run --rm -T --entrypoint sh kv-0 -c \\
-      'cat > /data/kv.backup && quorate-raft restore /data/kv.backup /data --name kv-0 --yes && rm /data/kv.backup' < "$BACKUP"
+      '(umask 077; cat > /data/kv.backup) && quorate-raft restore /data/kv.backup /data --name kv-0 --yes && rm /data/kv.backup' < "$BACKUP"
     docker compose up --wait`,
   logs: 'docker compose logs --tail 30',
   cleanUp: 'docker rm --force --volumes "$RUN-writer"; docker compose down --volumes',

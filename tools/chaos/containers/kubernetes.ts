@@ -64,7 +64,7 @@ function scenarioOf({ name, folder, writerArguments, steps }: Example): Scenario
         mayFailRequests: true,
       },
     ],
-    backUp: `quorate-raft backup /data/${name}.backup; kubectl cp ${name}-0:/data/${name}.backup "$BACKUP"`,
+    backUp: `quorate-raft backup /data/${name}.backup; (umask 077; kubectl cp ${name}-0:/data/${name}.backup "$BACKUP")`,
     deleteData: `kubectl delete statefulset/${name}; kubectl delete pvc -l app=${name}`,
     restore: `
       kubectl apply -f ${folder}/kubernetes-restore.yaml
