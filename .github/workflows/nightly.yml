@@ -21,6 +21,7 @@ jobs:
           - sim -- --raw-node --seeds 1000 --seed "$SEED"
           - mutants
           - test:slow
+          - test:runtimes
           - conformance
           - differential -- --seed "$SEED"
           - kv -- chaos --minutes 5

@@ -31,6 +31,20 @@ jobs:
   check:
     uses: ./.github/workflows/ci.yml
 
+  runtimes:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: '24'
+      - run: npm ci
+      # With the seed of `.ci/run`, so that a release does not depend on chance.
+      - run: QUORATE_SEED=1 npm run test:runtimes
+
   # Packs the tarball that is published, and checks that file in every supported environment.
   package:
     runs-on: ubuntu-latest
@@ -54,7 +68,7 @@ jobs:
 
   # This job installs and builds nothing, so that no dependency runs with the permission to publish.
   publish:
-    needs: [prepared, check, package]
+    needs: [prepared, check, runtimes, package]
     runs-on: ubuntu-latest
     timeout-minutes: 10
     environment: npm

@@ -11,6 +11,7 @@ import { encodeEffect } from '../../src/machines/replica/effect.ts'
 import { ClientConnection } from '../../src/node/client-service.ts'
 import { connectTo, serverOf } from '../client/cluster.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
+import { skipOn } from '../support/runtimes.ts'
 import { accessOf, running, start, take } from './cluster.ts'
 
 function raise(value: unknown): never {
@@ -229,6 +230,7 @@ test.each(Object.entries(hostile))('a migration that throws %s fails, and change
 })
 
 clusterTest('a request body that replaces a prototype fails only its command', async (cluster) => {
+  skipOn('Deno', 'Deno has no setter for `__proto__`, so the body replaces no prototype')
   const on = await start(cluster, machines)
   const body = JSON.parse('{"__proto__":{"constructor":{"name":"Map"}},"length":1,"0":1}') as object
   await expect(on(2).probe.merge(body)).rejects.toThrow('an object with a custom prototype')

@@ -9,6 +9,7 @@ import { decodeReply, encodeHello, encodeReply, type Reply } from '../../../src/
 import { TestCa } from '../../support/certificates.ts'
 import { freePorts } from '../../support/ports.ts'
 import { heartbeat, Recorder, until } from '../../support/recorder.ts'
+import { skipOn } from '../../support/runtimes.ts'
 import { testCodec } from '../../support/test-codec.ts'
 import { hello, local, startNode, startPair, type TestNode } from './nodes.ts'
 
@@ -35,6 +36,7 @@ describe('handshake validation', () => {
     const node = await dialUntilError(peer.port)
     expect(node.errors[0]).toMatchObject({ code: 'ERR_TRANSPORT_HANDSHAKE' })
     expect(node.errors[0]?.message).toMatch(/rejected the handshake \(cluster\).*"test".*"other"/)
+    await until(() => peer.errors.length > 0, 'the listener to report')
     expect(peer.errors[0]?.message).toMatch(/is in cluster "test", but node 2 is in "other"/)
     expect(node.recorder.unreachables).toContain(2)
     expect(peer.recorder.received).toEqual([])
@@ -335,6 +337,8 @@ describe('a raw TLS client that claims to be node 2', () => {
     const node = await startNode(1, { tls: tlsOf[1] })
     const { reply, session } = await attemptHandshake(node, credentials)
     expect(reply).toMatchObject({ status: 'identity', text: expect.stringMatching(reason) as string })
+
+    skipOn('Bun', 'on Bun, this client receives no session ticket with which to resume')
     expect(session.length).toBeGreaterThan(0)
     expect((await attemptHandshake(node, { ...credentials, session })).reply).toEqual(reply)
     expect(node.errors.map(({ message }) => message)).toEqual([expect.stringMatching(reason)])

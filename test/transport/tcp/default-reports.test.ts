@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { append, heartbeat, until } from '../../support/recorder.ts'
+import { skipOn } from '../../support/runtimes.ts'
 import { startNode, startPair } from './nodes.ts'
 
 function untilPrinted(expected: RegExp): Promise<void> {
@@ -12,6 +13,7 @@ function untilPrinted(expected: RegExp): Promise<void> {
 }
 
 test('without onError, different secrets are printed', async () => {
+  skipOn('Bun', 'Bun refuses `secret`')
   const printed = untilPrinted(/quorate: peer \d: .*same `secret`/)
   await startPair((id) => ({ onError: undefined, secret: `the secret of node ${id}` }))
   await expect(printed).resolves.toBeUndefined()

@@ -11,6 +11,7 @@ import { encodeReply } from '../../../src/transport/tcp/handshake.ts'
 import { deriveKeys, dialerOptions } from '../../../src/transport/tcp/tls.ts'
 import { TestCa } from '../../support/certificates.ts'
 import { until } from '../../support/recorder.ts'
+import { skipSecretOnBun } from '../../support/runtimes.ts'
 import { generousTimeouts } from '../../support/tcp-network.ts'
 import { startNode } from './nodes.ts'
 
@@ -68,6 +69,7 @@ test.each([
     { tls: await authority.issue('URI:quorate://test/2') },
   ],
 ])('succeeds with %s', async (_, listener, dialer) => {
+  skipSecretOnBun(listener, dialer)
   const member = await startMember(listener)
   expect(String(await createTransport(dialer).discover(member.address))).toBe('description')
   expect(member.errors).toEqual([])
@@ -108,6 +110,7 @@ describe('fails permanently, and both sides report the cause', async () => {
       /got one for quorate:\/\/other\/\*/,
     ],
   ])('%s', async (_, listener, dialer, dialerReason, listenerReason = dialerReason) => {
+    skipSecretOnBun(listener, dialer)
     const member = await startMember(listener)
     const error = await failureOf(createTransport(dialer).discover(member.address))
     expect(error).toMatchObject({ code: 'ERR_TRANSPORT_HANDSHAKE', isPermanent: true })
@@ -124,6 +127,7 @@ describe('fails permanently', () => {
     ['in plaintext', {}, /did not send a quorate handshake/],
     ['with a secret', { secret }, /is not a quorate node/],
   ])('at an HTTP server, %s', async (_, options, reason) => {
+    skipSecretOnBun(options)
     const address = await listen(createHttpServer())
     const error = await failureOf(createTransport(options).discover(address))
     expect(error.isPermanent).toBe(true)
@@ -192,6 +196,7 @@ describe('a listener that stalls', () => {
 
 describe('a secret', () => {
   test('is not replaced by a server certificate from a trusted CA', async () => {
+    skipSecretOnBun({ secret })
     const address = await listen(createTlsServer({ cert: shared.cert, key: shared.key }))
     const port = Number(address.split(':')[1])
     // `ca` stands in for the public CAs that Node trusts by default.
@@ -216,11 +221,13 @@ describe('a secret', () => {
     } catch (caught) {
       error = caught
     }
-    expect(String(error)).toMatch(reason)
     expect(inspect(error, { depth: 9 })).not.toContain('horse')
+    skipSecretOnBun(options)
+    expect(String(error)).toMatch(reason)
   })
 
   test('allows non-loopback addresses', () => {
+    skipSecretOnBun({ secret })
     const transport = createTransport({ secret, listen: { host: '0.0.0.0', port: 0 } })
     expect(() => transport.validateAddress(2, 'app-1.internal:7000')).not.toThrow()
   })
@@ -230,6 +237,7 @@ test.each([
   ['plaintext', {}],
   ['a secret', { secret }],
 ])('does not report a port probe: %s', async (_, options) => {
+  skipSecretOnBun(options)
   const member = await startMember(options)
   // By the end of the second probe, the member has handled the end of the first.
   for (let i = 0; i < 2; i++) await once(connect(member.port, '127.0.0.1').end().resume(), 'close')
