@@ -17,7 +17,10 @@ export interface FailingLink {
   readonly to: string
 }
 
-/** What only the `quorate-raft` command needs to know about a member. */
+/**
+ * What only the `quorate-raft` command needs to know about a member. A new field must be optional; see
+ * {@link MemberView}.
+ */
 export interface LocalFacts {
   readonly confIndex: number
   /** The most voters that the cluster has had. */
@@ -30,14 +33,20 @@ export interface LocalFacts {
   readonly rolledBack: readonly string[]
   /** The running members whose data directory was deleted or moved. */
   readonly withoutDirectory: readonly string[]
-  readonly failingLinks: readonly FailingLink[]
+  readonly failingLinks?: readonly FailingLink[]
   /** The member's quota, or `null` if it is infinite. */
   readonly maxDataBytes: number | null
   /** Risks that do not affect the member's health. */
   readonly warnings: readonly string[]
 }
 
-/** What one member believes. */
+/**
+ * What one member believes.
+ *
+ * A field that is added later must be optional, here and in every type that the view includes. The command is
+ * in the same package as the member, so during a rolling upgrade, the command on an upgraded host receives
+ * the views of earlier members. Those views lack the field.
+ */
 export interface MemberView extends ClusterStatus, LocalFacts {
   readonly name: string
   readonly health: Health

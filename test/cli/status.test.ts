@@ -78,6 +78,15 @@ test('a member with an unknown health is not ready', () => {
   expect(text).toMatch(/DEGRADED.*b has the health disk-full/)
 })
 
+test('accepts the view of an earlier member, which lacks `failingLinks`', () => {
+  const members = [voter, { ...voter, id: 2, name: 'b' }]
+  const { failingLinks: _, ...earlier } = { ...leader, members }
+  expect(format({ views: [earlier], failures: [] })).toMatch(/HEALTHY/)
+
+  const upgraded = { ...earlier, name: 'b', failingLinks: [{ from: 'b', to: 'a' }] }
+  expect(format({ views: [earlier, upgraded], failures: [] })).toContain('keeps failing from b to a')
+})
+
 test('a member with an unknown role has no vote', () => {
   const members = [
     { ...voter, isLeaving: true },
