@@ -14,7 +14,8 @@ const cwd = join(useProject(ports.substitute), 'docs/guide')
 const serverEdits: readonly (readonly [string | RegExp, string])[] = [
   [
     'const id =',
-    `import { addLearner } from './add-learner.ts'
+    `import { existsSync, readFileSync } from 'node:fs'
+    import { addLearner } from './add-learner.ts'
     import { compact } from './compact.ts'
     import { withAddresses } from './with-addresses.ts'
     $&`,
@@ -22,8 +23,11 @@ const serverEdits: readonly (readonly [string | RegExp, string])[] = [
   ['new Counter()', 'withAddresses($&, raw, transport)'],
   ['afterReady: async () => {}', 'afterReady: () => compact(raw, storage, machine)'],
 
-  // An added node has its own port, and starts without a snapshot.
-  ['ports[id - 1]!', 'ports[0] + id - 1'],
+  // An added node has its own port, and starts without a snapshot. The test moves a node with a file.
+  [
+    'ports[id - 1]!',
+    "existsSync(`port-${id}`) ? Number(readFileSync(`port-${id}`, 'utf8')) : ports[0] + id - 1",
+  ],
   [/if \(snapshot === .*\n/, "if (snapshot !== 'temporarily-unavailable') "],
 
   // In place of the periodic proposal, the node evaluates each line on stdin, and prints the result.
@@ -48,7 +52,7 @@ function writeServer(file: string): void {
   writeFileSync(join(cwd, file), code)
 }
 
-test('two added voters reach each other after a compaction and a restart', async () => {
+test('two added voters, and then two moved voters, reach each other after a restart', async () => {
   writeServer('growing-server.ts')
   for (const id of ['1', '2', '3'])
     expect(await new TestProcess([runnable(cwd, 'raw-init.ts'), id], { cwd }).exited).toBe(0)
@@ -88,6 +92,31 @@ test('two added voters reach each other after a compaction and a restart', async
   nodes.start(...ids)
   await waitFor(4, 'machine.inner.total >= 1_000_600', asLeader('raw.propose(encode(1_000_000))'))
   await waitFor(5, 'machine.inner.total >= 1_000_600 && raw.status().leader === 4')
+
+  // An initial voter and an added voter move, one after the other.
+  for (const id of [2, 5]) {
+    const port = ports.raft(id + 4)
+    const address = `127.0.0.1:${port}`
+    await nodes.kill(id)
+    writeFileSync(join(cwd, `port-${id}`), String(port))
+    nodes.start(id)
+
+    const context = `new TextEncoder().encode('${JSON.stringify({ [id]: address })}')`
+    const update = `(transport.validateAddress(${id}, '${address}'), raw.proposeConfChange({ version: 2, changes: [{ type: 'UpdateNode', nodeId: ${id} }], context: ${context} }))`
+    const isApplied = `new TextDecoder().decode(machine.snapshot()).includes('${address}')`
+    await waitFor(1, isApplied, asLeader(update))
+    for (const other of ids) await waitFor(other, isApplied)
+  }
+
+  await nodes.kill(...ids)
+  nodes.start(...ids)
+  for (const [writer, reader, amount] of [
+    [2, 5, 1e9],
+    [5, 2, 1e12],
+  ] as const) {
+    await waitFor(writer, `machine.inner.total >= ${amount}`, asLeader(`raw.propose(encode(${amount}))`))
+    await waitFor(reader, `machine.inner.total >= ${amount} && raw.status().leader === ${writer}`)
+  }
 })
 
 /**
