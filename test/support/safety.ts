@@ -81,6 +81,9 @@ export class SafetyChecker implements Observer {
     if (!('term' in message) || message.term < node.term) return
     if (message.type === 'MsgReadIndexResp') node.answeredReads.add(readOf(node, text(message.context)))
     if (message.type === 'MsgHeartbeat' && node.usesLeases) node.leaseGrantedAt = server.ticks
+    // A granted pre-vote carries the term for which it was requested.
+    if (message.type === 'MsgPreVoteResp' && !message.reject && message.term === node.term + 1)
+      node.receivedPreVotes.set(message.from, message.term)
 
     if (message.term > node.term) return
     if (message.type === 'MsgVoteResp' && !message.reject) node.receivedVotes.add(message.from)
@@ -90,7 +93,7 @@ export class SafetyChecker implements Observer {
 
   traced(server: Server, event: TraceEvent): void {
     try {
-      onEvent(this.#nodeOf(server), event)
+      onEvent(this.#nodeOf(server), event, this.#nodes)
     } catch (error) {
       this.#violation ??= error
     }
@@ -195,7 +198,7 @@ export class SafetyChecker implements Observer {
   }
 }
 
-function onEvent(node: ObservedNode, event: TraceEvent): void {
+function onEvent(node: ObservedNode, event: TraceEvent, nodes: ReadonlyMap<NodeId, ObservedNode>): void {
   if (event.type === 'termChanged') onTermChange(node, event.term)
   else if (event.type === 'roleChanged') node.role = event.to
   else if (event.type === 'configChanged') onConfiguration(node, event.confState)
@@ -205,6 +208,7 @@ function onEvent(node: ObservedNode, event: TraceEvent): void {
   else if (event.type === 'leaderElected') onElected(node)
   else if (event.type === 'steppedDown' && event.reason === 'no-quorum')
     elections.keepsLeadingWithQuorum(node)
+  else if (event.type === 'steppedDown') membership.leadsUntilRemovalIsStored(node, nodes)
   else if (event.type === 'entriesAppended') for (const entry of event.entries) onAppend(node, entry)
   else if (event.type === 'committed') onCommit(node, event.to)
   else if (event.type === 'snapshotRestored') onSnapshot(node, node.message as MsgSnap)
@@ -247,6 +251,7 @@ function onConfiguration(node: ObservedNode, confState: ConfState): void {
 
 function onCampaign(node: ObservedNode): void {
   elections.votesOncePerTerm(node, node.id)
+  elections.campaignsAfterPreVote(node)
   membership.campaignsOnlyAsVoter(node)
   reads.honorsLease(node)
 

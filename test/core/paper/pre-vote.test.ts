@@ -27,6 +27,19 @@ test('a pre-candidate starts the election once a majority grants pre-votes (thes
   expect(c.status(1)).toMatchObject({ role: 'candidate', term: 1, vote: 1 })
 })
 
+test('a candidate that times out needs a new pre-vote before it increments its term (thesis §9.6)', () => {
+  const c = new Cluster({ preVote: true })
+  c.node(1).campaign()
+  c.stabilize(1)
+  c.step(msgPreVoteResp([2, 1, 1]))
+  expect(c.status(1)).toMatchObject({ role: 'candidate', term: 1 })
+
+  c.partition([1], [2, 3])
+  c.run(100, [1])
+
+  expect(c.status(1)).toMatchObject({ role: 'pre-candidate', term: 1 })
+})
+
 test('a pre-candidate rejected by a majority becomes a follower in the same term (thesis §9.6)', () => {
   const c = new Cluster({ preVote: true })
   c.node(1).campaign()

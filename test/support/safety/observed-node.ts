@@ -37,6 +37,8 @@ export class ObservedNode {
   unansweredRequests: PeerMessage[] = []
   /** The peers whose votes for the current term have reached the node. */
   readonly receivedVotes = new Set<NodeId>()
+  /** For each peer, the latest term for which its pre-vote reached the node before that term began. */
+  readonly receivedPreVotes = new Map<NodeId, Term>()
   /** The node's last entry when it became a candidate, by term. */
   readonly campaigns = new Map<Term, EntryId>()
   /** For each MsgApp or MsgSnap that awaits its response, the highest index that the node may acknowledge. */

@@ -62,6 +62,21 @@ export function reportsItsLastEntry(node: ObservedNode, { term, lastLogIndex, la
   )
 }
 
+/**
+ * With `preVote`, each campaign needs the pre-votes of a quorum for its own term. Suppose that a candidate is
+ * cut off, and retries without a pre-vote. It raises its term at every timeout, and deposes a healthy leader
+ * when it returns. Only the target of a transfer skips the pre-vote, at the leader's request (thesis §3.10).
+ */
+export function campaignsAfterPreVote(node: ObservedNode): void {
+  if (node.server.options.preVote === false || node.message?.type === 'MsgTimeoutNow') return
+  const hasGranted = (id: NodeId) => id === node.id || node.receivedPreVotes.get(id) === node.term
+  if (hasQuorum(node.configuration, hasGranted)) return
+  throw node.violation(
+    'Win a pre-vote before each campaign (thesis §9.6)',
+    `campaigns in term ${node.term} without the pre-votes of a quorum of ${formatVoters(node.configuration)}`,
+  )
+}
+
 /** Only votes for this term count. Pre-votes are not binding, and learners are not part of a quorum. */
 export function winsWithQuorum(node: ObservedNode): void {
   const votes = [node.id, ...node.receivedVotes]

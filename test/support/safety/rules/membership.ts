@@ -4,8 +4,8 @@
  * applied (ADR 0004).
  */
 
-import type { Entry, Status } from 'quorate-raft'
-import { formatConfiguration, formatVoters, isVoter } from '../configuration.ts'
+import type { Entry, LogIndex, NodeId, Status } from 'quorate-raft'
+import { formatConfiguration, formatVoters, hasQuorum, isVoter } from '../configuration.ts'
 import type { ObservedNode } from '../observed-node.ts'
 
 /**
@@ -41,6 +41,34 @@ export function campaignsOnlyAsVoter(node: ObservedNode): void {
   )
 }
 
+/**
+ * A leader steps down for its removal or demotion only with `stepDownOnRemoval`, and only once a quorum of the
+ * remaining voters has stored a commit index that covers the change. Suppose that the leader of {1,2} removes
+ * itself, steps down at once and is shut down. Server 2 does not know that the change is committed, so it
+ * needs the vote of server 1 and is never elected. A later term or a lost quorum may still end the leadership
+ * earlier.
+ */
+export function leadsUntilRemovalIsStored(
+  node: ObservedNode,
+  nodes: ReadonlyMap<NodeId, ObservedNode>,
+): void {
+  const violation = (problem: string) =>
+    node.violation(
+      'Step down once a quorum has stored the removal (thesis §4.2.2)',
+      `steps down for its removal, ${problem}`,
+    )
+  if (node.server.options.stepDownOnRemoval === false) throw violation('but `stepDownOnRemoval` is false')
+
+  const index = latestRemoval(node)
+  if (index === undefined) throw violation('but has committed no such change')
+
+  const hasStoredCommit = (id: NodeId) => (nodes.get(id)?.syncedCommit ?? 0) >= index
+  if (hasQuorum(node.configuration, hasStoredCommit)) return
+  throw violation(
+    `before a quorum of ${formatVoters(node.configuration)} has stored the commit index ${index}`,
+  )
+}
+
 /** A server's configuration results from its snapshot and the changes that it has applied since. */
 export function usesCommittedConfiguration(node: ObservedNode, { applied, confIndex }: Status): void {
   const index = Math.max(applied, confIndex, node.log.base.index)
@@ -68,4 +96,11 @@ export function reportsAppliedConfiguration(node: ObservedNode, { confState, con
 
 function firstUnappliedChange({ log, server }: ObservedNode): Entry | undefined {
   return log.entriesAfter(server.node.status().confIndex).find(({ type }) => type !== 'EntryNormal')
+}
+
+/** Returns the index of the last change that the node has committed, and that took its vote away. */
+function latestRemoval({ id, history, commit }: ObservedNode): LogIndex | undefined {
+  const isVoterAt = (index: LogIndex) => isVoter(history.configurationAt(index), id)
+  for (let index = commit; index > 0; index--) if (isVoterAt(index - 1) && !isVoterAt(index)) return index
+  return undefined
 }
