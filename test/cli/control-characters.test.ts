@@ -113,7 +113,7 @@ test('escapes the lines and prompts of any subcommand, and keeps its colors', as
 
   const styled = (['bold', 'dim', 'green', 'yellow', 'red'] as const).map((format) => style(format, format))
   terminal.print([...styled, 'a\u001B[2J\u001B[8m\u009B\nb'])
-  expect(stream.read()).toBe(`${styled.join('\n')}\na\\u001b[2J\\u001b[8m\\u009b\\u000ab\n`)
+  expect(stream.read()).toBe(`${styled.join('\n')}\na\\u001b[2J\\u001b[8m\\u009b\\nb\n`)
 
   await terminal.confirm(hostile, true)
   expectEscaped({ code: 0, out: '', error: stream.read() as string })
