@@ -22,6 +22,7 @@ import type {
   MsgVote,
   NodeId,
   PeerMessage,
+  RoleName,
   Snapshot,
   Status,
   Term,
@@ -200,15 +201,13 @@ export class SafetyChecker implements Observer {
 
 function onEvent(node: ObservedNode, event: TraceEvent, nodes: ReadonlyMap<NodeId, ObservedNode>): void {
   if (event.type === 'termChanged') onTermChange(node, event.term)
-  else if (event.type === 'roleChanged') node.role = event.to
+  else if (event.type === 'roleChanged') onRoleChange(node, event.to, nodes)
   else if (event.type === 'configChanged') onConfiguration(node, event.confState)
   else if (event.type === 'electionStarted' && !event.preVote) onCampaign(node)
   else if (event.type === 'voteGranted' && !event.preVote) onVote(node, node.message as MsgVote)
   else if (event.type === 'voteRejected') onRejection(node, node.message as MsgVote | MsgPreVote)
   else if (event.type === 'leaderElected') onElected(node)
-  else if (event.type === 'steppedDown' && event.reason === 'no-quorum')
-    elections.keepsLeadingWithQuorum(node)
-  else if (event.type === 'steppedDown') membership.leadsUntilRemovalIsStored(node, nodes)
+  else if (event.type === 'steppedDown' && event.reason === 'no-quorum') onLostQuorum(node)
   else if (event.type === 'entriesAppended') for (const entry of event.entries) onAppend(node, entry)
   else if (event.type === 'committed') onCommit(node, event.to)
   else if (event.type === 'snapshotRestored') onSnapshot(node, node.message as MsgSnap)
@@ -242,6 +241,19 @@ function onTermChange(node: ObservedNode, term: Term): void {
   node.vote = null
   node.receivedVotes.clear()
   node.leaderHeardAt = -Infinity
+}
+
+function onRoleChange(node: ObservedNode, role: RoleName, nodes: ReadonlyMap<NodeId, ObservedNode>): void {
+  // A leader that is still in its term, and has not lost its quorum, can step down only for its removal.
+  if (node.leadership?.hasLostQuorum === false) membership.leadsUntilRemovalIsStored(node, nodes)
+
+  node.role = role
+}
+
+function onLostQuorum(node: ObservedNode): void {
+  elections.keepsLeadingWithQuorum(node)
+
+  node.leadership!.hasLostQuorum = true
 }
 
 function onConfiguration(node: ObservedNode, confState: ConfState): void {

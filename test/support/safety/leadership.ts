@@ -35,6 +35,8 @@ export class Leadership {
   /** The leader's tick at the last heartbeat response of each follower. */
   readonly respondedAt = new Map<NodeId, number>()
   hasSentTimeoutNow = false
+  /** Whether the leader has decided to step down for a lack of responses. */
+  hasLostQuorum = false
   readonly #acknowledgedIndexes = new Map<NodeId, LogIndex>()
   readonly #matchIndexes = new Map<NodeId, LogIndex>()
   /** The replication session of the latest request to each follower. */

@@ -42,11 +42,11 @@ export function campaignsOnlyAsVoter(node: ObservedNode): void {
 }
 
 /**
- * A leader steps down for its removal or demotion only with `stepDownOnRemoval`, and only once a quorum of the
- * remaining voters has stored a commit index that covers the change. Suppose that the leader of {1,2} removes
- * itself, steps down at once and is shut down. Server 2 does not know that the change is committed, so it
- * needs the vote of server 1 and is never elected. A later term or a lost quorum may still end the leadership
- * earlier.
+ * A leader steps down for its removal or demotion only with `stepDownOnRemoval`, and only once a quorum of
+ * the remaining voters has stored a commit index that covers the change. Suppose that the leader of {1,2}
+ * removes itself, steps down at once and is shut down. Server 2 does not know that the change is committed,
+ * so it needs the vote of server 1 and is never elected. A later term or a lost quorum may still end the
+ * leadership earlier.
  */
 export function leadsUntilRemovalIsStored(
   node: ObservedNode,
@@ -55,12 +55,12 @@ export function leadsUntilRemovalIsStored(
   const violation = (problem: string) =>
     node.violation(
       'Step down once a quorum has stored the removal (thesis §4.2.2)',
-      `steps down for its removal, ${problem}`,
+      `steps down in its own term ${problem}`,
     )
-  if (node.server.options.stepDownOnRemoval === false) throw violation('but `stepDownOnRemoval` is false')
+  if (node.server.options.stepDownOnRemoval === false) throw violation('without `stepDownOnRemoval`')
 
   const index = latestRemoval(node)
-  if (index === undefined) throw violation('but has committed no such change')
+  if (index === undefined) throw violation('without a committed removal or demotion')
 
   const hasStoredCommit = (id: NodeId) => (nodes.get(id)?.syncedCommit ?? 0) >= index
   if (hasQuorum(node.configuration, hasStoredCommit)) return
