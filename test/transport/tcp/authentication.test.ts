@@ -36,9 +36,8 @@ describe('handshake validation', () => {
     const node = await dialUntilError(peer.port)
     expect(node.errors[0]).toMatchObject({ code: 'ERR_TRANSPORT_HANDSHAKE' })
     expect(node.errors[0]?.message).toMatch(/rejected the handshake \(cluster\).*"test".*"other"/)
-    await until(() => peer.errors.length > 0, 'the listener to report')
     expect(peer.errors[0]?.message).toMatch(/is in cluster "test", but node 2 is in "other"/)
-    expect(node.recorder.unreachables).toContain(2)
+    await until(() => node.recorder.unreachables.includes(2), 'the report that node 2 is unreachable')
     expect(peer.recorder.received).toEqual([])
   })
 
