@@ -51,17 +51,20 @@ export function callerTest(
   for (const kind of ['leader', 'follower', 'client'] as const) {
     test(`${title} (${kind})`, () => {
       const cluster = new NodeCluster()
-      const startCallers: StartCallers = async (machines, options) => {
-        await start(cluster, machines, options)
-        const [first, third] = kind === 'leader' ? [1, 2] : [2, 1]
-        const create = (host: number) =>
-          kind === 'client'
-            ? clientCaller(cluster, machines, host, options?.timeoutMs)
-            : memberCaller<typeof machines>(cluster, host)
-        return [await create(first), await create(3), await create(third)]
-      }
-      return cluster.run(() => body(cluster, startCallers, kind), limitMs)
+      return cluster.run(() => body(cluster, startCallers(cluster, kind), kind), limitMs)
     })
+  }
+}
+
+export function startCallers(cluster: NodeCluster, kind: CallerKind): StartCallers {
+  return async (machines, options) => {
+    await start(cluster, machines, options)
+    const [first, third] = kind === 'leader' ? [1, 2] : [2, 1]
+    const create = (host: number) =>
+      kind === 'client'
+        ? clientCaller(cluster, machines, host, options?.timeoutMs)
+        : memberCaller<typeof machines>(cluster, host)
+    return [await create(first), await create(3), await create(third)]
   }
 }
 

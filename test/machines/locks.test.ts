@@ -3,7 +3,7 @@
 import { type HeldLock, type Lock, type LockMode, locks, type LocksClient } from 'quorate-raft/machines'
 import { describe, expect, vi } from 'vitest'
 import { RefusedError } from '../../src/common/errors.ts'
-import { range } from '../cluster/helpers.ts'
+import { outcomeOf, range } from '../cluster/helpers.ts'
 import type { NodeCluster } from '../support/node-cluster.ts'
 import { callerTest, type StartCallers } from './callers.ts'
 import { accessOf, aborted } from './cluster.ts'
@@ -381,11 +381,12 @@ describe('the requests of one process', () => {
     async (cluster, start) => {
       const { on, caller } = await startLocks(start)
       const controllers = [new AbortController(), new AbortController()]
-      // While the first request waits to be sent again, the others are granted and give the lock back.
+      // While the first request waits to be sent again, the second is granted and gives the lock back. The
+      // leases differ, so the first request cannot use that grant.
       refuse(cluster, caller, (count) => count === 0)
-      const requests = [...controllers, null].map((controller) =>
+      const requests = [...controllers, null].map((controller, i) =>
         on(3)
-          .request('a', { signal: controller?.signal }, () => 'granted')
+          .request('a', { signal: controller?.signal, ttlMs: 10_000 + i }, () => 'granted')
           .catch((error: unknown) => error),
       )
       await cluster.sleep(50)
@@ -395,6 +396,74 @@ describe('the requests of one process', () => {
       expect(await Promise.all(requests)).toEqual(['first', 'second', 'granted'])
     },
   )
+
+  for (const abortedCall of [0, 1])
+    callerTest(
+      `keep their own signals after they have exchanged claims, if call ${abortedCall} is aborted`,
+      async (cluster, start) => {
+        const { on, caller } = await startLocks(start)
+        const controllers = [new AbortController(), new AbortController()]
+        refuse(cluster, caller, (count) => count === 0)
+        const [first, second] = controllers.map(({ signal }) => on(3).acquire('a', { signal }))
+        const outcome = second!.then((lock) => lock.release().then(() => 'granted')).catch(String)
+        const held = await first!
+
+        controllers[abortedCall]?.abort('gave up')
+        await cluster.sleep(1000)
+        expect(held.signal.aborted).toBe(false)
+        await held.release()
+        expect(await outcome).toBe(abortedCall === 0 ? 'granted' : 'gave up')
+        expect(await on(1).query()).toEqual({ held: [], pending: [] })
+      },
+    )
+
+  callerTest(
+    'receive increasing tokens if a grant arrives after its forced release',
+    async (cluster, start) => {
+      const { on, caller } = await startLocks(start)
+      const { node } = accessOf(cluster, caller.host)
+      const propose = node.propose.bind(node)
+      vi.spyOn(node, 'propose').mockImplementationOnce(async (...call) => {
+        const grant = await propose(...call)
+        await on(1).forceRelease('a')
+        await cluster.sleep(500)
+        return grant
+      })
+
+      const tokens: number[] = []
+      await Promise.all(range(2).map(() => on(3).request('a', ({ token }) => tokens.push(token))))
+      expect(tokens[1]).toBeGreaterThan(tokens[0]!)
+    },
+  )
+
+  for (const delayMs of [70, 1000])
+    callerTest(
+      `all reject promptly at a stop, ${delayMs} ms after one has overtaken`,
+      async (cluster, start) => {
+        const { on, caller } = await startLocks(start)
+        refuse(cluster, caller, (count) => count === 0)
+        const request = (i: number) => outcomeOf(on(3).request('a', { ttlMs: 10_000 + i }, aborted))
+        const outcomes = range(20).map(request)
+        await cluster.sleep(delayMs)
+        outcomes.push(...range(20).map(request))
+
+        const stoppedAt = cluster.time.now
+        void caller.stop()
+        expect(await Promise.all(outcomes.slice(1))).toEqual(range(39).map(() => 'stopped'))
+        expect(cluster.time.now - stoppedAt).toBeLessThan(250)
+      },
+    )
+
+  callerTest('stay in the queue of the cluster after one has overtaken', async (cluster, start) => {
+    const { on, caller } = await startLocks(start)
+    refuse(cluster, caller, (count) => count === 0)
+    const modes = range(20).map((i): LockMode => (i % 2 === 0 ? 'exclusive' : 'shared'))
+    for (const mode of modes) void on(3).acquire('a', { mode })
+    await cluster.sleep(1000)
+
+    const { held, pending } = await on(1).query('a')
+    expect([...held, ...pending].map(({ mode }) => mode)).toEqual(modes)
+  })
 })
 
 callerTest('bad input is refused before anything is proposed', async (cluster, start) => {

@@ -1,0 +1,144 @@
+/** A property test of the order in which the requests of several processes receive one lock. */
+
+import fc from 'fast-check'
+import { RefusedError } from 'quorate-raft/cluster'
+import { type Lock, type LockMode, locks } from 'quorate-raft/machines'
+import { expect, test } from 'vitest'
+import { NodeCluster } from '../support/node-cluster.ts'
+import { type Caller, startCallers } from './callers.ts'
+import { accessOf, timeout } from './cluster.ts'
+
+const machines = { locks: locks() }
+
+/** Most steps concern the first process, so that it has several requests at once. */
+const processIndex = fc.constantFrom(0, 0, 0, 0, 1, 2)
+
+const requestStep = fc.record({
+  type: fc.constant('request'),
+  process: processIndex,
+  mode: fc.constantFrom<LockMode>('exclusive', 'exclusive', 'shared'),
+  ttlMs: fc.constantFrom(10_000, 10_000, 2000),
+  ifAvailable: fc.constantFrom(false, false, false, true),
+  abortAfterMs: fc.constantFrom(null, null, null, null, 0, 30, 150, 3000),
+  holdMs: fc.constantFrom(0, 20, 500),
+})
+
+const step = fc.oneof(
+  { weight: 12, arbitrary: requestStep },
+  { weight: 4, arbitrary: fc.record({ type: fc.constant('wait'), ms: fc.constantFrom(1, 30, 130, 1100) }) },
+  { weight: 2, arbitrary: fc.record({ type: fc.constant('refuse a command'), process: processIndex }) },
+  fc.record({ type: fc.constant('cut'), process: processIndex, ms: fc.constantFrom(300, 3000, 12_000) }),
+  fc.record({ type: fc.constant('lose the quorum'), ms: fc.constantFrom(3000, 12_000) }),
+)
+
+type ValueOf<Arbitrary> = Arbitrary extends fc.Arbitrary<infer Value> ? Value : never
+type RequestStep = ValueOf<typeof requestStep>
+
+function conflicts(a: { readonly mode: LockMode }, b: { readonly mode: LockMode }): boolean {
+  return a.mode === 'exclusive' || b.mode === 'exclusive'
+}
+
+/** Performs the steps, and records each violation at the grant that causes it. */
+class Scenario {
+  readonly violations: string[] = []
+  /** The requests that have not settled. */
+  unsettled = 0
+  readonly #cluster: NodeCluster
+  readonly #callers: readonly Caller<typeof machines>[]
+  readonly #grants: { readonly call: number; readonly process: number; readonly lock: Lock }[] = []
+  #nextCall = 0
+  #commandsToRefuse = new Map<number, number>()
+
+  constructor(cluster: NodeCluster, callers: readonly Caller<typeof machines>[]) {
+    this.#cluster = cluster
+    this.#callers = callers
+
+    for (const host of cluster.ids) {
+      const { node } = accessOf(cluster, host)
+      const propose = node.propose.bind(node)
+      node.propose = (...call) => {
+        const count = this.#commandsToRefuse.get(host) ?? 0
+        if (count === 0) return propose(...call)
+        this.#commandsToRefuse.set(host, count - 1)
+        return Promise.reject(new RefusedError('overloaded', 'Refused'))
+      }
+    }
+  }
+
+  /** Only `wait` takes time, so the following steps happen during a fault. */
+  async perform(next: ValueOf<typeof step>): Promise<void> {
+    const cluster = this.#cluster
+    switch (next.type) {
+      case 'request':
+        return void this.#request(next)
+      case 'wait':
+        return cluster.sleep(next.ms)
+      case 'refuse a command': {
+        const { host } = this.#callers[next.process]!
+        return void this.#commandsToRefuse.set(host, (this.#commandsToRefuse.get(host) ?? 0) + 1)
+      }
+      case 'cut': {
+        const caller = this.#callers[next.process]!
+        caller.isolate()
+        return void cluster.sleep(next.ms).then(() => caller.heal())
+      }
+      case 'lose the quorum':
+        cluster.partition([1], [2, 3])
+        cluster.partition([2], [3])
+        return void cluster.sleep(next.ms).then(() => cluster.network.heal())
+    }
+  }
+
+  async #request({ process, mode, ttlMs, ifAvailable, abortAfterMs, holdMs }: RequestStep): Promise<void> {
+    const call = this.#nextCall++
+    const signal = abortAfterMs === null ? undefined : timeout(this.#cluster, abortAfterMs)
+    let isGranted = false
+    const hold = async (lock: Lock): Promise<void> => {
+      isGranted = true
+      if (lock.mode !== mode) this.violations.push(`call ${call} has received the mode ${lock.mode}`)
+      this.#checkGrant(call, process, lock)
+      await this.#cluster.sleep(holdMs)
+    }
+
+    this.unsettled++
+    const outcome = await this.#callers
+      [process]!.machines.locks.request('a', { mode, ttlMs, ifAvailable, signal }, hold)
+      .catch((error: unknown) => error)
+    this.unsettled--
+
+    const isAborted = signal?.aborted === true && outcome === signal.reason
+    if (!isGranted && !isAborted && !ifAvailable)
+      this.violations.push(`call ${call} has ended with ${String(outcome)}`)
+  }
+
+  #checkGrant(call: number, process: number, lock: Lock): void {
+    for (const earlier of this.#grants.filter((grant) => conflicts(grant.lock, lock))) {
+      const problem = `call ${call} was granted after call ${earlier.call}`
+      if (earlier.process === process && earlier.call > call) this.violations.push(problem)
+      if (!earlier.lock.signal.aborted) this.violations.push(`${problem}, which still holds the lock`)
+      if (earlier.lock.token >= lock.token) this.violations.push(`${problem}, without a higher token`)
+    }
+    this.#grants.push({ call, process, lock })
+  }
+}
+
+test.each(['leader', 'follower', 'client'] as const)(
+  'conflicting requests are granted one at a time, in the order of their calls, and all settle (%s)',
+  async (kind) => {
+    const steps = fc.array(step, { maxLength: 60, size: 'max' })
+    const property = fc.asyncProperty(steps, (list) =>
+      new NodeCluster().run(async (cluster) => {
+        const callers = await startCallers(cluster, kind)(machines)
+        const scenario = new Scenario(cluster, callers)
+        for (const next of list) await scenario.perform(next)
+
+        await cluster.until(() => scenario.unsettled === 0, 120_000)
+        expect(scenario.violations).toEqual([])
+
+        // A claim that belonged to no call would be renewed, and would block the lock forever.
+        await callers[1].machines.locks.request('a', { signal: timeout(cluster, 60_000) }, () => {})
+      }),
+    )
+    await fc.assert(property, { numRuns: Number(process.env.RUNS ?? 40) })
+  },
+)
