@@ -1,9 +1,12 @@
-/** A property test of the order in which the requests of several processes receive one lock. */
+/** The order in which the requests of several processes receive one lock. */
 
 import fc from 'fast-check'
 import { RefusedError } from 'quorate-raft/cluster'
-import { type Lock, type LockMode, locks } from 'quorate-raft/machines'
-import { expect, test } from 'vitest'
+import { type HeldLock, type Lock, type LockMode, locks } from 'quorate-raft/machines'
+import { expect, test, vi } from 'vitest'
+import { deferred } from '../../src/common/async.ts'
+import { RequestOrder } from '../../src/machines/built-in/request-order.ts'
+import { VirtualTime } from '../../tools/sim/common/env/virtual-clock.ts'
 import { NodeCluster } from '../support/node-cluster.ts'
 import { type Caller, startCallers } from './callers.ts'
 import { accessOf, timeout } from './cluster.ts'
@@ -47,7 +50,7 @@ class Scenario {
   readonly #callers: readonly Caller<typeof machines>[]
   readonly #grants: { readonly call: number; readonly process: number; readonly lock: Lock }[] = []
   #nextCall = 0
-  #commandsToRefuse = new Map<number, number>()
+  readonly #commandsToRefuse = new Map<number, number>()
 
   constructor(cluster: NodeCluster, callers: readonly Caller<typeof machines>[]) {
     this.#cluster = cluster
@@ -139,6 +142,25 @@ test.each(['leader', 'follower', 'client'] as const)(
         await callers[1].machines.locks.request('a', { signal: timeout(cluster, 60_000) }, () => {})
       }),
     )
-    await fc.assert(property, { numRuns: Number(process.env.RUNS ?? 40) })
+    await fc.assert(property, { numRuns: 40 })
   },
 )
+
+test('a grant is released if its call is aborted before the grant has been passed on', async () => {
+  const time = new VirtualTime()
+  const grant = deferred<HeldLock>()
+  const order = new RequestOrder(
+    time.createClock(),
+    () => grant.promise,
+    () => {},
+  )
+  const controller = new AbortController()
+  const outcome = order.acquire({ mode: 'exclusive', ttlMs: 1000, wait: true, signal: controller.signal })
+
+  const release = vi.fn<HeldLock['release']>(() => Promise.resolve())
+  grant.resolve({ token: 7, release } as never)
+  controller.abort('gave up')
+
+  await expect(outcome).rejects.toBe('gave up')
+  expect(release).toHaveBeenCalledOnce()
+})

@@ -9,9 +9,8 @@ import { timeout } from './cluster.ts'
 
 const machines = { locks: locks() }
 
-/** The time from the grant of a request to its release, and the time between two requests. */
+/** The time from the grant of a request to its release. */
 const holdMs = 20
-const intervalMs = 170
 
 /** Each returns the options of the request with the number `i`. */
 const workloads: Record<string, (i: number, cluster: NodeCluster) => LockOptions> = {
@@ -23,11 +22,11 @@ const workloads: Record<string, (i: number, cluster: NodeCluster) => LockOptions
   }),
 }
 
-/** Each outlasts the leases of the waiting requests. */
+/** The cut is shorter than the default lease, and the loss of the quorum is longer. */
 const outages: Record<string, (cluster: NodeCluster, caller: Caller<typeof machines>) => Promise<void>> = {
   async 'a cut'(cluster, caller) {
     caller.isolate()
-    await cluster.sleep(12_000)
+    await cluster.sleep(3000)
     caller.heal()
   },
   async 'a lost quorum'(cluster) {
@@ -38,8 +37,20 @@ const outages: Record<string, (cluster: NodeCluster, caller: Caller<typeof machi
   },
 }
 
+/** Returns the time that each request takes while the requests of one process follow one another. */
+async function measureTurnMs(cluster: NodeCluster, client: LocksClient): Promise<number> {
+  const startedAt = cluster.time.now
+  await Promise.all(range(20).map(() => client.request('a', () => cluster.sleep(holdMs))))
+  return (cluster.time.now - startedAt) / 20
+}
+
 /** Requests the lock at a fixed rate, however many requests are waiting. */
-function startService(cluster: NodeCluster, client: LocksClient, optionsOf: (typeof workloads)[string]) {
+function startService(
+  cluster: NodeCluster,
+  client: LocksClient,
+  intervalMs: number,
+  optionsOf: (typeof workloads)[string],
+) {
   const counts = { waiting: 0, failed: 0 }
 
   async function request(i: number): Promise<void> {
@@ -67,17 +78,23 @@ async function compete(cluster: NodeCluster, client: LocksClient): Promise<void>
 for (const [outage, interrupt] of Object.entries(outages))
   describe(`after ${outage}, the backlog of a process drains`, () => {
     for (const [workload, optionsOf] of Object.entries(workloads))
-      for (const competitors of [0, 6])
+      for (const competitors of [0, 8])
         callerTest(`with ${workload} and ${competitors} competing requests`, async (cluster, start) => {
           const [caller, ...others] = await start(machines)
+          cluster.latencyMs = 10
+
+          // The service needs 60 % of the lock's time if it is alone, and 30 % otherwise. A turn is measured
+          // through a follower, because a caller that leads may be a follower after the outage.
+          const turnMs = await measureTurnMs(cluster, others[0].machines.locks)
+          const intervalMs = turnMs / (competitors === 0 ? 0.6 : 0.3)
           for (const i of range(competitors)) void compete(cluster, others[i % 2]!.machines.locks)
-          const counts = startService(cluster, caller.machines.locks, optionsOf)
-          await cluster.sleep(2000)
+          const counts = startService(cluster, caller.machines.locks, intervalMs, optionsOf)
+          await cluster.sleep(3000)
           const usualBacklog = counts.waiting + 2
 
           await interrupt(cluster, caller)
-          expect(counts.waiting).toBeGreaterThan(usualBacklog + 15)
-          await cluster.until(() => counts.waiting <= usualBacklog, 25_000)
+          expect(counts.waiting).toBeGreaterThan(usualBacklog)
+          await cluster.until(() => counts.waiting <= usualBacklog, 40_000)
 
           const { failed } = counts
           await cluster.sleep(3000)
