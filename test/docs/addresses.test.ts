@@ -86,7 +86,11 @@ test('two added voters, and then two moved voters, reach each other after a rest
 
   const writeMany = 'Array.from({ length: 600 }, () => raw.propose(encode(1)))'
   await waitFor(1, 'raw.status().lastIndex > 600', asLeader(writeMany))
-  for (const id of ids) await waitFor(id, 'storage.firstIndex() > 100', 'raw.propose(encode(0))')
+
+  // The leader's first snapshot keeps the entries that a follower still lacks. Only the next snapshot, which
+  // takes 500 further entries, then removes them.
+  const triggerSnapshot = 'Array.from({ length: 500 }, () => raw.propose(encode(0)))'
+  for (const id of ids) await waitFor(id, 'storage.firstIndex() > 100', triggerSnapshot)
 
   await nodes.kill(...ids)
   nodes.start(...ids)
