@@ -95,20 +95,18 @@ class Scenario {
   async #request({ process, mode, ttlMs, ifAvailable, abortAfterMs, holdMs }: RequestStep): Promise<void> {
     const call = this.#nextCall++
     const signal = abortAfterMs === null ? undefined : timeout(this.#cluster, abortAfterMs)
-    let isGranted = false
+    const { machines: client } = this.#callers[process]!
     const hold = async (lock: Lock): Promise<void> => {
-      isGranted = true
       if (lock.mode !== mode) this.violations.push(`call ${call} has received the mode ${lock.mode}`)
       this.#checkGrant(call, process, lock)
       await this.#cluster.sleep(holdMs)
     }
 
     this.unsettled++
-    const outcome = await this.#callers
-      [process]!.machines.locks.request('a', { mode, ttlMs, ifAvailable, signal }, hold)
-      .catch((error: unknown) => error)
+    const outcome = await client.locks.request('a', { mode, ttlMs, ifAvailable, signal }, hold).catch(String)
     this.unsettled--
 
+    const isGranted = this.#grants.some((grant) => grant.call === call)
     const isAborted = signal?.aborted === true && outcome === signal.reason
     if (!isGranted && !isAborted && !ifAvailable)
       this.violations.push(`call ${call} has ended with ${String(outcome)}`)
@@ -150,7 +148,7 @@ test('a grant is released if its call is aborted before the grant has been passe
   const time = new VirtualTime()
   const grant = deferred<HeldLock>()
   const order = new RequestOrder(
-    time.createClock(),
+    { clock: time.createClock() } as never,
     () => grant.promise,
     () => {},
   )
