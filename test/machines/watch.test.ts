@@ -3,6 +3,8 @@ import { defineMachine, locks, type MachineNode, map } from 'quorate-raft/machin
 import { startTestCluster } from 'quorate-raft/testing'
 import { describe, expect } from 'vitest'
 import { connectTo } from '../client/cluster.ts'
+import { range } from '../cluster/helpers.ts'
+import { countCalls } from '../support/count-calls.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { callerTest } from './callers.ts'
 import { accessOf, start, take } from './cluster.ts'
@@ -239,6 +241,23 @@ describe('a watcher without a position', () => {
     await expect(watcher.next()).rejects.toMatchObject({ reason: 'expired' })
   })
 
+  clusterTest('adds no promises to each later command while its member has no quorum', async (cluster) => {
+    const { values } = (await start(cluster, { values: map<number>() }, { timeoutMs: 30_000 }))(3)
+    cluster.partition([1, 2], [3])
+    await cluster.until(() => cluster.node(3).health() === 'no-quorum')
+
+    const requests = range(200).map((i) => {
+      const watcher = values.watch({ key: `request/${i}` })
+      const promises = countCalls(Promise.prototype, 'then', () => values.set(`request/${i}`, i))
+      return { watcher, promises }
+    })
+    expect(requests.at(-1)?.promises).toBeLessThanOrEqual(requests[0]!.promises)
+
+    cluster.network.heal()
+    for (const [i, { watcher }] of requests.entries())
+      expect((await watcher.next()).value).toMatchObject({ event: { key: `request/${i}` } })
+  })
+
   clusterTest('misses no command of another member, if its own member is ready', async (cluster) => {
     const on = await start(cluster, machines)
     cluster.filter = ({ type }) => type !== 'MsgReadIndex'
@@ -321,6 +340,18 @@ describe('the start of a watcher', () => {
     await written
     await values.set('later', 2)
     expect((await watcher.next()).value).toMatchObject({ event: { key: 'own' } })
+  })
+
+  clusterTest('is not moved back by a command that precedes the call', async (cluster) => {
+    const { values } = (await start(cluster, machines))(2)
+    await delayBarriers(cluster, 2, 500)
+    const earlierWatcher = values.watch()
+    const written = values.set('old', 0)
+    const watcher = values.watch()
+    await written
+    await values.set('new', 1)
+    expect((await earlierWatcher.next()).value).toMatchObject({ event: { key: 'old' } })
+    expect((await watcher.next()).value).toMatchObject({ event: { key: 'new' } })
   })
 
   callerTest('is not moved back by a deduplicated retry', async (cluster, startCallers) => {
