@@ -4,8 +4,9 @@
  *
  * Once per election timeout, each member sends its report to each voter, and the leader also sends its report
  * to the learners. A response carries the responder's own report, and the latest report that the responder
- * has of each other member. The traffic therefore grows with the number of members times the number of
- * voters. Nothing is written to the log.
+ * has of each other member. The number of requests therefore grows with the number of members times the
+ * number of voters, and the bytes that each voter sends grow with the square of the number of members.
+ * Nothing is written to the log.
  */
 
 import { settlesWithin } from '../../common/async.ts'
