@@ -2,14 +2,13 @@
 
 import fc from 'fast-check'
 import { RefusedError } from 'quorate-raft/cluster'
-import { type HeldLock, type Lock, type LockMode, locks } from 'quorate-raft/machines'
-import { expect, test, vi } from 'vitest'
-import { deferred } from '../../src/common/async.ts'
-import { RequestOrder } from '../../src/machines/built-in/request-order.ts'
-import { VirtualTime } from '../../tools/sim/common/env/virtual-clock.ts'
+import { type Lock, type LockMode, locks } from 'quorate-raft/machines'
+import { describe, expect, test } from 'vitest'
+import { outcomeOf } from '../cluster/helpers.ts'
 import { NodeCluster } from '../support/node-cluster.ts'
 import { type Caller, startCallers } from './callers.ts'
 import { accessOf, timeout } from './cluster.ts'
+import { ScriptedLocks } from './scripted-locks.ts'
 
 const machines = { locks: locks() }
 
@@ -144,21 +143,53 @@ test.each(['leader', 'follower', 'client'] as const)(
   },
 )
 
-test('a grant is released if its call is aborted before the grant has been passed on', async () => {
-  const time = new VirtualTime()
-  const grant = deferred<HeldLock>()
-  const order = new RequestOrder(
-    { clock: time.createClock() } as never,
-    () => grant.promise,
-    () => {},
-  )
-  const controller = new AbortController()
-  const outcome = order.acquire({ mode: 'exclusive', ttlMs: 1000, wait: true, signal: controller.signal })
+test('a grant reaches its caller or is released, in whichever microtask the call is aborted', async () => {
+  for (let microtasks = 0; microtasks < 20; microtasks++) {
+    const table = new ScriptedLocks()
+    const controller = new AbortController()
+    const grant = table.respond(7)
+    table.onClaim = () => grant
+    const options = { mode: 'exclusive', ttlMs: 1000, wait: true, signal: controller.signal } as const
+    const outcome = table.createOrder().acquire(options).catch(String)
 
-  const release = vi.fn<HeldLock['release']>(() => Promise.resolve())
-  grant.resolve({ token: 7, release } as never)
-  controller.abort('gave up')
+    const abortLater = async (): Promise<void> => {
+      for (let i = 0; i < microtasks; i++) await Promise.resolve()
+      controller.abort('gave up')
+    }
+    await Promise.all([grant.then(abortLater), table.run(100)])
+    const isReleased = table.commands.some((command) => command.includes('release'))
+    expect(isReleased).toBe((await outcome) === 'gave up')
+  }
+})
 
-  await expect(outcome).rejects.toBe('gave up')
-  expect(release).toHaveBeenCalledOnce()
+describe('calls that queue again, because a shared call has overtaken an exclusive call,', () => {
+  /** The claim `b` is granted at 10 ms, and the release of the waiting claim `c` takes 500 ms. */
+  function overtake() {
+    const table = new ScriptedLocks()
+    table.onClaim = (earlier) => table.respond(earlier === 1 ? 7 : null, earlier === 1 ? 10 : 5)
+    table.onRelease = (earlier) => table.respond(null, earlier === 1 ? 500 : 10)
+    const order = table.createOrder()
+    const outcomes = (['exclusive', 'shared', 'exclusive'] as const).map((mode) =>
+      outcomeOf(order.acquire({ mode, ttlMs: 10_000, wait: true, signal: undefined })),
+    )
+    return { table, outcomes }
+  }
+
+  test('release their claims without delaying a renewal, and never count twice towards the limit', async () => {
+    const { table } = overtake()
+    await table.run(1000)
+    expect(table.commands.slice(3)).toEqual([
+      '10 release b high',
+      '10 release c normal',
+      '510 claim d normal',
+      '510 claim e normal',
+    ])
+  })
+
+  test('reject at a stop without waiting for those releases', async () => {
+    const { table, outcomes } = overtake()
+    await table.run(50)
+    const first = await Promise.race([Promise.all(outcomes), table.stopGracefully()])
+    expect(first).toEqual(['stopped', 'stopped', 'stopped'])
+  })
 })

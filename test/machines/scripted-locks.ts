@@ -5,6 +5,7 @@ import { stopBudget } from '../../src/common/stop-budget.ts'
 import { StopHooks } from '../../src/common/stop-hooks.ts'
 import { AbortedRequests } from '../../src/machines/built-in/aborted-requests.ts'
 import { acquire, type HeldLock, type LeaseOptions } from '../../src/machines/built-in/lease.ts'
+import { RequestOrder } from '../../src/machines/built-in/request-order.ts'
 import { VirtualTime } from '../../tools/sim/common/env/virtual-clock.ts'
 
 interface Request {
@@ -40,6 +41,11 @@ export class ScriptedLocks {
     const defaults = { mode: 'exclusive', ttlMs: 1000, wait: true, signal: undefined } as const
     acquire(this.#parts(), 'lock', { ...defaults, ...options }).then(end, end)
     return request
+  }
+
+  /** Returns the order through which the methods of `locks()` make their requests. */
+  createOrder(): RequestOrder {
+    return new RequestOrder(this.#parts(), 'lock', () => {})
   }
 
   /** Requests the lock, and runs until the table has granted it with the token 7. */
