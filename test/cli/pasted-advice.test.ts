@@ -22,7 +22,7 @@ const printedNames = [
   '#*',
   'été',
 ]
-const omittedNames = ['--json', "a'$(touch x)'", 'a\\', 'a`touch x`', 'a\ntouch x']
+const omittedNames = ['--json', "a'$(touch x)'", 'a\\', 'a`touch x`', 'a\ntouch x', 'a\uD83D']
 
 async function open() {
   const member = await Member.create('a')
