@@ -3,6 +3,7 @@
  * watcher.
  */
 
+import { onAbort } from '../common/async.ts'
 import type { Clock } from '../common/clock.ts'
 import { parseValue } from '../common/codecs.ts'
 import type { VersionRange } from '../common/version-range.ts'
@@ -60,11 +61,11 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
 
     const abort = (): void => this.end(null)
     const unsubscribe = source.onEnd((error) => this.end(error))
-    signal?.addEventListener('abort', abort)
+    const ignoreAbort = onAbort(signal, abort)
     this.ended.addEventListener('abort', () => {
       subscription.delete(this.#subscriber)
       unsubscribe()
-      signal?.removeEventListener('abort', abort)
+      ignoreAbort()
     })
 
     if (signal?.aborted === true) {

@@ -71,3 +71,32 @@ export function checkSignal(signal: AbortSignal | undefined): AbortSignal | null
   if (typeof (signal as Partial<AbortSignal> | null)?.addEventListener === 'function') return signal
   throw new OptionsError('signal', 'an AbortSignal', signal)
 }
+
+const abortListeners = /* @__PURE__ */ new WeakMap<AbortSignal, Set<() => void>>()
+
+/**
+ * Calls `listener` when `signal` is aborted, unless that has already happened. Returns a function that removes
+ * the listener, which must not throw.
+ *
+ * All listeners of a signal share one event listener, because an application may pass one signal to many
+ * calls, and Node.js 20 warns of a leak above ten event listeners.
+ */
+export function onAbort(signal: AbortSignal | null | undefined, listener: () => void): () => void {
+  if (signal === undefined || signal === null || signal.aborted) return () => {}
+  const listeners = abortListeners.get(signal) ?? new Set()
+  if (listeners.size === 0) {
+    abortListeners.set(signal, listeners)
+    signal.addEventListener('abort', callAbortListeners)
+  }
+  // A caller may register one function twice.
+  const entry = (): void => listener()
+  listeners.add(entry)
+  return () => {
+    listeners.delete(entry)
+    if (listeners.size === 0) signal.removeEventListener('abort', callAbortListeners)
+  }
+}
+
+function callAbortListeners(this: AbortSignal): void {
+  for (const listener of abortListeners.get(this) ?? []) listener()
+}

@@ -1,5 +1,6 @@
 /** Timeouts and cancellation of pending requests. */
 
+import { onAbort } from './async.ts'
 import { OutcomeUnknownError, RefusedError } from './errors.ts'
 import { type Link, LinkedList } from './linked-list.ts'
 
@@ -75,8 +76,10 @@ export function abortCancellation(signal: AbortSignal): Cancellation {
  */
 export class Waiters {
   readonly #waiters = new LinkedList<Waiter>()
-  /** One listener per signal, because many requests may share a signal and Node warns above ten listeners. */
-  readonly #signals = new Map<AbortSignal, { readonly waiters: Set<Waiter>; readonly abort: () => void }>()
+  /** For each waiter that has a signal, the function that removes its listener. */
+  readonly #listeners = new Map<Waiter, () => void>()
+  /** The requests that one abort cancels share a cancellation, and thus an error. */
+  readonly #aborts = new WeakMap<AbortSignal, Cancellation>()
   /** A lower bound of all deadlines. */
   #earliest = Infinity
   #closed: Cancellation | null = null
@@ -92,19 +95,16 @@ export class Waiters {
     if (signal?.aborted === true) return waiter.cancel(abortCancellation(signal))
     waiter.waiterLink = this.#waiters.add(waiter)
     if (deadline < this.#earliest) this.#earliest = deadline
-    if (signal !== null) this.#waitersOf(signal).add(waiter)
+    if (signal === null) return
+    const removeListener = onAbort(signal, () => this.#abort(waiter, signal))
+    this.#listeners.set(waiter, removeListener)
   }
 
   delete(waiter: Waiter): void {
     this.#waiters.delete(waiter.waiterLink)
-    const { signal } = waiter.context
-    if (signal === null) return
-    const subscription = this.#signals.get(signal)
-    if (subscription?.waiters.has(waiter) !== true) return
-    subscription.waiters.delete(waiter)
-    if (subscription.waiters.size > 0) return
-    signal.removeEventListener('abort', subscription.abort)
-    this.#signals.delete(signal)
+    if (waiter.context.signal === null) return
+    this.#listeners.get(waiter)?.()
+    this.#listeners.delete(waiter)
   }
 
   /** Settles like `promise`, or rejects with `toError(cancellation)` if the request is cancelled first. */
@@ -156,16 +156,9 @@ export class Waiters {
     for (const waiter of this.#waiters) waiter.cancel(cancellation)
   }
 
-  #waitersOf(signal: AbortSignal): Set<Waiter> {
-    const existing = this.#signals.get(signal)
-    if (existing !== undefined) return existing.waiters
-    const waiters = new Set<Waiter>()
-    const abort = (): void => {
-      const cancellation = abortCancellation(signal)
-      for (const waiter of waiters) waiter.cancel(cancellation)
-    }
-    signal.addEventListener('abort', abort)
-    this.#signals.set(signal, { waiters, abort })
-    return waiters
+  #abort(waiter: Waiter, signal: AbortSignal): void {
+    const cancellation = this.#aborts.get(signal) ?? abortCancellation(signal)
+    this.#aborts.set(signal, cancellation)
+    waiter.cancel(cancellation)
   }
 }

@@ -161,6 +161,23 @@ callerTest(
   },
 )
 
+callerTest('streams and calls that share a signal share one listener', async (_, startCallers) => {
+  const [caller] = await startCallers({ values: map<number>() })
+  const { values } = caller.machines
+  const controller = new AbortController()
+  const { signal } = controller
+  const followers = range(11).map(() => values.follow({ signal }))
+  await Promise.all(followers.map((stream) => stream.next()))
+  const streams = [...followers, ...range(11).map(() => values.watch({ signal }))]
+  const ends = Promise.all(streams.map((stream) => stream.next()))
+  const read = values.with({ signal }).get('a')
+  expect(getEventListeners(signal, 'abort')).toHaveLength(1)
+  await read
+  controller.abort()
+  expect((await ends).map(({ done }) => done)).toEqual(streams.map(() => true))
+  expect(getEventListeners(signal, 'abort')).toEqual([])
+})
+
 describe('a watcher without a position', () => {
   const machines = { values: map<number>({ history: { maxBytes: 12500 } }) }
   type On = (id: number) => MachineNode<typeof machines>['machines']
