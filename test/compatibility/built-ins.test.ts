@@ -3,7 +3,7 @@
  * client (docs/reference/compatibility.md).
  */
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import type { EventBatch } from '../../src/client/protocol.ts'
 import { parseValue, stringifyValue } from '../../src/common/codecs.ts'
@@ -20,7 +20,10 @@ import {
 } from './built-in-traffic.ts'
 
 const fixtures = new URL('fixtures/', import.meta.url)
-const versions = readdirSync(fixtures).filter((name) => name !== 'unsupported')
+// A version whose clients this release refuses has no traffic.
+const versions = readdirSync(fixtures).filter((name) =>
+  existsSync(new URL(`${name}/built-ins.tsv`, fixtures)),
+)
 
 function trafficOf(version: string): Message[] {
   return parseTraffic(readFileSync(new URL(`${version}/built-ins.tsv`, fixtures), 'utf8'))

@@ -32,6 +32,9 @@ import { commonOptions, type Connection, list, machines, migratedMachines } from
 
 const fixtures = fileURLToPath(new URL('fixtures', import.meta.url))
 const versions = readdirSync(fixtures).filter((name) => name !== 'unsupported')
+/** The versions that share no protocol version with this release. */
+const refusedPeers = ['1.0.0-rc.1']
+const compatiblePeers = versions.filter((version) => !refusedPeers.includes(version))
 const items = ['in a session', 'with a key', { forwarded: true }, [['key', 1]], 'last']
 
 // The cluster remembers idempotency keys for a limited time, and a fixture only gets older.
@@ -160,7 +163,7 @@ describe.each(['node', 'host'])(
 )
 
 test('the fixtures have every type of frame', () => {
-  const sent = versions.flatMap(connectionsOf).flatMap(({ dialer, listener }) => [dialer, listener])
+  const sent = compatiblePeers.flatMap(connectionsOf).flatMap(({ dialer, listener }) => [dialer, listener])
   expect(new Set(sent.flatMap(framesOf).map(({ type }) => type))).toEqual(new Set(Object.values(FrameType)))
 })
 
@@ -180,6 +183,12 @@ describe.each(versions)('version %s', (version) => {
     expect((await node.propose('with a key', { idempotencyKey: 'first' })).result).toBe(2)
     expect((await node.propose({ forwarded: true }, { idempotencyKey: 'second' })).result).toBe(3)
     expect((await node.propose('new')).result).toBe(items.length + 1)
+  })
+
+  test('a directory has the current format once it has been opened, so an earlier release refuses it', async () => {
+    const directory = copy('node')
+    await (await openNode({ ...commonOptions, name: 'a', directory, stateMachine: list() })).stop()
+    expect(readFileSync(join(directory, 'raft', 'MANIFEST')).readUInt32LE(8)).toBe(4)
   })
 
   test('machines keep their fields, rows, events and timers', async () => {
@@ -246,9 +255,19 @@ describe.each(versions)('version %s', (version) => {
     },
   )
 
+  test('every kind of operation decodes to the same value, and encodes to the same bytes', async () => {
+    const entry = new Uint8Array(readFileSync(join(fixtures, version, 'operations.entry')))
+    const envelopes = decodeEnvelopes(entry)
+    expect(packEntries(envelopes.map(encodeEnvelope), 255, Infinity)).toEqual([entry])
+    const lines = envelopes.map((envelope) => `${toJson(envelope)}\n`)
+    await expect(lines.join('')).toMatchFileSnapshot(join(fixtures, version, 'operations.txt'))
+  })
+})
+
+describe.each(compatiblePeers)('a peer of version %s', (version) => {
   test("a client's commands and queries get the same responses", async () => {
     const [port = 0] = await freePorts(1)
-    const member = { name: 'a', directory: copy('migrated'), listen: `127.0.0.1:${port}` }
+    const member = { name: 'a', directory: copyFixture(version, 'migrated'), listen: `127.0.0.1:${port}` }
     await using node = await openNode({ ...commonOptions, ...member, machines: migratedMachines, clock })
     await node.barrier()
     const { dialer, listener } = connectionsOf(version).find(({ stream }) => stream === 'client')!
@@ -268,14 +287,6 @@ describe.each(versions)('version %s', (version) => {
     }
   })
 
-  test('every kind of operation decodes to the same value, and encodes to the same bytes', async () => {
-    const entry = new Uint8Array(readFileSync(join(fixtures, version, 'operations.entry')))
-    const envelopes = decodeEnvelopes(entry)
-    expect(packEntries(envelopes.map(encodeEnvelope), 255, Infinity)).toEqual([entry])
-    const lines = envelopes.map((envelope) => `${toJson(envelope)}\n`)
-    await expect(lines.join('')).toMatchFileSnapshot(join(fixtures, version, 'operations.txt'))
-  })
-
   test('network traffic decodes to the same values, and encodes to the same bytes', async () => {
     const lines = connectionsOf(version).flatMap((connection, i) =>
       (['dialer', 'listener'] as const).flatMap((side) => {
@@ -286,6 +297,21 @@ describe.each(versions)('version %s', (version) => {
     )
     await expect(lines.join('')).toMatchFileSnapshot(join(fixtures, version, 'connections.txt'))
   })
+})
+
+test.each(refusedPeers)('the members, clients and commands of version %s are refused', async (version) => {
+  const [port = 0] = await freePorts(1)
+  const member = { name: 'a', directory: copyFixture(version, 'migrated'), listen: `127.0.0.1:${port}` }
+  await using _ = await openNode({ ...commonOptions, ...member, machines: migratedMachines })
+  for (const { dialer } of connectionsOf(version)) {
+    const client = new RawClient(port)
+    client.write(handshakeOf(dialer))
+    await until(() => client.received.length > 0, 'the reply')
+    expect(decodeReply(client.received)).toEqual({
+      status: 'version',
+      text: expect.stringMatching(/protocol versions 1 to 1, but node a supports 2 to 2/) as string,
+    })
+  }
 })
 
 function toJson(value: unknown): string {

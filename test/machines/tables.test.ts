@@ -261,7 +261,7 @@ test('a truncated snapshot and one of another format are refused', async () => {
   const { set } = open(() => ({ count: 0 }))
   await expect(restore(set, (await bytesOf(capture(set))).slice(0, -11))).rejects.toThrow('truncated')
   await expect(restore(set, Buffer.from('\0\0\0\x0b[["Map",0]]'))).rejects.toThrow('not written by')
-  for (const later of ['\0\0\0\x0c["format",5]', '\0\0\0\x0c["format",4]\0\0\0\x08["next"]'])
+  for (const later of ['\0\0\0\x0c["format",6]', '\0\0\0\x0c["format",4]\0\0\0\x08["next"]'])
     await expect(restore(set, Buffer.from(later))).rejects.toThrow('Upgrade quorate-raft')
 })
 

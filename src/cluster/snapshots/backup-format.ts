@@ -12,7 +12,7 @@ import { decodeText, encodeText } from '../../codec/bytes.ts'
 import { crc32 } from '../../codec/crc32.ts'
 import { ChunkReader, type Chunks, encodeUint32 } from '../../common/chunks.ts'
 import { BackupError } from '../../common/errors.ts'
-import { unsupportedFormatError } from '../../core/errors.ts'
+import { assertFormatVersion } from '../../common/format-version.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
 
 /** Describes the contents of a backup. */
@@ -41,7 +41,7 @@ export interface BackupInfo {
 }
 
 const magic = 'QRTB'
-const version = 3
+const versions = { oldest: 3, current: 4 }
 const maxFrameBytes = 256 * 1024
 
 export async function* encodeBackup(
@@ -58,7 +58,7 @@ export async function* encodeBackup(
     bytes.set(encodeUint32(crc), 4 + payload.length)
     return bytes
   }
-  yield Uint8Array.of(...encodeText(magic), version)
+  yield Uint8Array.of(...encodeText(magic), versions.current)
   yield frame(encodeText(JSON.stringify(info)))
   for await (const chunk of data)
     for (let offset = 0; offset < chunk.length; offset += frameBytes)
@@ -78,12 +78,7 @@ export async function decodeBackup(
   const prefix = await reader.read(magic.length + 1)
   if (prefix === null || String.fromCharCode(...prefix.subarray(0, -1)) !== magic)
     throw new BackupError('it is empty, or is not a quorate backup')
-  if (prefix.at(-1) !== version) {
-    throw unsupportedFormatError(
-      `Cannot read the backup: it has format version ${prefix.at(-1)}, and this release reads version ${version}`,
-      (prefix.at(-1) as number) > version ? 'later' : 'earlier',
-    )
-  }
+  assertFormatVersion('the backup', prefix.at(-1) as number, versions)
   const data = readFrames(reader, prefix.length)
   const first = await data.next()
   if (first.done === true) throw new BackupError('it has no contents')

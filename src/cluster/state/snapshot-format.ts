@@ -6,7 +6,8 @@
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { ChunkReader } from '../../common/chunks.ts'
 import type { Pause } from '../../common/clock.ts'
-import { isUnsupportedFormat, StorageError, unsupportedFormatError } from '../../core/errors.ts'
+import { assertFormatVersion } from '../../common/format-version.ts'
+import { isUnsupportedFormat, StorageError } from '../../core/errors.ts'
 import type { Snapshot } from '../../core/types.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'
 import type { StateRecord } from './records.ts'
@@ -14,7 +15,7 @@ import { SystemState } from './system-state.ts'
 
 /** The letters `qs`. The next byte is the format version. */
 const magic = [0x71, 0x73]
-const formatVersion = 4
+const versions = { oldest: 4, current: 5 }
 /**
  * The records are divided into frames of about this size, so that no step of writing or reading them takes
  * long.
@@ -31,7 +32,7 @@ export function encodeHeader(state: SystemState): Iterable<Uint8Array> {
 
 /** Each frame starts with its length as a big-endian uint32. The last frame is empty. */
 function* encodeFrames(records: readonly StateRecord[]): Generator<Uint8Array> {
-  const writer = new ByteWriter().raw(Uint8Array.of(...magic, formatVersion))
+  const writer = new ByteWriter().raw(Uint8Array.of(...magic, versions.current))
   let start = writer.reserve(4)
   for (const [i, [key, value]] of records.entries()) {
     writer.text(key).bytes(value)
@@ -60,13 +61,7 @@ export async function readHeader(
   const problem = `The snapshot at index ${index} was not written by RaftNode, or is in a snapshot store that is not in use`
   const prefix = await data.read(magic.length + 1)
   if (!magic.every((byte, i) => prefix?.[i] === byte)) throw new StorageError(problem, index)
-  const version = prefix?.at(-1) as number
-  if (version !== formatVersion) {
-    throw unsupportedFormatError(
-      `Cannot read the snapshot at index ${index}: it has format version ${version}, and this release reads version ${formatVersion}`,
-      version > formatVersion ? 'later' : 'earlier',
-    )
-  }
+  assertFormatVersion(`the snapshot at index ${index}`, prefix?.at(-1) as number, versions)
 
   const frames: Uint8Array[] = []
   for (;;) {

@@ -204,7 +204,12 @@ export function readPayload(bytes: Uint8Array, offset: number, header: RecordHea
   return payload
 }
 
-const formatVersion = 3
+/**
+ * Versions 3 and 4 have the same layout. Opening a log rewrites its manifest, so a release that reads only
+ * version 3 then refuses the whole log, whose entries it could misread.
+ */
+const formatVersion = 4
+const oldestFormatVersion = 3
 export const segmentHeaderSize = 512
 
 const segmentMagic = 'QRTE-WAL'
@@ -311,10 +316,10 @@ function readHeader<Content>(
     })
   }
   const version = new DataView(bytes.buffer, bytes.byteOffset).getUint32(8, true)
-  if (version !== formatVersion) {
+  if (version < oldestFormatVersion || version > formatVersion) {
     throw new WalError(
       'ERR_UNSUPPORTED_FORMAT',
-      `Expected format version ${formatVersion}, got ${version}`,
+      `Expected format version ${oldestFormatVersion} to ${formatVersion}, got ${version}`,
       { file },
       undefined,
       unsupportedFormatFixes[version > formatVersion ? 'later' : 'earlier'],

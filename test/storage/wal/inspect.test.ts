@@ -84,12 +84,12 @@ test('exits with 2 for a missing directory or an unknown command', async () => {
 test('exits with 2 for a newer format version, without reporting damage', async () => {
   const directory = await createLog()
   const bytes = readFileSync(join(directory, 'MANIFEST'))
-  bytes[8] = 4
+  bytes[8] = 5
   bytes.writeUInt32LE(crc32(bytes.subarray(0, -4)), bytes.length - 4)
   writeFileSync(join(directory, 'MANIFEST'), bytes)
   const { code, out, error } = await run('inspect', directory)
   expect([code, out]).toEqual([2, ''])
-  expect(error).toMatch(/^quorate-raft: Expected format version 3, got 4 .*Upgrade quorate-raft/)
+  expect(error).toMatch(/^quorate-raft: Expected format version 3 to 4, got 5 .*Upgrade quorate-raft/)
 })
 
 test.each([0, 40])('accepts snapshot data of %i bytes that refers to no file', async (size) => {

@@ -368,12 +368,12 @@ test.each(['MANIFEST', '.wal'])(
     await storage.writeSnapshot(3, confState({ voters: [1] }), new Uint8Array(20_000))
     await storage.close()
     const name = readdirSync(directory).find((one) => one.endsWith(kind))!
-    setVersion(join(directory, name), 4)
+    setVersion(join(directory, name), 5)
     const before = filesIn(directory)
 
     const opened = WalStorage.open(options)
     await expect(opened).rejects.toMatchObject({ code: 'ERR_UNSUPPORTED_FORMAT' })
-    await expect(opened).rejects.toThrow(/version 3, got 4 .*Upgrade quorate-raft/)
+    await expect(opened).rejects.toThrow(/version 3 to 4, got 5 .*Upgrade quorate-raft/)
     await expect(opened).rejects.toThrow(name)
     expect(filesIn(directory)).toEqual(before)
 

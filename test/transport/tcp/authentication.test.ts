@@ -80,7 +80,7 @@ describe('handshake validation', () => {
     const socket = connectTcp(node.port, '127.0.0.1')
     socket.write(encodeHello({ ...hello, min: 4, max: 5 }))
     await until(() => node.errors.length > 0, 'an error')
-    expect(node.errors[0]?.message).toMatch(/supports protocol versions 4 to 5, but node 1 supports 1 to 1/)
+    expect(node.errors[0]?.message).toMatch(/supports protocol versions 4 to 5, but node 1 supports 2 to 2/)
     socket.destroy()
   })
 

@@ -62,7 +62,7 @@ test.each([
 ])('ignores the unknown fields in a hello with %j', async (fields) => {
   const node = await startNode(1)
   setCluster(node, 'ours')
-  const known = encodeHello({ ...hello, max: 2 }).subarray(0, -4)
+  const known = encodeHello({ ...hello, max: 3 }).subarray(0, -4)
   const bytes = Buffer.concat([known, Buffer.from(JSON.stringify(fields)), Buffer.alloc(4)])
   bytes.writeUInt16LE(bytes.length - 12, 6)
   bytes.writeUInt32LE(crc32(bytes.subarray(0, -4)), bytes.length - 4)
@@ -70,5 +70,5 @@ test.each([
   const client = new RawClient(node.port)
   client.write(bytes)
   await until(() => client.received.length > 0, 'a reply')
-  expect(decodeReply(client.received)).toMatchObject({ status: 'accepted', version: 1 })
+  expect(decodeReply(client.received)).toMatchObject({ status: 'accepted', version: 2 })
 })

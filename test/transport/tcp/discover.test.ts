@@ -160,7 +160,7 @@ describe('fails permanently', () => {
 describe('a listener that stalls', () => {
   const reply = encodeReply({
     status: 'accepted',
-    version: 1,
+    version: 2,
     from: 1,
     instanceId: 1,
     cluster: 'test',

@@ -122,7 +122,7 @@ export async function fuzzListener(numRuns: number): Promise<void> {
 export async function fuzzDialer(numRuns: number): Promise<void> {
   const reply = encodeReply({
     status: 'accepted',
-    version: 1,
+    version: 2,
     from: 2,
     instanceId: 5,
     cluster: 'test',

@@ -14,8 +14,8 @@ import { testCodec } from '../../support/test-codec.ts'
 
 /** A valid hello from node 2 to node 1. */
 export const hello: Hello = {
-  min: 1,
-  max: 1,
+  min: 2,
+  max: 2,
   stream: 'control',
   from: 2,
   to: 1,
