@@ -29,7 +29,7 @@ export type FileCall =
   | { readonly op: 'links'; readonly file: FileHandle }
   /** Returns a {@link FileHandle}. */
   | { readonly op: 'open'; readonly path: string; readonly mode: OpenMode }
-  /** Returns the number of bytes read. A read is short only at the end of the file. */
+  /** Returns the number of bytes read. A read may be short, and returns 0 only at the end of the file. */
   | { readonly op: 'read'; readonly file: FileHandle; readonly buffer: Uint8Array; readonly position: number }
   /** Returns the number of bytes written. A write may be short without failing. */
   | { readonly op: 'write'; readonly file: FileHandle; readonly bytes: Uint8Array; readonly position: number }

@@ -116,9 +116,19 @@ export function* withFile<Result>(
   }
 }
 
-/** Returns the number of bytes read, which is less than the size of `buffer` only at the end of the file. */
+/**
+ * Fills `buffer`, continuing after short reads. Returns the number of bytes read, which is less than the size
+ * of `buffer` only at the end of the file.
+ */
 export function* readInto(file: FileHandle, buffer: Uint8Array, position: number): FileSteps<number> {
-  return (yield { op: 'read', file, buffer, position }) as number
+  let length = 0
+  while (length < buffer.length) {
+    const rest = buffer.subarray(length)
+    const count = (yield { op: 'read', file, buffer: rest, position: position + length }) as number
+    if (count === 0) break
+    length += count
+  }
+  return length
 }
 
 export function* syncDirectory(path: string): FileSteps {
