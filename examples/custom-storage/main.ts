@@ -13,6 +13,7 @@ node.campaign()
 while (node.hasReady()) {
   const ready = node.ready()
   await storage.write(ready)
+  if (ready.snapshot !== null) throw new Error('Restore the snapshot here')
   for (const entry of ready.committedEntries)
     if (entry.type === 'EntryNormal' && entry.data !== null) console.log(new TextDecoder().decode(entry.data))
   node.advance(ready)

@@ -35,6 +35,7 @@ function processReady(
     transport.send(ready.messages)
     storage.append(ready)
     transport.send(ready.persistedMessages)
+    if (ready.snapshot !== null) throw new Error('Restore the snapshot here')
     for (const entry of ready.committedEntries)
       if (entry.type === 'EntryNormal' && entry.data !== null) apply(new TextDecoder().decode(entry.data))
     node.advance(ready)
