@@ -24,6 +24,28 @@ describe('propose', () => {
     expect(testNode.node.status().lastIndex).toBe(5)
   })
 
+  test.each([4, 10_000])('keeps a plain copy of a Buffer of %i bytes', (size) => {
+    const testNode = follower()
+    const scratch = Buffer.alloc(size, 1)
+    testNode.node.propose(scratch)
+    testNode.node.proposeBatch([scratch.fill(2)])
+    testNode.node.readIndex(scratch.fill(3))
+    scratch.fill(4)
+
+    const sent = testNode.stabilize().takeSent()
+    const payloads = sent.map(({ entries, context }) => entries?.[0].data ?? context)
+    expect(payloads).toStrictEqual([1, 2, 3].map((byte) => new Uint8Array(size).fill(byte)))
+  })
+
+  test('a leader appends a copy', () => {
+    const testNode = new TestNode().elect()
+    const scratch = Buffer.from('a')
+    testNode.node.propose(scratch)
+    testNode.node.proposeBatch([scratch.fill('b')])
+    scratch.fill('c')
+    expect(testNode.node.ready().entries.map(({ data }) => data)).toStrictEqual([bytes('a'), bytes('b')])
+  })
+
   test('a follower forwards and returns the leader', () => {
     const testNode = follower()
     expect(testNode.node.propose(bytes('a'))).toEqual({ forwarded: 2 })
@@ -274,7 +296,7 @@ test('accepts a Uint8Array from another realm', () => {
   expect(testNode.node.propose(foreign)).toMatchObject({ index: 3 })
   expect(testNode.node.readIndex(foreign)).toEqual({ leader: 1 })
   testNode.stabilize().acknowledge()
-  expect(testNode.applied.at(-1)).toMatchObject({ data: foreign })
+  expect(testNode.applied.at(-1)).toMatchObject({ data: Uint8Array.of(1, 2) })
   testNode.storage.createSnapshot(3, testNode.confState, foreign)
 })
 

@@ -26,6 +26,18 @@ describe('bootstrap', () => {
 })
 
 describe('createSnapshot', () => {
+  test('stores a plain copy of the data, as does append', () => {
+    const storage = filled()
+    const scratch = Buffer.from('a')
+    storage.createSnapshot(5, confState(), scratch)
+    scratch.fill('b')
+    expect(storage.snapshot().data).toStrictEqual(bytes('a'))
+
+    write(storage, { snapshot: { ...snapshotAt(9, 9), data: scratch } })
+    scratch.fill('c')
+    expect(storage.snapshot().data).toStrictEqual(bytes('b'))
+  })
+
   test.each([
     ['an index beyond the log', 8, {}, 'ERR_UNAVAILABLE', /Index 8/],
     ['a stale index', 3, {}, 'ERR_SNAPSHOT_OUT_OF_DATE', /beyond index 3/],

@@ -55,7 +55,7 @@ export class Appender {
       time !== undefined ||
       entries.some((data) => decodeEnvelopes(data).some(({ operation }) => hasTime(operation)))
     if (isChange) setTime(entries, time ?? timekeeper.stamp(term))
-    const { index, dropped } = raw.proposeBatch(entries)
+    const { index, dropped } = raw.proposeWithoutCopy(entries)
     if (index !== undefined) {
       const lastIndex = index + entries.length - 1
       if (isChange) this.#lastChange = { index: lastIndex, term }

@@ -12,7 +12,7 @@ import type { Loop } from './loop.ts'
 export type CoreRequests = Pick<
   RawNode,
   | 'propose'
-  | 'proposeBatch'
+  | 'proposeWithoutCopy'
   | 'proposeConfChange'
   | 'readIndex'
   | 'transferLeadership'

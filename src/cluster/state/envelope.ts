@@ -5,9 +5,9 @@
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { crc32 } from '../../codec/crc32.ts'
-import { createAllocator } from '../../common/slab.ts'
 import type { ClusterTime } from '../../common/state-machine.ts'
 import type { VersionRange } from '../../common/version-range.ts'
+import { createAllocator } from '../../core/slab.ts'
 import type { Entry, LogIndex, NodeId } from '../../core/types.ts'
 import type { ClusterVersion } from '../api/cluster-version.ts'
 import type { Evaluation } from './effects.ts'

@@ -507,3 +507,38 @@ test('makes the same calls for the same injected randomness', async () => {
   expect(await run(1)).toBe(await run(1))
   expect(await run(1)).not.toBe(await run(2))
 })
+
+test('stores the data that a snapshot had at the call', async () => {
+  const storage = await open(new SimulatedFileSystem())
+  await storage.write(batchOf({ entries: entriesFrom(1, 3, 1) }))
+  const scratch = Buffer.from([1])
+  const written = storage.writeSnapshot(2, confState(), scratch)
+  scratch.fill(2)
+  await written
+
+  expect(storage.snapshot().data).toStrictEqual(Uint8Array.of(1))
+  await storage.close()
+  expect((await open(diskOf(storage))).snapshot().data).toEqual(Uint8Array.of(1))
+})
+
+test('reads an intact log and its snapshot although every read is short', async () => {
+  const disk = new SimulatedFileSystem()
+  const storage = await open(disk)
+  await storage.write(batchOf({ entries: entriesFrom(1, 300, 1) }))
+  const data = new Uint8Array(1000).fill(7)
+  await storage.writeSnapshot(2, confState(), await storage.snapshotStore.save([data]))
+  const expected = contentsOf(storage)
+  await storage.close()
+
+  const shorten = (call) => (call.op === 'read' ? { ...call, buffer: call.buffer.subarray(0, 17) } : call)
+  const reopened = await open({
+    callSync: (call) => disk.callSync(shorten(call)),
+    call: (call, done) => disk.call(shorten(call), done),
+    lock: (path) => disk.lock(path),
+  })
+
+  expect(contentsOf(reopened)).toEqual(expected)
+  const chunks = []
+  for await (const chunk of reopened.snapshotStore.read(reopened.snapshot().data)) chunks.push(...chunk)
+  expect(chunks).toEqual([...data])
+})
