@@ -4,6 +4,7 @@ import { setMaxListeners } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { timeoutHint } from '../common/errors.ts'
+import { hidePassword } from '../core/errors.ts'
 import type {
   AdminRequest,
   AdminRequests,
@@ -17,6 +18,8 @@ import { requestAdmin } from '../transport/tcp/admin-stream.ts'
 import { TransportContext } from '../transport/tcp/context.ts'
 import { connectionError } from '../transport/tcp/errors.ts'
 import { resolveTcpOptions } from '../transport/tcp/options.ts'
+import { mayBeKey } from '../transport/tcp/pem.ts'
+import { readTls } from '../transport/tcp/tls.ts'
 import type { ConnectionOptionName, Values } from './command.ts'
 import { CommandError, exitCodes, fromFailure, toCommandError, toReadError, usageError } from './errors.ts'
 import type { Terminal } from './terminal.ts'
@@ -63,13 +66,21 @@ export class Client {
       try {
         return path === undefined ? path : readFileSync(path, 'utf8')
       } catch (error) {
-        // The value is omitted because it may be the secret itself.
-        throw usageError(`Cannot read the file of --${name}: ${(error as NodeJS.ErrnoException).code}`)
+        // The value may be the secret or the key itself.
+        const file = name === 'secret-file' || mayBeKey(path ?? '') ? 'the file' : `the file ${path}`
+        throw usageError(`Cannot read ${file} of --${name}: ${(error as NodeJS.ErrnoException).code}`)
       }
     }
     this.endpoints = (setting('endpoints') ?? '127.0.0.1:7100').split(',').map((endpoint) => endpoint.trim())
+    // The password of a URL may contain commas, so none of the parts is shown.
+    const withUser = this.endpoints.findIndex((endpoint) => endpoint.includes('@'))
+    if (withUser !== -1)
+      throw usageError(
+        `Expected host:port in --endpoints, but entry ${withUser + 1} has a user or a password`,
+      )
     const invalid = this.endpoints.find((endpoint) => !isAddress(parseAddress(endpoint), false))
-    if (invalid !== undefined) throw usageError(`Expected host:port in --endpoints, got "${invalid}"`)
+    if (invalid !== undefined)
+      throw usageError(`Expected host:port in --endpoints, got "${hidePassword(invalid)}"`)
     const timeout = setting('timeout')
     this.#timeoutMs = timeout === undefined ? undefined : Math.ceil(1000 * Number(timeout))
     // The negation also rejects NaN. The upper bound is the longest delay of `setTimeout`.
@@ -77,11 +88,14 @@ export class Client {
       throw usageError(`Expected a number of seconds in --timeout, got "${timeout}"`)
 
     const [ca, cert, key] = [read('ca'), read('cert'), read('key')]
-    const tls = ca === undefined || cert === undefined || key === undefined ? undefined : { ca, cert, key }
+    const paths = { ca: setting('ca'), cert: setting('cert'), key: setting('key') }
+    const tls =
+      ca === undefined || cert === undefined || key === undefined
+        ? undefined
+        : readTls({ ca, cert, key }, paths)
     if (tls === undefined && (ca ?? cert ?? key) !== undefined)
       throw usageError('Pass all of --ca, --cert and --key')
-    const lines = (read('secret-file') ?? (env['QUORATE_SECRET'] || undefined))?.split(/\r?\n/)
-    const secret = lines?.filter((line) => line !== '')
+    const secret = read('secret-file') ?? (env['QUORATE_SECRET'] || undefined)
     this.#context = new TransportContext(
       resolveTcpOptions({
         cluster: setting('cluster') ?? 'quorate',

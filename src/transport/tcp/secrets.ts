@@ -1,0 +1,37 @@
+/** Reads the shared secrets of members, clients and the command. */
+
+import { OptionsError, redacted } from '../../core/errors.ts'
+
+/** The ids of the keys must fit in a PSK identity, which OpenSSL limits to 128 bytes. */
+const maxSecrets = 4
+
+/** A random secret may start with `//` or `--`, so such a line is a comment only if it has a space. */
+const comment = /^#|^(?:;|\/[/*]|--|<!--).*\s|\s(?:#|;|\/\/)/
+
+/**
+ * Returns the secrets in a `secret` option: a text with one secret per line, such as the contents of a file,
+ * or a list of such texts. A byte order mark, blank lines and surrounding spaces are ignored. `TcpTransport`
+ * calls this function itself; it is exported for a transport of your own.
+ * @throws OptionsError if the text has a comment or is UTF-16, a secret has fewer than 16 characters, or
+ * there are not 1 to 4 secrets. The error does not contain the text
+ * @experimental
+ */
+export function parseSecrets(option: string | readonly string[]): string[] {
+  const refuse = (expected: string, fix: string): never => {
+    throw new OptionsError('secret', expected, redacted, fix)
+  }
+  const generate = 'Generate one with `openssl rand -base64 32`'
+  const texts: readonly unknown[] = Array.isArray(option) ? [...(option as unknown[])] : [option]
+  if (texts.some((text) => typeof text !== 'string')) refuse('a string, or a list of strings', generate)
+
+  const text = texts.join('\n')
+  if (text.includes('\0')) refuse('UTF-8 text', 'It is UTF-16 or binary. Save the file as UTF-8')
+  // `trim` also removes a byte order mark.
+  const secrets = text.split(/[\r\n]/).flatMap((line) => line.trim() || [])
+  if (secrets.some((line) => comment.test(line)))
+    refuse('only secrets', 'A line has a comment, which anyone could guess. Delete that comment')
+  if (secrets.length === 0 || secrets.some((secret) => secret.length < 16))
+    refuse('at least 16 characters for each secret', generate)
+  if (secrets.length > maxSecrets) refuse(`1 to ${maxSecrets} secrets`, 'Delete those that are not in use')
+  return secrets
+}
