@@ -7,7 +7,7 @@ export interface Address {
 export function parseAddress(text: string): Address | null {
   const [, host, digits] = /^([!-~]{1,255}):(\d{1,5})$/.exec(text) ?? []
   const port = Number(digits)
-  if (host === undefined || port < 1 || port > 65_535) return null
+  if (host === undefined || /[@/]/.test(host) || port < 1 || port > 65_535) return null
   return { host: host.replace(/^\[(.+)\]$/, '$1'), port }
 }
 

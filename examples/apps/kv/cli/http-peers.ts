@@ -1,9 +1,11 @@
 /** Configures `kv start --transport http`, in which the HTTP port of a node also carries its Raft traffic. */
 
+import { parseSecrets } from 'quorate-raft/tcp'
 import { HttpTransport } from '../../../custom-transport/http-transport.ts'
 import { type Address, formatAddress, isLoopback, isWildcard, parseAddress } from '../address.ts'
 import type { ServiceOptions } from '../server/service.ts'
 import { secretVariable } from './options.ts'
+import { hidePasswords } from './text.ts'
 
 interface ApiSettings {
   readonly http: Address
@@ -13,11 +15,12 @@ interface ApiSettings {
 
 /** Replaces the TCP options with an HTTP transport. Throws if the options are inconsistent or insecure. */
 export function withHttpTransport(
-  { tls, advertise, secret, ...options }: ServiceOptions,
+  { tls, advertise, secret: text, ...options }: ServiceOptions,
   { http, advertiseHttp, token }: ApiSettings,
 ): ServiceOptions & { readonly transport: HttpTransport } {
   const { name, cluster, members = {}, join = [] } = options
-  if (typeof secret === 'object') throw new Error('--transport http takes only one secret')
+  const [secret, ...otherSecrets] = text === undefined ? [] : parseSecrets(text)
+  if (otherSecrets.length > 0) throw new Error('--transport http takes only one secret')
   if (tls !== undefined) throw new Error('the --tls options do not apply to --transport http')
 
   const address = advertise ?? members[name] ?? formatAddress(advertiseHttp)
@@ -36,8 +39,7 @@ export function withHttpTransport(
       `--transport http needs a secret if the API has a token or an address is not a loopback address. Set ${secretVariable}, or pass --secret-file`,
     )
   }
-  if (secret !== undefined && (secret.length < 16 || secret === token))
-    throw new Error('the secret must have at least 16 characters, and differ from the API token')
+  if (secret !== undefined && secret === token) throw new Error('the secret must differ from the API token')
 
   const onRejected = (error: Error): void =>
     console.warn(`node ${name} cannot send to a peer: ${error.message}`)
@@ -48,7 +50,8 @@ export function withHttpTransport(
 
 function parseReachable(text: string): Address {
   const address = parseAddress(text)
-  if (address === null) throw new Error(`expected an address such as 127.0.0.1:8000, got "${text}"`)
+  if (address === null)
+    throw new Error(hidePasswords(`expected an address such as 127.0.0.1:8000, got "${text}"`))
   if (isWildcard(address.host)) {
     throw new Error(
       `peers cannot connect to ${text}; use a host name or a specific IP address in --members or --advertise`,

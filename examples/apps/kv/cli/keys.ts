@@ -8,10 +8,16 @@ import type { KeyPage } from '../api.ts'
 import { keyPath, parseResponse } from '../client.ts'
 import { consistencyOption } from './options.ts'
 import { clientCommand, type ClientOptions, send } from './request.ts'
+import { escapeControls, quoteArgument } from './text.ts'
 
 interface WriteOptions extends ClientOptions {
   readonly ifAbsent?: true
   readonly ifVersion?: number
+}
+
+interface DeleteOptions extends WriteOptions {
+  readonly prefix?: true
+  readonly all?: true
 }
 
 interface GetOptions extends ClientOptions {
@@ -51,10 +57,9 @@ export function addKeyCommands(program: Command): void {
     .addOption(
       new Option('--prefix', 'atomically delete all keys that start with <key>').conflicts('ifVersion'),
     )
+    .option('--all', 'with --prefix, allow an empty prefix, which deletes every key')
     .addOption(ifVersion)
-    .action((key: string, options: WriteOptions & { prefix?: true }) =>
-      (options.prefix ? delPrefix : del)(key, options),
-    )
+    .action((key: string, options: DeleteOptions) => (options.prefix ? delPrefix : del)(key, options))
 
   clientCommand(program, 'cas <key> <expected> <value>')
     .description('compare and swap a value')
@@ -70,11 +75,9 @@ async function get(key: string, options: GetOptions): Promise<void> {
   const path = `${keyPath(key)}?${readQuery(options).toString()}`
   const { body, headers } = await send(options, { method: 'GET', path })
   if (options.json) console.log(formatJson(key, body, Number(headers.etag?.replaceAll('"', ''))))
-  else {
-    process.stdout.write(body)
-    // Files and pipes get the exact bytes, without a trailing newline.
-    if (process.stdout.isTTY) console.log()
-  }
+  else if (process.stdout.isTTY) console.log(escapeControls(body.toString()))
+  // Files and pipes get the exact bytes, without a trailing newline.
+  else process.stdout.write(body)
 }
 
 async function getPrefix(prefix: string, options: GetOptions): Promise<void> {
@@ -86,12 +89,21 @@ async function getPrefix(prefix: string, options: GetOptions): Promise<void> {
     const { items, more } = parseResponse<KeyPage>(response, 'items')
     for (const { key, version, base64 } of items) {
       const value = base64 === undefined ? undefined : Buffer.from(base64, 'base64')
-      console.log(json ? formatJson(key, value, version) : key)
-      if (!json && value !== undefined) process.stdout.write(Buffer.concat([value, Buffer.from('\n')]))
+      if (json) console.log(formatJson(key, value, version))
+      else printPair(key, value)
       query.set('after', key)
     }
     remaining = more ? remaining - items.length : 0
   }
+}
+
+function printPair(key: string, value: Buffer | undefined): void {
+  const { isTTY } = process.stdout
+  // The quotes keep a shell from interpreting a key that is pasted.
+  console.log(isTTY ? quoteArgument(escapeControls(key)) : key)
+  if (value === undefined) return
+  if (isTTY) console.log(escapeControls(value.toString()))
+  else process.stdout.write(Buffer.concat([value, Buffer.from('\n')]))
 }
 
 /**
@@ -106,16 +118,20 @@ function readQuery(
 
 function formatJson(key: string, bytes: Buffer | undefined, version: number): string {
   const value = bytes && (isUtf8(bytes) ? { value: bytes.toString() } : { base64: bytes.toString('base64') })
-  return JSON.stringify({ key, ...value, version })
+  return escapeControls(JSON.stringify({ key, ...value, version }))
 }
 
-async function del(key: string, options: WriteOptions): Promise<void> {
+async function del(key: string, options: DeleteOptions): Promise<void> {
+  if (options.all) throw new Error('--all requires --prefix')
   await send(options, { method: 'DELETE', path: keyPath(key), headers: conditionHeaders(options) })
-  console.log(`deleted ${key}`)
+  console.log(`deleted ${escapeControls(key)}`)
 }
 
-async function delPrefix(prefix: string, options: ClientOptions): Promise<void> {
-  const response = await send(options, { method: 'DELETE', path: `/kv?prefix=${encodeURIComponent(prefix)}` })
+async function delPrefix(prefix: string, options: DeleteOptions): Promise<void> {
+  // A shell variable that is not set gives an empty prefix.
+  if (prefix === '' && !options.all) throw new Error('The prefix is empty. To delete every key, add --all')
+  const path = `/kv?prefix=${encodeURIComponent(prefix)}${options.all ? '&all=1' : ''}`
+  const response = await send(options, { method: 'DELETE', path })
   const { count } = parseResponse<{ count: number }>(response, 'count')
   console.log(`deleted ${count} ${count === 1 ? 'key' : 'keys'}`)
 }
@@ -129,7 +145,9 @@ async function put(
   const body = value === '-' ? readStdin() : value
   const response = await send(options, { method: 'PUT', path: keyPath(key), headers, body })
   const { version } = parseResponse<{ version: number }>(response, 'version')
-  console.log(`${response.status === 201 ? 'created' : 'replaced'} ${key}, version ${version}`)
+  console.log(
+    `${response.status === 201 ? 'created' : 'replaced'} ${escapeControls(key)}, version ${version}`,
+  )
 }
 
 function readStdin(): Buffer {

@@ -4,7 +4,8 @@ import { readFileSync } from 'node:fs'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { integerArg } from '../../../arguments.ts'
 import { type Address, formatAddress, parseAddress } from '../address.ts'
-import { tokenVariable } from '../token.ts'
+import { parseToken, tokenVariable } from '../token.ts'
+import { hidePasswords } from './text.ts'
 
 export function positiveNumberArg(text: string): number {
   const value = Number(text)
@@ -14,13 +15,21 @@ export function positiveNumberArg(text: string): number {
 
 export function addressArg(text: string): Address {
   const address = parseAddress(text.trim())
-  if (address === null) throw new InvalidArgumentError('Expected an address such as 127.0.0.1:9000.')
+  if (address === null)
+    throw new InvalidArgumentError(`Expected an address such as 127.0.0.1:9000, got "${text.trim()}".`)
   return address
+}
+
+/** Splits a list of addresses or host names. */
+export function listArg(text: string): string[] {
+  // A password may contain commas, so an error about a single entry could show a part of it.
+  if (text.includes('@')) throw new InvalidArgumentError('An address must not have a user or a password.')
+  return text.split(',').map((entry) => entry.trim())
 }
 
 /** Parses `n1=host:port,n2=host:port`. */
 export function membersArg(text: string): Record<string, string> {
-  const entries = text.split(',').map((member) => {
+  const entries = listArg(text).map((member) => {
     const [name = '', address = ''] = member.split('=', 2)
     return [name.trim(), formatAddress(addressArg(address))] as const
   })
@@ -39,7 +48,7 @@ const endpointsVariable = 'QUORATE_KV_ENDPOINTS'
 function endpointsArg(text: string): Address[] {
   if (text === '') return defaultEndpoints
   if (text.includes('https://')) throw new InvalidArgumentError('The client does not support HTTPS.')
-  return text.split(',').map((endpoint) => addressArg(endpoint.trim().replace(/^http:\/\/|\/$/g, '')))
+  return listArg(text).map((endpoint) => addressArg(endpoint.replace(/^http:\/\/|\/$/g, '')))
 }
 
 export const endpointsOption = new Option('--endpoints <host:port,...>', 'HTTP addresses of the nodes')
@@ -58,6 +67,7 @@ export const tokenFileOption = new Option(
  */
 export function addGlobalOptions(program: Command): void {
   program
+    .configureOutput({ outputError: (message, write) => write(hidePasswords(message)) })
     .addOption(endpointsOption)
     .addOption(tokenFileOption)
     .hook('preSubcommand', () => {
@@ -66,7 +76,7 @@ export function addGlobalOptions(program: Command): void {
       if (tokenFile === undefined) return
       const token = readFileSync(tokenFile, 'utf8')
       if (token.trim() === '') throw new Error(`The token file ${tokenFile} is empty`)
-      process.env[tokenVariable] = token
+      process.env[tokenVariable] = parseToken(token)
     })
 }
 

@@ -6,6 +6,7 @@ import type { Address } from '../address.ts'
 import { ClusterClient, errorMessage, type KvRequest, type KvResponse, responseError } from '../client.ts'
 import { endpointsOption, tokenFileOption } from './options.ts'
 import { CommandFailure, shutdownRequested, shutdownSignal } from './program.ts'
+import { escapeControls } from './text.ts'
 
 export interface ClientOptions {
   readonly endpoints: readonly Address[]
@@ -37,6 +38,6 @@ export async function send({ endpoints, timeout }: ClientOptions, request: KvReq
     client.close()
   }
   if (response.status === 401) throw responseError(response)
-  if (response.status >= 400) throw new CommandFailure(errorMessage(response))
+  if (response.status >= 400) throw new CommandFailure(escapeControls(errorMessage(response)))
   return response
 }

@@ -14,6 +14,7 @@ import {
   defaultCluster,
   faultsOption,
   leasesOption,
+  listArg,
   membersArg,
   secretVariable,
   tokenFileOption,
@@ -49,7 +50,6 @@ interface StartOptions
 }
 
 export function addStartCommand(program: Command): Command {
-  const list = (text: string): string[] => text.split(',')
   return program
     .command('start')
     .description('run one node; without --members and --join, a new node creates a cluster alone')
@@ -63,7 +63,7 @@ export function addStartCommand(program: Command): Command {
         .env('QUORATE_KV_MEMBERS')
         .argParser(membersArg),
     )
-    .option('--join <host:port,...>', 'Raft addresses of running members to join', list)
+    .option('--join <host:port,...>', 'Raft addresses of running members to join', listArg)
     .option('--learner', 'never become a voter automatically')
     .option(
       '--voters <count>',
@@ -86,7 +86,7 @@ export function addStartCommand(program: Command): Command {
       'HTTP address to publish (default: --http, with the Raft host instead of 0.0.0.0)',
       addressArg,
     )
-    .option('--allow-host <name,...>', 'additional names to accept in the Host header', list)
+    .option('--allow-host <name,...>', 'additional names to accept in the Host header', listArg)
     .addOption(tokenFileOption)
     .option('--cluster <name>', 'cluster name; peers with a different name are rejected', defaultCluster)
     .option('--heartbeat-ms <ms>', 'heartbeat interval (default: 100)', integerArg(1))
@@ -195,8 +195,7 @@ function advertisedHttpAddress({
 function toServiceOptions(options: StartOptions): ServiceOptions {
   const { name, cluster, listen, secretFile } = options
   // Not an argument, because other users of the host can read the command line.
-  const text = secretFile === undefined ? process.env[secretVariable] : readFileSync(secretFile, 'utf8')
-  const secrets = text?.trim().split(/\r?\n/)
+  const secret = secretFile === undefined ? process.env[secretVariable] : readFileSync(secretFile, 'utf8')
 
   const { tlsCa: ca, tlsCert: cert, tlsKey: key } = options
   const tls = ca !== undefined && cert !== undefined && key !== undefined ? { ca, cert, key } : undefined
@@ -211,7 +210,7 @@ function toServiceOptions(options: StartOptions): ServiceOptions {
     advertise: options.advertise,
     listen,
     tls,
-    secret: secrets?.length === 1 ? secrets[0] : secrets,
+    secret,
     leases: options.leases,
     faults: options.faults,
     appVersion: options.appVersion,

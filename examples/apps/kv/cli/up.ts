@@ -30,6 +30,7 @@ import {
 } from './options.ts'
 import { requestShutdown, shutdownRequested, shutdownSignal } from './program.ts'
 import { StartupOutput } from './startup-output.ts'
+import { quoteArgument } from './text.ts'
 
 const visualizerUrl = 'http://127.0.0.1:7117/'
 const pollIntervalMs = 200
@@ -134,11 +135,6 @@ function clientCommands({ nodes, port }: UpOptions, tokenFile: string | undefine
 }
 
 /** Quotes an argument for the user's shell, if necessary. */
-function quoteArgument(text: string): string {
-  if (/^[\w=:,./-]+$/.test(text)) return text
-  return process.platform === 'win32' ? `"${text}"` : `'${text.replaceAll("'", `'\\''`)}'`
-}
-
 function startNode(options: LocalClusterOptions, id: number, output: StartupOutput): NodeProcess {
   const name = nodeName(id)
   const args = [...process.execArgv, process.argv[1] as string, ...startArgs(options, id)]

@@ -22,7 +22,13 @@ interface KeyRoute {
 }
 
 interface PrefixRoute {
-  Querystring: KeyRoute['Querystring'] & { prefix: string; after?: string; limit?: string; keysOnly?: '1' }
+  Querystring: KeyRoute['Querystring'] & {
+    prefix: string
+    after?: string
+    limit?: string
+    keysOnly?: '1'
+    all?: '1'
+  }
   Headers: KeyRoute['Headers']
 }
 
@@ -62,7 +68,10 @@ const listSchema = {
   ),
 }
 
-const deletePrefixSchema = { ...writeSchema, querystring: strictObject(prefixQuery, ['prefix']) }
+const deletePrefixSchema = {
+  ...writeSchema,
+  querystring: strictObject({ ...prefixQuery, all: { const: '1' } }, ['prefix']),
+}
 
 /** Registers GET, PUT and DELETE for `/kv/<key>`, and GET and DELETE for `/kv?prefix=`. */
 export const keyRoutes: FastifyPluginCallback<{ node: KvNode; metrics: Metrics }> = (
@@ -125,6 +134,8 @@ export const keyRoutes: FastifyPluginCallback<{ node: KvNode; metrics: Metrics }
   app.delete<PrefixRoute>('/kv', { schema: deletePrefixSchema }, async ({ query, headers }) => {
     if (parseCondition(headers).type !== 'none')
       throw new HttpError(400, 'ERR_INVALID_CONDITION', 'A precondition requires a single key')
+    if (query.prefix === '' && query.all === undefined)
+      throw new HttpError(400, 'ERR_INVALID_KEY', 'The prefix is empty. To delete every key, add all=1')
     if (!('deletePrefix' in store)) {
       throw new HttpError(503, 'ERR_REFUSED', 'This node runs version 1', {
         reason: 'unknown-command',

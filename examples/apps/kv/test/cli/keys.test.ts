@@ -41,6 +41,32 @@ test('gets and deletes the keys with a prefix', async () => {
   )
 })
 
+test('deletes every key only with --all', async () => {
+  await cluster.request(1, 'PUT', '/kv/kept', 'v')
+  expectExit(await kv('del', '--prefix', ''), 2, 'The prefix is empty')
+  expect((await cluster.request(1, 'GET', '/kv/kept')).text).toBe('v')
+  expectExit(await kv('del', '--prefix', '', '--all'), 0, /^deleted [1-9]/)
+  expect((await cluster.request(1, 'GET', '/kv/kept')).status).toBe(404)
+})
+
+test('escapes keys and values on a terminal', async () => {
+  await cluster.request(1, 'PUT', keyPath('tty$a'), 'a\u001B[2J\n\u202E')
+  const asTerminal = ['--import', 'data:text/javascript,process.stdout.isTTY=true']
+  const get = (...args: string[]) =>
+    String(
+      spawnSync(process.execPath, [...asTerminal, bundle, 'get', ...args, '--endpoints', cluster.endpoints])
+        .stdout,
+    )
+  expect(get('tty$a')).toBe('a\\u001b[2J\\n\\u202e\n')
+  expect(get('--prefix', 'tty')).toBe("'tty$a'\na\\u001b[2J\\n\\u202e\n")
+})
+
+test('does not repeat the password of an invalid address', async () => {
+  const result = await run('get', 'a', '--endpoints', 'http://ann:hunter,2@127.0.0.1:1')
+  expectExit(result, 2, 'must not have a user or a password')
+  expect(result.output).not.toContain('hunter')
+})
+
 test('passes a binary value through stdin and stdout unchanged', async () => {
   const input = Buffer.of(0xff, 0xfe, 0, 1, 0x0a)
   spawnSync(process.execPath, [bundle, 'put', 'bytes', '-', '--endpoints', cluster.endpoints], { input })

@@ -175,6 +175,7 @@ test.each<[name: string, args: RequestArgs, status: number, code: string | undef
     'ERR_INVALID_CONDITION',
   ],
   ['oversized headers', ['PUT', '/kv/a', 'x', { 'if-value': 'eHh4'.repeat(5000) }], 431, undefined],
+  ['a deletion with an empty prefix', ['DELETE', '/kv?prefix='], 400, 'ERR_INVALID_KEY'],
   ['a deletion without a prefix', ['DELETE', '/kv'], 400, invalid],
   [
     'a precondition on a prefix',
