@@ -20,7 +20,7 @@ export interface LockTask {
 }
 
 const { directory, hasProc, barrier, fifo } = (workerData ?? JSON.parse(process.argv[2]!)) as LockTask
-const noProc = { machineId: null, bootId: null, pidNamespace: null }
+const noProc = { bootId: null, pidNamespace: null }
 const env = { ...readEnvironment(directory), ...(hasProc ? {} : noProc) }
 
 function tryLock(): string {

@@ -33,7 +33,7 @@ async function startWorker(task: LockTask, options: WorkerOptions = {}) {
 }
 
 function lockHere({ directory, hasProc }: LockTask): void {
-  const noProc = { machineId: null, bootId: null, pidNamespace: null }
+  const noProc = { bootId: null, pidNamespace: null }
   lockDirectory(directory, { ...readEnvironment(directory), ...(hasProc ? {} : noProc) }).release()
 }
 
