@@ -49,7 +49,8 @@ export interface ApplyContext extends ClusterTime, VersionContext {
 /**
  * Serialized state: a single buffer, or chunks of any size. Each is copied before the next is read, so a
  * buffer may be reused. A stream must be new, and have no other consumer. The snapshot fails if the node
- * finds that the stream is flowing, or has been read or closed.
+ * finds that the stream is flowing, or has been read or closed. It also fails for a socket or the output of a
+ * child process, whose end does not show that the writer has succeeded.
  */
 export type SnapshotBytes = Uint8Array | Iterable<Uint8Array> | AsyncIterable<Uint8Array>
 
@@ -120,10 +121,17 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    */
   apply(command: Command, context: ApplyContext): Result | PromiseLike<Result>
   /**
-   * Runs a read-only query. The caller receives the return value itself, so do not return mutable internal
-   * state. Asynchronous queries may overlap each other, but no command is applied until they have completed.
+   * Runs a read-only query. Asynchronous queries may overlap each other, but no command is applied until they
+   * have completed.
    */
   query?(query: Query, context: VersionContext): QueryResult | PromiseLike<QueryResult>
+  /**
+   * Whether `read` copies each query and its result, as {@link jsonCodec} would. It rejects with a
+   * `UsageError` for a value that cannot be copied, such as a stream. Set it to `false` only if no result
+   * shares an object with the state, and no caller changes a query before its read has settled.
+   * @defaultValue true
+   */
+  readonly copyQueries?: boolean | undefined
   /**
    * Serializes the state (§7). It may be async or a generator: no command is applied until the last chunk has
    * been read. To avoid that pause for a large state, capture a copy and return a {@link SnapshotView}. Every
@@ -152,7 +160,8 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    */
   restore?(snapshot: Uint8Array, context: VersionContext): void | PromiseLike<void>
   /**
-   * A streaming alternative to `restore`, used if present. Each chunk has its own ArrayBuffer.
+   * A streaming alternative to `restore`, used if present. Each chunk has its own ArrayBuffer. The restore
+   * fails if the promise resolves before all chunks have been read.
    *
    * The chunks are not those that `snapshot` produced: one can end inside a record or a character. Carry an
    * incomplete record over to the next chunk, and decode text with one `TextDecoder` and `{ stream: true }`.

@@ -33,8 +33,12 @@ describe('propose', () => {
     scratch.fill(4)
 
     const sent = testNode.stabilize().takeSent()
-    const payloads = sent.map(({ entries, context }) => entries?.[0].data ?? context)
-    expect(payloads).toStrictEqual([1, 2, 3].map((byte) => new Uint8Array(size).fill(byte)))
+    const [first, second, third] = [1, 2, 3].map((byte) => new Uint8Array(size).fill(byte))
+    expect(sent).toEqual([
+      expect.objectContaining({ entries: [{ type: 'EntryNormal', data: first }] }),
+      expect.objectContaining({ entries: [{ type: 'EntryNormal', data: second }] }),
+      expect.objectContaining({ context: third }),
+    ])
   })
 
   test('a leader appends a copy', () => {
@@ -43,7 +47,9 @@ describe('propose', () => {
     testNode.node.propose(scratch)
     testNode.node.proposeBatch([scratch.fill('b')])
     scratch.fill('c')
-    expect(testNode.node.ready().entries.map(({ data }) => data)).toStrictEqual([bytes('a'), bytes('b')])
+    expect(testNode.node.ready().entries).toEqual(
+      ['a', 'b'].map((text) => expect.objectContaining({ data: bytes(text) })),
+    )
   })
 
   test('a follower forwards and returns the leader', () => {

@@ -1,5 +1,6 @@
 /** Snapshots that are Node.js streams. An error that no listener receives fails the test run. */
 
+import { spawn } from 'node:child_process'
 import { createReadStream, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { PassThrough, Readable } from 'node:stream'
@@ -60,6 +61,17 @@ describe.for(['snapshot', 'serialize'])('chunks from %s()', (method) => {
     await expect(node.snapshot()).rejects.toThrow('async generator')
     await expect(readAll(node.backup())).rejects.toThrow('async generator')
     await node.propose(2)
+    await node.stop()
+
+    await open()
+    expect(restored.at(-1)).toBe('state')
+  })
+
+  test('the output of a child process is refused, because it does not show a failure', async () => {
+    const { node, open, source, restored } = await setUp()
+    const program = 'process.stdout.on("error", () => {}).write("sta"); process.exitCode = 1'
+    source.mockImplementationOnce(() => spawn(process.execPath, ['-e', program]).stdout)
+    await expect(node.snapshot()).rejects.toThrow('exit code')
     await node.stop()
 
     await open()

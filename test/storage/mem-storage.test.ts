@@ -31,11 +31,11 @@ describe('createSnapshot', () => {
     const scratch = Buffer.from('a')
     storage.createSnapshot(5, confState(), scratch)
     scratch.fill('b')
-    expect(storage.snapshot().data).toStrictEqual(bytes('a'))
+    expect(storage.snapshot()).toHaveProperty('data', bytes('a'))
 
     write(storage, { snapshot: { ...snapshotAt(9, 9), data: scratch } })
     scratch.fill('c')
-    expect(storage.snapshot().data).toStrictEqual(bytes('b'))
+    expect(storage.snapshot()).toHaveProperty('data', bytes('b'))
   })
 
   test.each([

@@ -6,6 +6,7 @@ import type { RequestContext } from '../../common/waiters.ts'
 import type { CallOptions } from '../api/options.ts'
 import type { QueryTarget } from '../requests/reads.ts'
 import type { Applied } from '../state/command-executor.ts'
+import { copyForRead } from '../state/copy-query.ts'
 import type { RequestId } from '../state/envelope.ts'
 import { beginRequest } from './call-options.ts'
 import { encodeCommand, versionOf } from './encode-command.ts'
@@ -113,7 +114,8 @@ export function createCalls(node: StartedNode): NodeCalls {
   function read(query: unknown, options: ReadOptions = none, details: CallDetails = none): Promise<unknown> {
     try {
       const context = begin(options, readOptionNames, details)
-      return split.refusal() ?? reads.query(readTarget(options), context, query)
+      const copy = copyForRead(config.stateMachine, 'query', query)
+      return split.refusal() ?? reads.query(readTarget(options), context, copy)
     } catch (error) {
       const reason = error as Error
       return Promise.reject(reason)

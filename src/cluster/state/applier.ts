@@ -6,7 +6,7 @@
 
 import { crc32 } from '../../codec/crc32.ts'
 import { isThenable, runSteps, type Steps } from '../../common/async.ts'
-import { ChunkReader, concatChunks } from '../../common/chunks.ts'
+import { ChunkReader } from '../../common/chunks.ts'
 import { type Clock, timeSliceMs, timeSlices } from '../../common/clock.ts'
 import { callStateMachine } from '../../common/errors.ts'
 import {
@@ -31,6 +31,7 @@ import { assertSupported, exceeds } from '../api/cluster-version.ts'
 import type { Limits, StateObserver } from '../api/internals.ts'
 import type { Config } from '../runtime/config.ts'
 import { CommandExecutor, type Completion } from './command-executor.ts'
+import { copyForRead } from './copy-query.ts'
 import { Database } from './database.ts'
 import { type EffectId, effectsOf, type Upgrade } from './effects.ts'
 import {
@@ -44,6 +45,7 @@ import {
   timestampOf,
 } from './envelope.ts'
 import { applyAdmission, applyConfChange, type Membership } from './membership.ts'
+import { restoreMachine } from './restore-machine.ts'
 import { withSnapshotChunks } from './snapshot-chunks.ts'
 import { encodeHeader, readHeader } from './snapshot-format.ts'
 import { SystemState } from './system-state.ts'
@@ -495,9 +497,11 @@ export class Applier {
       )
     }
     const result = this.#machine.query(query, { version: this.version })
-    if (!isThenable(result)) return result
+    if (!isThenable(result)) return copyForRead(this.#machine, 'result', result)
     this.#runningQueries++
-    return Promise.resolve(result).finally(() => this.#runningQueries--)
+    return Promise.resolve(result)
+      .then((value) => copyForRead(this.#machine, 'result', value))
+      .finally(() => this.#runningQueries--)
   }
 
   /**
@@ -657,7 +661,7 @@ export class Applier {
         timeSlices(this.#clock),
       )
       await this.#versionChanges.storeAndCheck(state)
-      await this.#restoreMachine(reader, state.version)
+      await restoreMachine(this.#machine, reader.rest(), { version: state.version })
       return state
     }
 
@@ -673,14 +677,5 @@ export class Applier {
     await this.#versionChanges.storeAfterMigration()
     await this.database?.replaceRecords(loaded.value)
     this.#publish(loaded.value)
-  }
-
-  #restoreMachine(reader: ChunkReader, version: number): Promise<void> {
-    const machine = this.#machine
-    return callStateMachine('restore', async () =>
-      machine.restoreFrom === undefined
-        ? machine.restore?.(await concatChunks(reader.rest()), { version })
-        : machine.restoreFrom(reader.rest(), { version }),
-    )
   }
 }

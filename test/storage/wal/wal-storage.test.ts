@@ -4,6 +4,7 @@ import { storageSuite } from 'quorate-raft/testing'
 import { WalStorage } from 'quorate-raft/wal'
 import { describe, expect, test } from 'vitest'
 import { seededRandom } from '../../../src/core/random.ts'
+import type { FileCall } from '../../../src/storage/fs/file-system.ts'
 import { resolveWalOptions } from '../../../src/storage/wal/wal-options.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import { confState, snapshotAt } from '../../support/entries.ts'
@@ -516,9 +517,9 @@ test('stores the data that a snapshot had at the call', async () => {
   scratch.fill(2)
   await written
 
-  expect(storage.snapshot().data).toStrictEqual(Uint8Array.of(1))
+  expect(storage.snapshot()).toHaveProperty('data', Uint8Array.of(1))
   await storage.close()
-  expect((await open(diskOf(storage))).snapshot().data).toEqual(Uint8Array.of(1))
+  expect((await open(diskOf(storage))).snapshot()).toHaveProperty('data', Uint8Array.of(1))
 })
 
 test('reads an intact log and its snapshot although every read is short', async () => {
@@ -526,19 +527,21 @@ test('reads an intact log and its snapshot although every read is short', async 
   const storage = await open(disk)
   await storage.write(batchOf({ entries: entriesFrom(1, 300, 1) }))
   const data = new Uint8Array(1000).fill(7)
-  await storage.writeSnapshot(2, confState(), await storage.snapshotStore.save([data]))
+  const ref = await storage.snapshotStore.save([data])
+  await storage.writeSnapshot(2, confState(), ref)
   const expected = contentsOf(storage)
   await storage.close()
 
-  const shorten = (call) => (call.op === 'read' ? { ...call, buffer: call.buffer.subarray(0, 17) } : call)
-  const reopened = await open({
-    callSync: (call) => disk.callSync(shorten(call)),
-    call: (call, done) => disk.call(shorten(call), done),
-    lock: (path) => disk.lock(path),
-  })
+  const shorten = (call: FileCall) =>
+    call.op === 'read' ? { ...call, buffer: call.buffer.subarray(0, 17) } : call
+  const callSync = disk.callSync.bind(disk)
+  const call = disk.call.bind(disk)
+  disk.callSync = (request) => callSync(shorten(request))
+  disk.call = (request, done) => call(shorten(request), done)
+  const reopened = await open(disk)
 
   expect(contentsOf(reopened)).toEqual(expected)
   const chunks = []
-  for await (const chunk of reopened.snapshotStore.read(reopened.snapshot().data)) chunks.push(...chunk)
+  for await (const chunk of reopened.snapshotStore.read(ref)) chunks.push(...chunk)
   expect(chunks).toEqual([...data])
 })
