@@ -14,17 +14,24 @@ const maxLineLength = 1000
  */
 export function execute(session: Session, line: string, print: (line: string) => void): 'continue' | 'quit' {
   const text = line.trim()
-  if (text === '' || text.startsWith('#')) return 'continue'
+  if (isBlank(text)) return 'continue'
+  if (text.includes('\0')) throw new InputError('the input is UTF-16 or binary; save it as UTF-8')
   if (text.length > maxLineLength)
     throw new InputError(`line too long: ${text.length} characters, limit ${maxLineLength}`)
   if (/\p{Cc}/u.test(text.replaceAll('\t', ' '))) throw new InputError('control characters are not allowed')
   for (const command of splitCommands(text)) {
+    if (isBlank(command)) continue
     const { lines, pending, shouldQuit } = executeOne(session, command.trim())
     for (const output of lines) print(output)
     if (pending !== undefined) session.waitFor(pending)
     if (shouldQuit === true) return 'quit'
   }
   return 'continue'
+}
+
+/** Returns whether a line has no command. */
+export function isBlank(line: string): boolean {
+  return /^\s*(#|$)/.test(line)
 }
 
 function executeOne(session: Session, text: string): CommandResult {

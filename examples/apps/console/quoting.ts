@@ -2,15 +2,16 @@
 
 import { InputError } from './command.ts'
 
-/** Matches ` ; `, and whole quoted words so that a separator inside them is skipped. */
-const separatorOrQuoted = / ; |(?<=^|[\s=])(["'])(?:\\.|[^\\])*?\1(?=\s|$)/gs
+/** Matches ` ; ` and the start of a comment, and whole quoted words so that both are skipped inside them. */
+const separatorOrQuoted = /\s;(?=\s|$)|(?<=^|\s)#|(?<=^|[\s=])(["'])(?:\\.|[^\\])*?\1(?=\s|$)/gs
 
-/** Splits a line at each ` ; ` outside quotes. */
+/** Splits a line at each ` ; ` outside quotes, and drops a comment. */
 export function splitCommands(line: string): string[] {
   const commands: string[] = []
   let start = 0
   for (const { 0: match, index } of line.matchAll(separatorOrQuoted)) {
-    if (match !== ' ; ') continue
+    if (match === '#') return [...commands, line.slice(start, index)]
+    if (isQuoted(match)) continue
     commands.push(line.slice(start, index))
     start = index + match.length
   }

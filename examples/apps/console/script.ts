@@ -2,7 +2,7 @@
 
 import { pluralize } from '../../scenarios/format.ts'
 import { InputError } from './command.ts'
-import { execute } from './execute.ts'
+import { execute, isBlank } from './execute.ts'
 import type { Session } from './session.ts'
 
 /** Longer than the election timeout (up to 19 ticks) and the quorum check, during which no state changes. */
@@ -26,6 +26,8 @@ export async function runScript(
     lineNumber++
     if (line.trim() === '') continue
     output.print(`> ${line.trim()}`)
+    // A comment must not advance the time.
+    if (isBlank(line)) continue
     try {
       if (execute(session, line, output.print) === 'quit') break
       settle(session)

@@ -52,10 +52,10 @@ export const read: Command = {
       : targetNames(session),
 }
 
-/** Parses `a=1` as a put, `delete a` as a delete, and quoted or any other input as text. */
+/** Parses `a=1` and `a = 1` as a put, `delete a` as a delete, and quoted or any other input as text. */
 function parseCommand(input: string): KvCommand {
   if (!isQuoted(input)) {
-    const [, key, value = ''] = /^([^\s=]+)=(.*)$/s.exec(input) ?? []
+    const [, key, value = ''] = /^([^\s=]+)\s*=\s*(.*)$/s.exec(input) ?? []
     if (key !== undefined) return { op: 'put', key, value: unquote(value) }
     const [, deletedKey] = /^delete\s+(\S+)$/.exec(input) ?? []
     if (deletedKey !== undefined) return { op: 'delete', key: deletedKey }

@@ -301,3 +301,19 @@ test('the README transcript matches the real output', async () => {
   const { out } = await runConsole(transcript!.match(/(?<=^> ).*/gm)!.join('\n'))
   expect(transcript).toBe(["3 nodes, seed 9; 'help' lists the commands", ...out, ''].join('\n'))
 })
+
+test.each([
+  '# first\nsubmit a=1\n  # second\nread a',
+  'submit a=1 # one ; kill 1\nread a\t# it\'s "1"',
+  'submit a = 1\nread a',
+  'submit a = "1" ; # one\nread a',
+])('comments and spaces change neither a value nor the time: %j', async (script) => {
+  expect(await outputOf(script)).toEqual(await outputOf('submit a=1\nread a'))
+})
+
+test.each([
+  ['a="x # y" # z', 'x # y'],
+  ['a=#fff', '#fff'],
+])('keeps the # in the value of %s', async (put, value) => {
+  expect((await outputOf(`submit ${put}\nread a`)).at(-1)).toContain(`reads a=${value},`)
+})

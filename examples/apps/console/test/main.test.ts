@@ -50,7 +50,7 @@ test('accepts empty input and rejects binary input', async () => {
   expect(await run('')).toMatchObject({ code: 0, error: '' })
   const { code, out } = await run('\ufffd\u0000\u0007\n')
   expect(code).toBe(1)
-  expect(out).toContain('! line 1: control characters are not allowed')
+  expect(out).toContain('! line 1: the input is UTF-16 or binary')
 })
 
 test('exits with 2 for an invalid option', async () => {
