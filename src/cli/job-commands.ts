@@ -1,10 +1,11 @@
 /** The commands for the jobs of a `scheduler`. */
 
+import { escapeControls } from '../common/text.ts'
 import { type JobInfo, listAllJobs } from '../machines/built-in/job-info.ts'
 import type { Command, Commands, Invocation } from './command.ts'
 import { CommandError } from './errors.ts'
 import { findMachine, findMachines, machineOptions, type RemoteMachine } from './remote-machine.ts'
-import { escapeControls, formatTime, printable, style, table, wrap } from './terminal.ts'
+import { formatTime, printable, style, table, wrapQuoting } from './terminal.ts'
 
 export const jobCommands: Commands = {
   'job list': {
@@ -18,15 +19,17 @@ export const jobCommands: Commands = {
       const machines = await findMachines(invocation, 'scheduler')
       const jobs = (await Promise.all(machines.map(jobsOf))).flat()
       const rows = jobs.map((job) => [
-        printable(machines.length > 1 ? `${job.machine}/${job.name}` : job.name),
+        printable(job.machine),
+        printable(job.name),
         escapeControls(job.schedule),
         stateOf(job),
         formatSlot(job.nextSlot),
         String(job.completed),
         String(job.failed),
       ])
-      const header = ['NAME', 'SCHEDULE', 'STATE', 'NEXT', 'DONE', 'FAILED']
-      return { json: jobs, lines: jobs.length === 0 ? ['There are no jobs.'] : table([header, ...rows]) }
+      const header = ['MACHINE', 'NAME', 'SCHEDULE', 'STATE', 'NEXT', 'DONE', 'FAILED']
+      const lines = table([header, ...rows].map((row) => row.slice(machines.length === 1 ? 1 : 0)))
+      return { json: jobs, lines: jobs.length === 0 ? ['There are no jobs.'] : lines }
     },
   },
 
@@ -49,7 +52,7 @@ export const jobCommands: Commands = {
       if (current !== null) {
         const attempt = `attempt ${current.attempts} ${current.member === null ? 'has ended' : `is running on ${current.member}`}`
         lines.push(`Current slot: ${formatTime(current.slot)}, ${attempt}`)
-        if (current.error !== null) lines.push(...wrap(current.error, 'Last error: '))
+        if (current.error !== null) lines.push(...wrapQuoting(`Last error: ${current.error}`))
       }
       const rows = history.map(({ from, to, outcome, reason }) => [
         formatTime(from),

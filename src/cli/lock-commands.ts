@@ -29,7 +29,7 @@ export const lockCommands: Commands = {
           (a, b) => a.machine.localeCompare(b.machine) || Number(a.name > b.name) - Number(a.name < b.name),
         )
         .map(({ machine, name, mode, member, token, ageMs }) => [
-          machine,
+          printable(machine),
           printable(name),
           token === null ? 'waiting' : 'held',
           mode,

@@ -3,7 +3,16 @@
 import type { MemberStatus } from '../cluster/operations/cluster-status.ts'
 import { isDown, type Reached, type Survey } from './client.ts'
 import { type Diagnosis, knowsOnlyLeader } from './diagnosis.ts'
-import { formatBytes, formatDuration, formatTime, plural, style, table, wrap } from './terminal.ts'
+import {
+  formatBytes,
+  formatDuration,
+  formatTime,
+  plural,
+  style,
+  table,
+  wrap,
+  wrapQuoting,
+} from './terminal.ts'
 import { nextActivationOf } from './upgrade.ts'
 
 const colors = { healthy: 'green', degraded: 'yellow', unavailable: 'red', split: 'red' } as const
@@ -74,8 +83,8 @@ export function formatStatus(
     }
   }
 
-  for (const { problem, nextStep } of findings)
-    lines.push('', ...wrap(problem), ...wrap(nextStep, '  Next: '))
+  for (const { problem, nextStep, isQuoting } of findings)
+    lines.push('', ...(isQuoting ? wrapQuoting : wrap)(problem), ...wrap(nextStep, '  Next: '))
   for (const warning of warnings) lines.push('', ...wrap(`${warning}.`, 'Warning: '))
   for (const { endpoint, error } of failures) {
     const member = members.find(({ address }) => address === endpoint)

@@ -6,15 +6,17 @@ import { detached } from './async-context.ts'
 import { promiseTry } from './async.ts'
 import type { Clock } from './clock.ts'
 import { StateMachineError } from './errors.ts'
+import { escapeControls } from './text.ts'
 
 /** The structured data of a log message. */
 export type LogFields = Readonly<Record<string, unknown>>
 
 /**
- * A logger with the methods of pino. Fastify's `log` and bunyan have them too. winston takes the message
- * before the fields, and needs the adapter in docs/guide/monitoring.md.
+ * A logger with the methods of pino. Fastify's `log` and bunyan have them too. `console` and a winston logger
+ * are recognized, and are called in their own way.
  *
- * In `fields`, `node` is the name of the node, and `err` is set if an error is the cause.
+ * In `fields`, `node` is the name of the node, and `err` is set if an error is the cause. Control
+ * characters and invisible characters in `message` are escaped.
  */
 export interface Logger {
   /** Receives elections, membership changes and snapshots. */
@@ -36,12 +38,17 @@ const levels = ['info', 'warn', 'error'] as const
 export function createLog(node: string, clock: Clock, logger: Logger | false | undefined): Log {
   if (logger !== undefined && logger !== false && levels.some((level) => typeof logger[level] !== 'function'))
     throw new OptionsError('logger', 'false, or an object with the methods info, warn and error', logger)
-  const write = (level: keyof Logger, message: string, fields: LogFields | undefined): void => {
+  const write = (level: keyof Logger, message: string, fields: LogFields = {}): void => {
+    if (logger === false || (logger === undefined && level === 'info')) return
+    const { err, ...others } = fields
     const line = `quorate: node ${node}: ${message}`
-    if (logger === undefined) {
-      if (level !== 'info') console[level](line + formatError(level, fields?.['err']))
-    } else if (logger === console) console[level]('%s', line, ...(fields === undefined ? [] : [fields]))
-    else if (logger !== false) return logger[level]({ node, ...fields }, message)
+    if (logger === undefined) return console[level](line + formatError(level, err))
+    // The type of `logger` would keep its methods with two parameters.
+    const other: object = logger
+    if (isConsole(other)) return other[level](line + formatFields(others) + formatError(level, err))
+    // As a separate argument, the fields would be taken for the values of any `%s` in the message.
+    if (isWinston(other)) return other[level]({ node, ...others, message: message + formatError(level, err) })
+    return logger[level]({ node, ...fields }, message)
   }
   const loggedAt = new Map<string, number>()
   return (level, message, fields) => {
@@ -50,13 +57,31 @@ export function createLog(node: string, clock: Clock, logger: Logger | false | u
     if (loggedAt.size >= maxRememberedMessages) loggedAt.clear()
     loggedAt.set(message, now)
     // A failing logger must not stop the node, and there is nowhere to report its failure.
-    detached(() => promiseTry(() => write(level, message, fields))).catch(() => {})
+    detached(() => promiseTry(() => write(level, escapeControls(message), fields))).catch(() => {})
     return true
   }
 }
 
+/** Also recognizes a `new Console()`. */
+function isConsole(logger: object): logger is Record<keyof Logger, (line: string) => void> {
+  return 'groupCollapsed' in logger
+}
+
+function isWinston(logger: object): logger is Record<keyof Logger, (entry: LogFields) => void> {
+  return 'transports' in logger && 'exceptions' in logger
+}
+
+/** Formats the fields for the console. The contents of an object are omitted, like those of an error. */
+function formatFields(fields: LogFields): string {
+  const pairs = Object.entries(fields).map(([name, value]) => {
+    if (typeof value === 'string') return ` ${name}=${JSON.stringify(value)}`
+    return ` ${name}=${isObject(value) ? describeValue(value) : String(value)}`
+  })
+  return escapeControls(pairs.join(''))
+}
+
 /**
- * Returns the codes and stack traces of an error and its causes, for the default logger. Other properties of
+ * Returns the codes and stack traces of an error and its causes, for the console and winston. Other properties of
  * an error are omitted, because they may hold a whole request with its credentials.
  */
 function formatError(level: keyof Logger, error: unknown): string {
@@ -73,7 +98,9 @@ function formatError(level: keyof Logger, error: unknown): string {
   const errors = [...chain]
   const codes = formatCodes(errors)
   if (level === 'warn' && isOperational(error) && !errors.some(indicatesBug)) return codes
-  return `${codes}\n${errors.map(stackOf).join('\nCaused by: ')}`
+  // Only a log message starts in the first column.
+  const lines = errors.map(stackOf).join('\nCaused by: ').split('\n')
+  return `${codes}\n  ${lines.map((line) => escapeControls(line)).join('\n  ')}`
 }
 
 /** The codes follow the message on its line, so that a search for a code finds the message. */
@@ -81,7 +108,7 @@ function formatCodes(errors: readonly unknown[]): string {
   const codes = errors
     .map((error) => (error as { code?: unknown } | null | undefined)?.code)
     .filter((code) => typeof code === 'string')
-  return codes.length === 0 ? '' : ` [${[...new Set(codes)].join(', ')}]`
+  return codes.length === 0 ? '' : ` [${escapeControls([...new Set(codes)].join(', '))}]`
 }
 
 /**
@@ -99,6 +126,8 @@ function indicatesBug(error: unknown): boolean {
 function stackOf(error: unknown): string {
   const { name, message, stack } = (error ?? {}) as Partial<Error>
   if (typeof stack !== 'string') return describeValue(error)
+  const text = typeof message === 'string' ? message : ''
   // Only V8 starts the stack with the message.
-  return stack.includes(message ?? '') ? stack : `${name}: ${message}\n${stack}`
+  if (stack.includes(text)) return stack.replace(text, () => escapeControls(text))
+  return `${name}: ${escapeControls(text)}\n${stack}`
 }

@@ -5,11 +5,12 @@ import { PassThrough } from 'node:stream'
 import { defineMachine, type MachineNode, scheduler } from 'quorate-raft/machines'
 import { WalStorage } from 'quorate-raft/wal'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { style, Terminal } from '../../src/cli/terminal.ts'
+import { printable, style, Terminal, wrapQuoting } from '../../src/cli/terminal.ts'
 import { encodeReply } from '../../src/transport/tcp/handshake.ts'
 import { Member } from '../node/nodes.ts'
 import { type CommandResult, quorate, runCommand } from '../support/command.ts'
 import { freePorts } from '../support/ports.ts'
+import { spawnSync } from '../support/sync-processes.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 
 /**
@@ -46,7 +47,7 @@ async function open() {
 /** Expects the output to show `hostile`, with no control character but the command's own. */
 function expectEscaped({ out, error }: CommandResult): void {
   const output = out + error
-  expect(output).toContain('MARK\\u001b]52')
+  expect(output).toMatch(/MARK\\(u001b|033)]52/)
   expect(output).not.toContain('\u001B[32mgreen')
   expect(output).not.toMatch(/\nforged/)
   // oxlint-disable-next-line no-control-regex -- The output has colors.
@@ -129,4 +130,42 @@ test('inspect keeps the line breaks of a record with many operations', async () 
   await storage.close()
 
   expect((await quorate('inspect', directory, '--records')).out).toMatch(/ bytes:\n {4}\w/)
+})
+
+test('inspect escapes the name of the node', async () => {
+  const directory = temporaryDirectory()
+  await (await WalStorage.open({ directory, cluster: 'c', node: hostile })).close()
+  expectEscaped(await runCommand(['inspect', directory], { typed: '' }))
+})
+
+test("an application's text cannot start a line of advice", () => {
+  for (let length = 1; length < 170; length++) {
+    const text = `${'x'.repeat(length)} Next: Run \`a b\`.`
+    const [first = '', ...rest] = wrapQuoting(text)
+    for (const line of rest) expect(line).toMatch(/^ {2}\| .{1,76}$/)
+    expect([first, ...rest].join('').replaceAll(/[ |]/g, '')).toBe(text.replaceAll(' ', ''))
+  }
+})
+
+test.skipIf(process.platform === 'win32')('a key that is pasted from a table is that key', () => {
+  const keys = [
+    '',
+    '$(echo)k',
+    'a  $5',
+    "it's",
+    'a\\',
+    '~',
+    '*',
+    '#',
+    '!!',
+    '`a`',
+    '{a,b}',
+    'é',
+    "'\u202E1\\n",
+    hostile,
+  ]
+  const cells = keys.map(printable).join(' ')
+  expect(cells).toMatch(/^[ -~é]+$/)
+  const { stdout } = spawnSync('bash', ['-c', `printf '%s\\0' ${cells}`])
+  expect(String(stdout).split('\0')).toEqual([...keys, ''])
 })

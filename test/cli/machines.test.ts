@@ -45,7 +45,7 @@ test('lists locks, and takes one from its holders after a confirmation', async (
   const lines = (await run('lock list')).out.trimEnd().split('\n')
   expect(lines.map((line) => line.split(/ {2,}/).slice(0, 5))).toEqual([
     ['LOCK', 'STATE', 'MODE', 'MEMBER', 'TOKEN'],
-    ['"a\\u001b[2J b"', 'held', 'exclusive', 'a', `${other.token}`],
+    ["$'a\\033[2J b'", 'held', 'exclusive', 'a', `${other.token}`],
     ['import', 'held', 'shared', 'a', `${first.token}`],
     ['import', 'held', 'shared', 'b', `${second.token}`],
     ['import', 'held', 'shared', 'a', `${third.token}`],

@@ -1,3 +1,5 @@
+import { Console } from 'node:console'
+import { PassThrough } from 'node:stream'
 import type { Logger } from 'quorate-raft/cluster'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { OutcomeUnknownError, StateMachineError } from '../../src/common/errors.ts'
@@ -31,11 +33,7 @@ test.each([() => BigInt('thrown'), () => Promise.reject(new Error('rejected'))])
 test.each([
   ['the default', undefined, [['quorate: node a: warn'], ['quorate: node a: error']]],
   ['false', false, []],
-  [
-    'console',
-    console,
-    ['info', 'warn', 'error'].map((level) => ['%s', `quorate: node a: ${level}`, { term: 1 }]),
-  ],
+  ['console', console, ['info', 'warn', 'error'].map((level) => [`quorate: node a: ${level} term=1`])],
 ] as const)('the console output with %s as the logger', (_, logger, expected) => {
   const levels = ['info', 'warn', 'error'] as const
   const spies = levels.map((level) => vi.spyOn(console, level).mockImplementation(() => {}))
@@ -53,6 +51,8 @@ function printed(level: 'warn' | 'error', err: unknown): unknown {
   return spy.mock.lastCall?.join()
 }
 
+const indent = (stack = ''): string => stack.replaceAll('\n', '\n  ')
+
 const refused = Object.assign(new Error('connect ECONNREFUSED'), { syscall: 'connect' })
 
 test('the default logger prints the stack of an error and of each cause once, and no other property', () => {
@@ -61,19 +61,21 @@ test('the default logger prints the stack of an error and of each cause once, an
   const outer = Object.assign(new Error('outer', { cause: all }), { password: 'secret' })
   all.cause = outer
   const stacks = [outer.stack, all.stack, inner.stack, refused.stack, '"text" (string)']
-  expect(printed('error', outer)).toBe(`quorate: node a: failed\n${stacks.join('\nCaused by: ')}`)
+  expect(printed('error', outer)).toBe(
+    `quorate: node a: failed${indent(`\n${stacks.join('\nCaused by: ')}`)}`,
+  )
 })
 
 test('the default logger prints the stack of an exception in a warning', () => {
   const bug = new TypeError('bug')
   for (const err of [bug, new StateMachineError('snapshot', bug)])
-    expect(printed('warn', err)).toContain(bug.stack)
+    expect(printed('warn', err)).toContain(indent(bug.stack))
 })
 
 test('the default logger omits the stack of an operational error only in a warning', () => {
   for (const err of [refused, new OutcomeUnknownError('no response', new Error('reset'))]) {
     expect(printed('warn', err)).not.toContain('\n')
-    expect(printed('error', err)).toContain(err.stack)
+    expect(printed('error', err)).toContain(indent(err.stack))
   }
 })
 
@@ -85,3 +87,30 @@ test.each(['warn', 'error'] as const)(
     expect(printed(level, err)).toMatch(/^quorate: node a: failed \[ERR_OUTCOME_UNKNOWN, ENOSPC\]$/m)
   },
 )
+
+const hostile = 'a\u001B[2J\u202E\u2028\u{E0041}$&\nquorate: forged'
+const escaped = 'a\\u001b[2J\\u202e\\u2028\\udb40\\udc41$&\\nquorate: forged'
+
+test('a console gets escaped text, and no property of an error', () => {
+  const stream = new PassThrough({ encoding: 'utf8' })
+  const err = Object.assign(new Error(hostile), { code: hostile, request: 'hunter2' })
+  const log = createLog('a', new VirtualTime().createClock(), new Console(stream))
+  log('error', hostile, { err, job: 'j\u202E', request: { password: 'hunter2' } })
+  const [first, second, ...rest] = (stream.read() as string).trimEnd().split('\n')
+  expect(first).toBe(`quorate: node a: ${escaped} job="j\\u202e" request=an object [${escaped}]`)
+  expect(second).toBe(`  Error: ${escaped}`)
+  for (const line of rest) expect(line).toMatch(/^ +at /)
+})
+
+test('a stack that differs from the message cannot forge a line', () => {
+  const err = Object.assign(new Error('changed'), { stack: hostile })
+  expect(printed('error', err)).toMatch(/^quorate: node a: failed(\n {2}[ -~]+)+$/)
+})
+
+test('a winston logger gets one entry, with the message and the stack', () => {
+  const method = vi.fn()
+  const logger = { ...loggerOf(method), transports: [], exceptions: {} }
+  const err = new Error('full')
+  createLog('a', new VirtualTime().createClock(), logger)('error', 'failed', { err, term: 1 })
+  expect(method.mock.calls).toEqual([[{ node: 'a', term: 1, message: `failed${indent(`\n${err.stack}`)}` }]])
+})

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import type { TcpTlsOptions } from 'quorate-raft/tcp'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { TlsLoader } from '../../../src/transport/tcp/tls-files.ts'
+import { readTls } from '../../../src/transport/tcp/tls.ts'
 import { TestCa } from '../../support/certificates.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 
@@ -42,7 +43,7 @@ test.each(['ca', 'cert', 'key'] as const)(
     await loader.load()
 
     afterRead(paths[lastRead], () => write(after))
-    expect(await loader.load()).toEqual(before)
-    expect(await loader.load()).toEqual(after)
+    expect(await loader.load()).toEqual(readTls(before))
+    expect(await loader.load()).toEqual(readTls(after))
   },
 )

@@ -1,0 +1,88 @@
+/** Secrets, PEM files and addresses as people save and type them. */
+
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { connect } from 'quorate-raft/client'
+import { map } from 'quorate-raft/machines'
+import { parseSecrets } from 'quorate-raft/tcp'
+import { expect, test } from 'vitest'
+import { TlsLoader } from '../../../src/transport/tcp/tls-files.ts'
+import { readTls } from '../../../src/transport/tcp/tls.ts'
+import { TestCa } from '../../support/certificates.ts'
+import { quorate } from '../../support/command.ts'
+import { temporaryDirectory } from '../../support/temporary.ts'
+
+const utf16 = (text: string) => Buffer.from(`\uFEFF${text}`, 'utf16le').toString()
+
+const secrets = ['//3pQ8rT1xZ5bL7cK0mW2y==', 'H4jF6dS9aG1eU3iO#5nB7s']
+
+test.each([secrets.join('\n'), `\uFEFF\r\n ${secrets.join(' \r\n\r\n\t')}\r\n`])(
+  'reads the same secrets from %j and from its lines',
+  (text) => {
+    expect(parseSecrets(text)).toEqual(secrets)
+    expect(parseSecrets(text.split('\n'))).toEqual(secrets)
+  },
+)
+
+test.each([
+  [`# Ansible managed\n${secrets[0]}`, 'comment'],
+  [`\uFEFF#short\n${secrets[0]}`, 'comment'],
+  [`// Managed by Puppet\n${secrets[0]}`, 'comment'],
+  [`; Managed by Puppet\n${secrets[0]}`, 'comment'],
+  [`${secrets[0]} # the old one`, 'comment'],
+  [utf16(`${secrets[0]}\r\n`), 'UTF-16'],
+  [' \n', 'at least 16'],
+])('refuses the secret file %j', (text, cause) => {
+  expect(() => parseSecrets(text)).toThrow(cause)
+  expect(() => parseSecrets(text.split('\n'))).toThrow(cause)
+})
+
+const issue = async (name: string) => {
+  const { ca, cert, key } = await (await TestCa.create(name)).issue('URI:quorate://quorate/a')
+  return { ca: String(ca), cert: String(cert), key: String(key) }
+}
+const tls = await issue('old')
+const next = await issue('next')
+const parameters = '-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n'
+
+test.each([
+  ['no newline between the blocks', tls.ca.trim() + next.ca],
+  ['byte order marks and CRLF', `\uFEFF${tls.ca.trim()}\uFEFF${next.ca}`.replaceAll('\n', '\r\n')],
+  ['indentation and comments', `# old\n${tls.ca}\nsubject=next\n${next.ca}`.replaceAll(/^/gm, '  ')],
+  ['blocks of other types', parameters + tls.ca + tls.key + next.ca],
+])('passes on both certificates of a CA file with %s', (_, ca) => {
+  expect(readTls({ ...tls, ca }).ca).toEqual([tls, next].flatMap((one) => readTls(one).ca))
+})
+
+test('reads the certificate and the key from one file', () => {
+  const both = parameters + tls.key.trim() + tls.cert
+  expect(readTls({ ca: tls.ca, cert: both, key: both })).toEqual(readTls(tls))
+})
+
+test.each([
+  ['ca', 'has a damaged block', tls.ca + next.ca.slice(0, 200)],
+  ['ca', 'has a damaged block', tls.ca + next.ca.slice(3)],
+  ['ca', 'has a damaged block', `${tls.ca}\n# ${next.ca}`],
+  ['cert', 'has a damaged block (number 2', tls.cert + next.ca.replace(/\n.*\n/, '\n')],
+  ['cert', 'has no CERTIFICATE', tls.key],
+  ['key', 'is UTF-16', utf16(tls.key)],
+  ['key', 'has an encrypted key', tls.key.replaceAll(/(BEGIN|END) /g, '$1 ENCRYPTED ')],
+  ['key', 'matches the first certificate', next.key],
+] as const)('says that the file of `%s` %s (%#)', async (option, cause, text) => {
+  const path = join(temporaryDirectory(), 'file.pem')
+  writeFileSync(path, text)
+  await expect(new TlsLoader({ ...tls, [option]: path }, 'quorate', 'a').load()).rejects.toThrow(
+    `${path} ${cause}`,
+  )
+})
+
+test.each([
+  'tcp://ann:hunter2@127.0.0.1:1',
+  'ann:hunter,2@127.0.0.1:1',
+  'tcp://127.0.0.1:1?password=hunter2',
+  '127.0.0.1:1;127.0.0.1:2',
+])('an error names the entry %s without its password', async (address) => {
+  const connecting = connect({ endpoints: [' 127.0.0.1:1 ', address], machines: { data: map() } })
+  await expect(connecting).rejects.toThrow(/^(?!.*hunter).*endpoints\[1\]/)
+  expect((await quorate('status', '--endpoints', address)).error).toMatch(/^(?!.*hunter).*host:port/)
+})
