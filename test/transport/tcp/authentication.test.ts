@@ -167,14 +167,15 @@ describe('with TLS', () => {
 
   const [ca, otherCa] = [tlsOf[1].ca as string, tlsOf.foreign.ca as string]
   test.each([
-    ['a CA that is not PEM', { ca: 'garbage' }],
-    ['a truncated CA bundle', { ca: otherCa + ca.slice(0, 200) }],
+    ['a CA that is not PEM', { ca: 'garbage' }, 'tls.ca'],
+    ['a truncated CA bundle', { ca: otherCa + ca.slice(0, 200) }, 'tls.ca'],
     [
       'a key of another type',
       { key: generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }) },
+      'tls',
     ],
-  ])('rejects %s', async (_, change) => {
-    await expect(startNode(1, { tls: { ...tlsOf[1], ...change } })).rejects.toMatchObject({ option: 'tls' })
+  ])('rejects %s', async (_, change, option) => {
+    await expect(startNode(1, { tls: { ...tlsOf[1], ...change } })).rejects.toMatchObject({ option })
   })
 
   test('rejects an option of node:tls that it would ignore', async () => {
