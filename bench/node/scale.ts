@@ -99,9 +99,9 @@ export function measureSnapshot(megabytes: number): Promise<MemoryResult[]> {
   return withWorkspace(async (start) => {
     const command = sqliteCommand()
     const [senderAddress = '', receiverAddress = ''] = await freeAddresses(2)
-    const openSender = (): Worker => start(command, { name: 'sender', listen: senderAddress })
-    await createDatabase(openSender(), megabytes)
-    const sender = openSender()
+    const senderOptions = { name: 'sender', listen: senderAddress }
+    await createDatabase(start(command, senderOptions), megabytes)
+    const sender = start(command, { ...senderOptions, join: [receiverAddress] })
     await sender.receive(parseObject)
 
     const receiver = start(command, { name: 'receiver', listen: receiverAddress, join: [senderAddress] })

@@ -1,6 +1,5 @@
 /** The data directory of a member. */
 
-import { statfsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { withoutFix } from '../common/errors.ts'
 import { OptionsError, redacted } from '../core/errors.ts'
@@ -69,15 +68,4 @@ export async function openStorage(options: WalOptions): Promise<WalStorage> {
     const problem = withoutFix(error).replace(` (${error.file})`, '')
     throw new WalError(error.code, problem, { file: options.directory }, undefined, fix)
   }
-}
-
-/** By their types in statfs(2). */
-const volatileFileSystems: Readonly<Record<number, string>> = {
-  0x0102_1994: 'tmpfs, which is lost at a reboot',
-  0x794c_7630: 'an overlay file system, which is lost with its container',
-}
-
-/** Describes the file system of a directory if it does not keep data. */
-export function volatileFileSystem(directory: string): string | undefined {
-  return process.platform === 'linux' ? volatileFileSystems[statfsSync(directory).type] : undefined
 }

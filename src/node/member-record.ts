@@ -1,6 +1,6 @@
 /**
  * A small file beside the log that names a member's cluster and its peers (docs/reference/storage-format.md).
- * A member whose log is corrupt needs it to find that cluster again, because its options may list no peers.
+ * A member whose log is corrupt needs it to find that cluster again, because its options may be obsolete.
  */
 
 import { basename, dirname } from 'node:path'

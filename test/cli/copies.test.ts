@@ -109,6 +109,7 @@ test('a member that was reverted to its time alone is reported as split, and rej
   const copy = temporaryDirectory()
   cpSync(a.directory, copy, { recursive: true })
 
+  await a.listPeer()
   const original = await a.open()
   const b = await Member.create('b', { join: [a.address] })
   const c = await Member.create('c', { join: [a.address] })

@@ -42,7 +42,7 @@ describe('a revoked operator', () => {
       transport: (tcp: ClusterTransport) => interceptInput(tcp, (message) => network.drops(message)),
     })
     const file = join(temporaryDirectory(), 'backup')
-    return { a, b, network, file, leader: await a.open(), former: await operator('former') }
+    return { a, b, network, file, leader: await a.found(), former: await operator('former') }
   }
 
   test.each([

@@ -135,6 +135,17 @@ export class Deployment {
     return machines
   }
 
+  /** Creates a cluster of one, and restarts its member with a peer in `join`, so that others can join. */
+  async found(name: string): Promise<Machine> {
+    const [machine] = await this.plan(name)
+    await machine.start()
+    await machine.stop()
+    await machine.member.listPeer()
+    await machine.start()
+    await this.untilHealthy()
+    return machine
+  }
+
   async join(name: string, options: Partial<Options> = {}): Promise<Machine> {
     const machine = await this.#create(name, { join: this.endpoints, ...options })
     await machine.start()

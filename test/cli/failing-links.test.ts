@@ -21,7 +21,7 @@ async function startProxiedAddress() {
 
 test('status reports a failing link until its repair, without reaching the member that sees it', async () => {
   const cluster = new Deployment({ tcp: { pingIntervalMs: 250 } })
-  const [a] = await cluster.bootstrap('a')
+  const a = await cluster.found('a')
   const { proxy, listen, advertise } = await startProxiedAddress()
   await cluster.join('b', { role: 'learner', listen, advertise })
   await a.restart({ admin: false })

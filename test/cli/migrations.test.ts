@@ -69,6 +69,8 @@ test('the status and the log guide the rollout and the rollback of a faulty migr
   const faulty = release(() => {
     throw new Error('invalid price')
   })
+  await (await open(a, release())).stop()
+  await a.listPeer()
   let nodeA = await open(a, release())
   let nodeB = await open(b, release())
   await nodeB.machines.prices.set('tea', 3)

@@ -12,13 +12,15 @@ const steps =
   'Next: Stop all other members. Start d with its usual options, and wait until it is ready. Add its address to the `join` option of the others, unless their `join` or `members` lists it. Then start them with empty directories, and they join it.'
 
 test.each([
-  ['recover', 'the first member has no peers in its options', false],
-  ['restore', 'the first member has no peers in its options', false],
+  ['recover', 'the first member has started alone', false],
+  ['restore', 'the first member has started alone', false],
   ['recover', '`members` omits the survivor, and `join` is forgotten', true],
 ])('the steps of %s give one cluster if %s', async (command, _, hasMembers) => {
   const [a, b, d] = [await Member.create('a'), await Member.create('b'), await Member.create('d')]
   const members = { a: a.address, b: b.address }
-  const usual = (member: Member) => (hasMembers ? { members } : member === a ? {} : { join: [a.address] })
+  const usual = (member: Member) =>
+    hasMembers ? { members } : { join: [member === a ? b.address : a.address] }
+  if (!hasMembers) await (await a.open()).stop()
   const old = [await a.open(usual(a)), await b.open(usual(b)), await d.open(usual(d))]
   await old[2]?.propose(7)
   const file = join(temporaryDirectory(), 'app.backup')

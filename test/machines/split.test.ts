@@ -77,7 +77,7 @@ describe.each(['restore', 'recovery'])('after a %s', (how) => {
     async (cluster) => {
       const on = await renew(cluster, how)
       const lock = await on(1).locks.acquire('a')
-      await cluster.start(5, { name: 'n5' })
+      await cluster.found(5, { name: 'n5' })
       await cluster.start(6, { name: 'n6', join: ['host-5'] })
       await cluster.restart(6, { name: 'n6', join: ['host-5'], address: 'host-2' })
       await cluster.sleep(10_000)
@@ -92,7 +92,7 @@ describe.each(['restore', 'recovery'])('after a %s', (how) => {
   clusterTest('a cluster with unrelated data and two listed members causes a split', async (cluster) => {
     await renew(cluster, how)
     await cluster.stop(1)
-    await cluster.start(5, { name: 'n2', address: 'host-2' })
+    await cluster.found(5, { name: 'n2', address: 'host-2' })
     await cluster.start(6, { name: 'n3', address: 'host-3', join: ['host-2'] })
     await cluster.start(1)
     await untilHealth(cluster, 'split')
@@ -117,7 +117,7 @@ describe.each(['restore', 'recovery'])('after a %s', (how) => {
       const on = await complete(cluster, async () => {
         // The other cluster records `host-2` too, as it would in another namespace.
         await cluster.stop(2)
-        await cluster.start(5, { name: 'n3', address: 'host-3' })
+        await cluster.found(5, { name: 'n3', address: 'host-3' })
         await cluster.start(6, { name: 'n2', address: 'host-2', join: ['host-3'] })
         await cluster.stop(6)
         await cluster.start(2)

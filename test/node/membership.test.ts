@@ -12,11 +12,10 @@ test('a single node without addresses is durable, and can grow', async () => {
   await first.stop()
   expect(readdirSync(a.directory)).toEqual(['raft'])
 
-  const node = await a.open()
+  const b = await Member.create('b', { join: [a.address] })
+  const node = await a.open({ listen: a.address, join: [b.address] })
   expect(await node.read(null)).toBe(5)
   await until(() => node.health() === 'ready', 'readiness')
-  const address = node.members()[0]!.address!
-  const b = await Member.create('b', { join: [address] })
   const joiner = await b.open()
   await untilMembers(node, 'a:voter b:learner')
   expect((await joiner.propose(1)).result).toBe(6)
@@ -84,7 +83,7 @@ test.each(['voter', 'learner'] as const)(
   'a %s restarts at another address and keeps its role',
   async (role) => {
     const a = await Member.create('a', { voterCount: 2 })
-    const node = await a.open()
+    const node = await a.found()
     const b = await Member.create('b', { join: [a.address], role })
     const first = await b.open()
     await untilMembers(first, `a:voter b:${role}`)
@@ -116,7 +115,7 @@ test('all initial members restart at other addresses', async () => {
 
 test('errors refer to members by name, not by their generated ids', async () => {
   const first = await Member.create('first')
-  const leader = await first.open()
+  const leader = await first.found()
   const learner = await (await Member.create('joiner')).open({ join: [first.address], role: 'learner' })
   await untilMembers(learner, 'first:voter joiner:learner')
   await expect(leader.transferLeadership('joiner')).rejects.toThrow('Node joiner is not a voter')

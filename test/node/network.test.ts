@@ -11,18 +11,14 @@ test.each([
   ['10.0.0.1', { secret }, /^10\.0\.0\.1$/],
   ['localhost', { secret }, /^localhost$/],
 ])('a member at %s with %j listens on %s', async (host, options, expected) => {
-  const { listen, advertise } = await resolveAddresses(
-    'a',
-    { members: { a: `${host}:7100` }, ...options },
-    null,
-  )
-  expect(listen.host).toMatch(expected)
-  expect(advertise).toEqual({ host, port: 7100 })
+  const addresses = await resolveAddresses('a', { members: { a: `${host}:7100` }, ...options }, null)
+  expect(addresses?.listen.host).toMatch(expected)
+  expect(addresses?.advertise).toEqual({ host, port: 7100 })
 })
 
 test('without DNS, a member derives its address from its recorded peers, and does not guess', async () => {
   const options = { secret, listen: '0.0.0.0:7100', join: ['service.invalid:7100'] }
-  expect((await resolveAddresses('a', options, ['127.0.0.1:7101'])).advertise?.host).toBe('127.0.0.1')
+  expect((await resolveAddresses('a', options, ['127.0.0.1:7101']))?.advertise?.host).toBe('127.0.0.1')
   await expect(resolveAddresses('a', options, [])).rejects.toMatchObject({ option: 'advertise' })
 })
 
@@ -67,6 +63,6 @@ test.each([
   [['own.test:7100'], [], '127.0.0.1'],
 ])('with the `join` %j and the recorded peers %j, a member advertises %s', async (join, recorded, host) => {
   mockServer()
-  const { advertise } = await resolveAddresses('a', { secret, listen: '0.0.0.0:7100', join }, recorded)
-  expect(advertise).toEqual({ host, port: 7100 })
+  const addresses = await resolveAddresses('a', { secret, listen: '0.0.0.0:7100', join }, recorded)
+  expect(addresses?.advertise).toEqual({ host, port: 7100 })
 })

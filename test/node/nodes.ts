@@ -50,7 +50,7 @@ export class Member {
   readonly address: string
   /** The messages logged at each level. */
   readonly logs = { info: [] as string[], warn: [] as string[], error: [] as string[] }
-  readonly #options: Partial<Options>
+  #options: Partial<Options>
 
   private constructor(name: string, address: string, options: Partial<Options>) {
     this.name = name
@@ -71,6 +71,18 @@ export class Member {
     const node = await openNode({ stateMachine: counter(), ...this.#allOptions(), ...options })
     onTestFinished(() => node.stop({ transfer: false }))
     return node
+  }
+
+  /** Creates a cluster alone, and restarts with a peer in `join`, so that other members can join. */
+  async found(options: Partial<Options> = {}): Promise<Node> {
+    await (await this.open(options)).stop()
+    await this.listPeer()
+    return this.open(options)
+  }
+
+  /** Puts the address of a future member in `join`, for all later starts. */
+  async listPeer(): Promise<void> {
+    this.#options = { ...this.#options, join: [await freeAddress()] }
   }
 
   #allOptions(): Partial<Options> & Pick<Options, 'name' | 'directory'> {

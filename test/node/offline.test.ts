@@ -27,6 +27,7 @@ test('a backup of a follower becomes a new cluster with other members', async ()
 
   const x = await Member.create('x', { cluster: 'copy' })
   await restoreBackup({ ...locate(x), cluster: 'copy', backup: createReadStream(file) })
+  await x.listPeer()
   const restored = await x.open()
   const joiner = await (await Member.create('y', { cluster: 'copy', join: [x.address] })).open()
   await untilMembers(joiner, 'x:voter y:learner')

@@ -83,6 +83,10 @@ test.each<[string, object, RegExp]>([
     /`secret` to be omitted with `transport`/,
   ],
   ['`tls` for the port of the command', { transport: {}, tls: {} }, /`tls` to be omitted with `transport`/],
+  ['an empty `join`', { join: [] }, /`join` to be omitted or not empty/],
+  ['an empty `members`', { members: {} }, /`members` to be omitted or not empty/],
+  ['a string as `disposable`', { disposable: 'false' }, /`disposable` to be a boolean/],
+  ['a secret without any address', { secret, listen: undefined }, /`secret` to be omitted on a node without/],
   ['a short secret', { secret: 'horse' }, /at least 16 characters/],
   ['a derived option in `tcp`', { tcp: { secret } }, /`tcp.secret` to be omitted/],
   ['an invalid option in `tcp`', { tcp: { maxMessageBytes: 1 } }, /`maxMessageBytes`/],
@@ -111,9 +115,16 @@ describe('the options', () => {
     expect((await nodes[1]!.propose(10)).result).toBe(10)
   })
 
+  test('are unaffected by a change within `members` or `join` after the call', async () => {
+    const a = await Member.create('a')
+    const options = { members: { a: a.address, b: await freeAddress() }, join: [await freeAddress()] }
+    const opening = a.open(options)
+    options.members.b = 'invalid'
+    options.join[0] = 'invalid'
+    await expect(opening).resolves.toBeDefined()
+  })
+
   test.each([
-    ['members', {}, { b: 'invalid' }],
-    ['join', [], ['invalid']],
     ['secret', [secret], ['invalid']],
     ['tcp', {}, { maxMessageBytes: -1 }],
     ['autopilot', {}, { voterTimeoutMs: -1 }],
@@ -177,7 +188,7 @@ describe('the options', () => {
 
 test('listens on all interfaces and advertises another address', async () => {
   const a = await Member.create('a', { secret })
-  const node = await a.open({ listen: a.address.replace('127.0.0.1', '0.0.0.0'), advertise: a.address })
+  const node = await a.found({ listen: a.address.replace('127.0.0.1', '0.0.0.0'), advertise: a.address })
   await (await Member.create('b', { secret, join: [a.address] })).open()
   await untilMembers(node, 'a:voter b:learner')
   expect(node.members()[0]?.address).toBe(a.address)
@@ -187,6 +198,7 @@ test('uses a given transport, and stops it', async () => {
   const a = await Member.create('a')
   const [address, port] = [a.address, Number(a.address.split(':')[1])]
   const transport = new TcpTransport({ cluster: 'quorate', name: 'a', listen: { host: '127.0.0.1', port } })
+  await (await a.found()).stop()
   const node = await a.open({ transport, listen: undefined, tcp: undefined })
   await (await Member.create('b', { join: [address] })).open()
   await untilMembers(node, 'a:voter b:learner')
@@ -326,6 +338,7 @@ test('keeps the directory locked during a write that outlasts the timeouts of `s
 describe('a failed join', () => {
   test('reports an unreachable address, and does not bootstrap a cluster', async () => {
     const a = await Member.create('a')
+    await (await a.found()).stop()
     const b = await Member.create('b', { join: [a.address] })
     // On a busy machine, the timeout may expire before the connection is refused.
     await vi.waitFor(async () => {
@@ -351,7 +364,7 @@ describe('a failed join', () => {
 
   test('reports another cluster, and leaves the directory usable with the right one', async () => {
     const a = await Member.create('a', { cluster: 'orders' })
-    const node = await a.open()
+    const node = await a.found()
     const b = await Member.create('b', { join: [a.address] })
     await expect(b.open()).rejects.toThrow('Node b is in cluster "quorate", but node a is in "orders"')
     await b.open({ cluster: 'orders' })
@@ -360,18 +373,18 @@ describe('a failed join', () => {
 
   test('reports the name of a live member, and leaves the directory usable under another', async () => {
     const a = await Member.create('a')
-    await a.open()
+    await a.found()
     const duplicate = await Member.create('a', { join: [a.address] })
     await expect(duplicate.open()).rejects.toMatchObject({ code: 'ERR_JOIN', reason: 'name-in-use' })
     await untilMembers(await duplicate.open({ name: 'b' }), 'a:voter b:learner')
   })
 })
 
-test('a member with peers is not moved to a free port, and a port that peers do not dial is reported', async () => {
+test('a member with peers needs them in its options, and a port that peers do not dial is reported', async () => {
   const { members, nodes } = await bootstrapCluster()
   const [a] = members
   await nodes[0].stop()
-  await expect(a.open({ members: undefined })).rejects.toThrow('`listen` to be set on a member of a cluster')
+  await expect(a.open({ members: undefined })).rejects.toThrow('`join` to be set')
   await a.open({ listen: await freeAddress() })
   expect(a.logs.warn).toContainEqual(expect.stringContaining(`but peers dial ${a.address}`))
 })

@@ -38,7 +38,7 @@ function writeFiles(tls: TcpTlsOptions, directory = temporaryDirectory()): TlsFi
 describe('a secret', () => {
   test('admits a node that has it, and rejects others with an error on both sides', async () => {
     const a = await Member.create('a', { secret })
-    const node = await a.open()
+    const node = await a.found()
     const b = await Member.create('b', { join: [a.address] })
     const errors: unknown[] = []
     for (const [wrong, reason] of [
@@ -60,7 +60,7 @@ describe('a secret', () => {
 describe('certificates', () => {
   test('admit a node with its own or a shared certificate, but not one from another CA', async () => {
     const a = await Member.create('a', { tls: writeFiles(forA) })
-    const node = await a.open()
+    const node = await a.found()
     await (await Member.create('b', { join: [a.address], tls: writeFiles(forB) })).open()
     const c = await Member.create('c', { join: [a.address] })
     const foreign = { ...(await foreignCa.issue('URI:quorate://quorate/c')), ca: forA.ca }
@@ -90,7 +90,7 @@ describe('certificates', () => {
 describe('revocation', () => {
   test('closes the open connections of a certificate, and refuses it under any id', async () => {
     const a = await Member.create('a', { tls: writeFiles(forA) })
-    let node = await a.open()
+    let node = await a.found()
     const b = await Member.create('b', { join: [a.address], tls: writeFiles(forB), role: 'learner' })
     await b.open()
     const common = { cluster: 'quorate', listen: { port: 0 }, tls: forB, ...generousTimeouts }
@@ -158,11 +158,13 @@ test('nodes join through a DNS name that also lists themselves, over TLS', async
   onTestFinished(() => spy.mockRestore())
   // Each poll makes a TLS handshake with every address, and all four nodes share this process.
   const timing = { electionTimeoutMs: 2000, heartbeatIntervalMs: 200, timeoutMs: 90_000 }
-  const open = async (name: string, listen: string, seeds = [`app.test:${port}`]) => {
+  const open = async (name: string, listen: string) => {
     const tls = writeFiles(await issue(name))
-    return (await Member.create(name, { listen, tls, join: seeds })).open(timing)
+    return (await Member.create(name, { listen, tls, join: [`app.test:${port}`] })).open(timing)
   }
-  const node = await open('a', `127.0.0.1:${port}`, [])
+  const first = await Member.create('a', { listen: `127.0.0.1:${port}`, tls: writeFiles(await issue('a')) })
+  await (await first.open()).stop()
+  const node = await first.open({ ...timing, join: [`app.test:${port}`] })
   await open('b', `127.0.0.2:${port}`)
   await open('c', `127.0.0.3:${port}`)
   await node.propose(1)
@@ -198,7 +200,7 @@ describe('reloading', () => {
     symlinkSync('old', join(mount, '..data'))
     for (const name of ['ca', 'cert', 'key']) symlinkSync(join('..data', name), join(mount, name))
     const a = await Member.create('a', { tls: pathsIn(mount) })
-    const node = await a.open()
+    const node = await a.found()
     await expectServed(a, untrusted)
 
     symlinkSync('new', join(mount, '..data_tmp'))
@@ -338,7 +340,7 @@ describe('the usages of a certificate', () => {
     await expect(a.open()).rejects.toThrow(message)
 
     writeFiles(forA, directory)
-    await a.open()
+    await a.found()
     writeFiles(tls, directory)
     await vi.waitFor(() => expect(a.logs.warn.join()).toContain(message), 30_000)
     const b = await Member.create('b', { tls: writeFiles(forB), join: [a.address] })

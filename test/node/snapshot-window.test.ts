@@ -12,7 +12,7 @@ test('a snapshot that is larger than `maxQueueBytes` arrives although the disk s
   const tcp = { ...generousTimeouts, maxMessageBytes: 256 * KIB, maxQueueBytes: 512 * KIB }
   const options = { secret, tcp, maxCommandBytes: KIB, electionTimeoutMs: 2000 }
   const a = await Member.create('a', options)
-  await a.open({ stateMachine: { ...counter(), snapshot: () => Buffer.from('7'.padEnd(4096 * KIB)) } })
+  await a.found({ stateMachine: { ...counter(), snapshot: () => Buffer.from('7'.padEnd(4096 * KIB)) } })
 
   // By the middle of the transfer, the window has its full size. The stall outlasts the sender's retries.
   async function* stalling(

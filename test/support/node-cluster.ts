@@ -261,6 +261,28 @@ export class NodeCluster {
     return host.node
   }
 
+  /** Bootstraps a cluster of node 1 that other nodes can join. */
+  async bootstrapFirst(options: NodeOptions = {}): Promise<TestNode> {
+    const node = await this.bootstrap(1, options)
+    return this.#mode === 'numeric' ? node : this.#restartWithPeer(1, {})
+  }
+
+  /** Starts a named node alone, and then again with a peer, so that other nodes can join it. */
+  async found(id: NodeId, overrides: NodeOptions): Promise<TestNode> {
+    await this.start(id, overrides)
+    return this.#restartWithPeer(id, overrides)
+  }
+
+  /** The node keeps `join` at later starts. */
+  async #restartWithPeer(id: NodeId, overrides: NodeOptions): Promise<TestNode> {
+    await this.stop(id)
+    const host = this.host(id)
+    host.options = { ...host.options, join: ['future-member'] }
+    const node = await this.start(id, overrides)
+    await node.barrier()
+    return node
+  }
+
   /**
    * Starts a new node, and waits until it is current and has the role. For a voter, `voterCount` is raised by
    * one.

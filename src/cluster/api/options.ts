@@ -128,12 +128,16 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   /**
    * With `name`: the initial members' addresses by name, the same on all initial members. They bootstrap the
    * cluster once all of them are running. A node that is not listed, or has lost its storage, joins through
-   * these addresses. Without `members` and `join`, a new node bootstraps a cluster alone.
+   * these addresses. Must not be empty.
+   *
+   * A node is standalone if it has no `join`, and `members` is omitted or lists only the node itself. It
+   * bootstraps a cluster of one, which accepts no other member until the node is restarted with peers.
    */
   readonly members?: Readonly<Record<string, string>> | undefined
   /**
    * With `name`: the addresses of one or more running members, through which a new node joins. A DNS name
    * stands for all its addresses, which may include this node's, and is resolved again at each attempt.
+   * Must not be empty.
    */
   readonly join?: readonly string[] | undefined
   /**
@@ -341,6 +345,8 @@ export interface ResolvedNodeOptions extends Defined<
   readonly seeds: readonly string[]
   /** The addresses in `join` and `members`, including this node's. */
   readonly listedAddresses: readonly string[]
+  /** Whether the node has a name, and would create a cluster of one on an empty storage. */
+  readonly isStandalone: boolean
   readonly zone: string | null
   /** `null` if the autopilot is turned off, or the node was started with an `id`. */
   readonly autopilot: Defined<AutopilotOptions> | null
@@ -516,7 +522,10 @@ function assertStateMachine(machine: AnyStateMachine): void {
   }
 }
 
-type Placement = Pick<ResolvedNodeOptions, 'id' | 'initialMembers' | 'seeds' | 'listedAddresses'>
+type Placement = Pick<
+  ResolvedNodeOptions,
+  'id' | 'initialMembers' | 'seeds' | 'listedAddresses' | 'isStandalone'
+>
 
 function resolveId(input: AnyOptions): Placement {
   const { id, bootstrap, transport } = input
@@ -530,6 +539,7 @@ function resolveId(input: AnyOptions): Placement {
     id,
     seeds: [],
     listedAddresses: [],
+    isStandalone: false,
     initialMembers: bootstrap === undefined ? null : resolveInitialMembers(bootstrap, id, transport),
   }
 }
@@ -550,13 +560,26 @@ function resolveName(name: string, input: AnyOptions): Placement {
     throw new OptionsError('members', 'an object with a different address for each name', members)
   if (!Array.isArray(join) || !join.every((address) => typeof address === 'string'))
     throw new OptionsError('join', 'an array of addresses', join)
+  // An empty list may come from a missing environment variable or DNS record.
+  for (const option of ['members', 'join'] as const) {
+    if (input[option] !== undefined && Object.keys(input[option]).length === 0)
+      throw new OptionsError(
+        option,
+        'omitted or not empty',
+        input[option],
+        'List the addresses of the members',
+      )
+  }
   if (input.voterCount !== undefined) {
     assertInteger('voterCount', input.voterCount, 1)
     if (input.autopilot === false)
       throw new OptionsError('voterCount', 'omitted with `autopilot: false`', input.voterCount)
   }
 
-  const initialMembers: InitialMember[] = Object.keys(members)
+  const listsOnlySelf = Object.keys(members).every((member) => member === name)
+  // `join` shows that a cluster exists, so the node must not create one alone while that cluster is down.
+  const initialNames = listsOnlySelf && join.length > 0 ? [] : Object.keys(members)
+  const initialMembers: InitialMember[] = initialNames
     .sort()
     .map((member, i) => ({ id: i + 1, name: member, address: members[member] as string }))
   const addresses = new Set([...join, ...Object.values(members)])
@@ -580,6 +603,7 @@ function resolveName(name: string, input: AnyOptions): Placement {
     initialMembers: initialMembers.length > 0 ? initialMembers : null,
     seeds,
     listedAddresses: [...addresses],
+    isStandalone: listsOnlySelf && join.length === 0,
   }
 }
 

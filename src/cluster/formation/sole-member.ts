@@ -1,10 +1,11 @@
 /**
- * Keeps a cluster of one from running beside the cluster that its options name, as after restoring a backup
- * on every member.
+ * Keeps a cluster of one from running beside another cluster: the one that its options name, as after
+ * restoring a backup on every member, or the one that it belonged to before it lost its disk.
  */
 
 import { JoinError } from '../../common/errors.ts'
 import { memberIds } from '../../core/conf-state.ts'
+import { OptionsError } from '../../core/errors.ts'
 import type { LogReader } from '../../core/log/log-reader.ts'
 import { RawNode } from '../../core/raw-node.ts'
 import type { ConfState } from '../../core/types.ts'
@@ -12,6 +13,31 @@ import type { ResolvedNodeOptions } from '../api/options.ts'
 import { type Cluster, formatClusterId, isSameCluster } from '../peers/cluster-record.ts'
 import type { Identity } from '../peers/identity.ts'
 import { discover } from './discovery.ts'
+
+export const growthGuide = 'quorate-raft/docs/guide/membership.md#growing-a-cluster-of-one'
+
+/**
+ * A standalone node cannot tell a lost disk from its first start. If it had peers, it would then create a
+ * second cluster beside them. `LeaderAdmin` keeps a running node from gaining peers.
+ * @param recordedPeers - the addresses of the peers that are known from outside the log
+ * @throws OptionsError if the node's cluster has other members
+ */
+export function assertNoPeers(
+  storage: LogReader,
+  { id, cluster }: Identity,
+  recordedPeers: readonly string[],
+): void {
+  // A node that has just joined has no log yet.
+  const initialIds = cluster?.initialMembers.map((member) => member.id) ?? []
+  const ids = storage.lastIndex() === 0 ? initialIds : memberIds(finalConfState(storage))
+  if (recordedPeers.length === 0 && ids.every((member) => member === id)) return
+  throw new OptionsError(
+    'join',
+    'set, because the cluster has other members and `members` lists none of them',
+    undefined,
+    'Pass their addresses in `join`, at this and every later start. Without peers in its options, this member would create a second cluster if it lost its data',
+  )
+}
 
 /**
  * Returns the stored cluster if this node is the cluster's only member although the options name peers, or

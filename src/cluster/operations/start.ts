@@ -2,12 +2,12 @@
 
 import { detached } from '../../common/async-context.ts'
 import type { ClusterTransportHandler } from '../../transport/cluster-transport.ts'
-import type { RaftNodeOptions, ResolvedNodeOptions } from '../api/options.ts'
+import type { ResolvedNodeOptions } from '../api/options.ts'
 import { Driver } from '../driver/driver.ts'
 import { createParts, type Parts } from '../driver/parts.ts'
 import { describeCluster } from '../formation/discovery.ts'
 import { randomNodeId } from '../formation/node-id.ts'
-import { assertNoOtherCluster, soleMemberCluster } from '../formation/sole-member.ts'
+import { assertNoOtherCluster, assertNoPeers, soleMemberCluster } from '../formation/sole-member.ts'
 import { Identity } from '../peers/identity.ts'
 import type { NodeConfig } from '../runtime/config.ts'
 import { effectsOf } from '../state/effects.ts'
@@ -36,6 +36,8 @@ export interface StartedNode extends Parts {
 /** The hooks of the code that owns a member's directory. */
 export interface Embedding {
   readonly rejoin: Rejoin | null
+  /** Lets a standalone node gain peers, because its storage cannot be lost, as in a test cluster. */
+  readonly neverLosesStorage?: boolean
   /** Called once the transport has started, before the node has joined. */
   readonly onStarted: (node: StartedNode) => void
 }
@@ -45,13 +47,13 @@ export const notEmbedded: Embedding = { rejoin: null, onStarted() {} }
 /** Starts a node that bootstraps or joins its cluster by itself. See `RaftNode.start`. */
 export async function startMember(
   options: ResolvedNodeOptions,
-  { members, join }: Pick<RaftNodeOptions<never, never, never, never>, 'members' | 'join'>,
-  { rejoin, onStarted }: Embedding,
+  { rejoin, neverLosesStorage = false, onStarted }: Embedding,
 ): Promise<StartedNode> {
-  const { name, seeds, storage, log } = options
+  const { name, storage } = options
   effectsOf(options.stateMachine)?.checkHoldVersion(options.holdVersion)
-  const isNew = rejoin === null && storage.lastIndex() === 0
   const identity = await Identity.open(options, await chooseId(options, rejoin))
+  const isStandalone = options.isStandalone && !neverLosesStorage
+  if (isStandalone) assertNoPeers(storage, identity, rejoin?.seeds ?? [])
   // The database of an on-disk state machine belongs to the old log. The database is ignored until the
   // leader's snapshot replaces it.
   if (rejoin !== null) await identity.setRestoring(true)
@@ -61,6 +63,7 @@ export async function startMember(
   let hasResolved = false
   const config: NodeConfig = {
     ...options,
+    isStandalone,
     get id() {
       return identity.id
     },
@@ -90,10 +93,6 @@ export async function startMember(
   inviteEmptyNodes(node)
   if (node.lifecycle.state === 'bootstrapping') void joinAfterNewId(node)
   void watchPeers(node)
-
-  // An empty list of peers may come from a missing environment variable or DNS record.
-  if (isNew && seeds.length === 0 && (join ?? members) !== undefined && !Object.hasOwn(members ?? {}, name))
-    log('warn', 'created a cluster alone, because `members` and `join` list no peers')
   return node
 }
 

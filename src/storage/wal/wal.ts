@@ -5,6 +5,7 @@ import type { DirectoryLock } from '../fs/file-system.ts'
 import { randomHex } from '../fs/random-id.ts'
 import { makeDirectory, runSync, type FileSteps, syncAncestors, withLockCheck } from '../fs/steps.ts'
 import { toWalError } from '../fs/wal-error.ts'
+import { assertNoAdjacentLog } from './adjacent-log.ts'
 import { ReadCache, TailCache } from './entry-cache.ts'
 import { GroupCommitter } from './group-commit.ts'
 import { recover, type TornTail } from './recovery.ts'
@@ -29,6 +30,7 @@ const firstSegmentSize = 2 ** 20
 /** Locks the directory, recovers the log and starts a new segment. */
 export function* openWal(options: ResolvedWalOptions): FileSteps<Wal> {
   const { directory, cluster, node, tornTail, segmentSize, cacheSize, random, onWarning } = options
+  yield* assertNoAdjacentLog(directory)
   const reader = new SegmentReader()
   let lock: DirectoryLock | undefined
   const release = (): void => {

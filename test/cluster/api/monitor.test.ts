@@ -52,7 +52,7 @@ clusterTest('a graceful stop causes no warning, and does not hide a later crash'
 })
 
 clusterTest('a learner without a leader has no quorum', async (cluster) => {
-  await cluster.bootstrap(1)
+  await cluster.bootstrapFirst()
   const learner = await cluster.join(2, 'learner')
   cluster.crash(1)
   await cluster.until(() => learner.health() === 'no-quorum')

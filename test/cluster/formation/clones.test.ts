@@ -54,7 +54,7 @@ for (const [role, id] of Object.entries({ leader: 1, follower: 2, learner: 4 }))
       )
 
 clusterTest('the current clone of a sole voter is shut out, although it leads', async (cluster) => {
-  await cluster.bootstrap(1)
+  await cluster.bootstrapFirst()
   await cluster.join(2, 'learner')
   await cluster.sleep(4 * timeoutMs)
   cluster.host(clone).disk = cluster.host(1).disk.durableCopy()
@@ -81,7 +81,7 @@ async function expectLeaderToOutlastClone(cluster: NodeCluster): Promise<void> {
 clusterTest(
   'a member that awaits its first snapshot does not follow the clone of its leader',
   async (cluster) => {
-    const leader = await cluster.bootstrap(1)
+    const leader = await cluster.bootstrapFirst()
     await leader.propose('a')
     cluster.intercept = (request, send) =>
       request.type === 'snapshot' ? Promise.reject(new Error('lost')) : send()
@@ -93,7 +93,7 @@ clusterTest(
 )
 
 clusterTest('a new member knows the process of its leader from its admission', async (cluster) => {
-  const leader = await cluster.bootstrap(1)
+  const leader = await cluster.bootstrapFirst()
   await leader.propose('a')
   // After the admission, the next hello or report that the new member gets is that of the clone.
   cluster.intercept = (request, send) =>
@@ -108,7 +108,7 @@ clusterTest('a new member knows the process of its leader from its admission', a
 })
 
 clusterTest('a member that has just joined does not follow the clone of its leader', async (cluster) => {
-  const leader = await cluster.bootstrap(1)
+  const leader = await cluster.bootstrapFirst()
   await leader.propose('a')
   // Only the requests of the new member arrive, and it sends no report yet.
   cluster.intercept = ({ type, from }, send) =>
@@ -308,7 +308,7 @@ clusterTest('a follower does not relay a read, and the reader repeats it', async
 clusterTest(
   'a new member that has accepted a copy of its leader returns to the original',
   async (cluster) => {
-    await cluster.bootstrap(1, { autopilot: false })
+    await cluster.bootstrapFirst({ autopilot: false })
     await cluster.join(2, 'learner')
     cluster.intercept = (request, send) =>
       request.type === 'snapshot' ? Promise.reject(new Error('lost')) : send()
@@ -338,7 +338,7 @@ for (const timeouts of [1, 12])
     `a learner keeps its newer data if another learner follows an old copy of the sole voter for ${timeouts * timeoutMs} ms`,
     async (cluster) => {
       const snapshots = { everyEntries: 25, minRatio: 0, trailingEntries: 0 }
-      const original = await cluster.bootstrap(1, { snapshots })
+      const original = await cluster.bootstrapFirst({ snapshots })
       for (const id of [2, 3]) await cluster.join(id, 'learner')
       await cluster.sleep(4 * timeoutMs)
       const old = cluster.host(1).disk.durableCopy(() => true)

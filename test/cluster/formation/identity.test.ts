@@ -47,7 +47,9 @@ describe('bootstrapping', () => {
   clusterTest('each bootstrapping gets a unique id, which survives a restart', async (cluster) => {
     const { clusterId } = (await cluster.bootstrap(3)).status()
     expect(clusterId).toMatch(/^[\da-f]{13}$/)
-    expect((await cluster.restart(2, { members: undefined })).status().clusterId).toBe(clusterId)
+    expect((await cluster.restart(2, { members: undefined, join: ['gone'] })).status().clusterId).toBe(
+      clusterId,
+    )
     await expectOneCluster(cluster)
     for (const id of [1, 2, 3]) cluster.wipe(id)
     expect((await cluster.bootstrap(3)).status().clusterId).not.toBe(clusterId)
@@ -205,7 +207,7 @@ describe('joining', () => {
     const progress = { step: 0, hasCrashed: true }
     while (progress.hasCrashed)
       await new NodeCluster(++progress.step).run(async (cluster) => {
-        await (await cluster.bootstrap(1)).changeMembership({ voterCount: 2 })
+        await (await cluster.bootstrapFirst()).changeMembership({ voterCount: 2 })
         progress.hasCrashed = await crashWhileStarting(cluster, 2, progress.step)
         await cluster.until(() => cluster.node(1).status().confState.voters.length === 2)
         await expectOneCluster(cluster)

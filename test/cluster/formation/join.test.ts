@@ -32,7 +32,7 @@ async function roles(cluster: NodeCluster, host = 1): Promise<string[]> {
 
 clusterTest('a lone node with existing data grows as others join through any member', async (cluster) => {
   const machine = () => Object.assign(new ListMachine(), { items: ['existing'] })
-  await start(cluster, 1, { machine })
+  await cluster.found(1, { name: 'n1', machine })
   await start(cluster, 2, { join: ['host-1'] })
   await Promise.all([
     start(cluster, 3, { join: ['host-9', 'host-2', 'host-3'] }),
@@ -145,7 +145,7 @@ clusterTest('an unreachable address is reported, and the node can be started aga
   const error = await rejectionOf(start(cluster, 2, { join: ['host-1'], joinTimeoutMs: 1000 }))
   expect(error).toMatchObject({ code: 'ERR_JOIN', reason: 'unreachable' })
   expect(error.message).toContain('host-1')
-  await start(cluster, 1, {})
+  await cluster.found(1, { name: 'n1' })
   await start(cluster, 2, { join: ['host-1'] })
 })
 
@@ -159,7 +159,7 @@ clusterTest('a node records its new address, and a learner stays a learner', asy
 })
 
 clusterTest('the leader finds a new member that has moved before it received the log', async (cluster) => {
-  await start(cluster, 1, {})
+  await cluster.found(1, { name: 'n1' })
   await cluster.until(() => cluster.node(1).leader !== null)
   cluster.filter = () => false
   await start(cluster, 2, { join: ['host-1'], role: 'learner' })
@@ -196,8 +196,7 @@ clusterTest(
   async (cluster) => {
     await bootstrapNamed(cluster)
     cluster.wipe(3)
-    await start(cluster, 3, { join: [] })
-    expect(cluster.host(3).warnings).toEqual([expect.stringContaining('created a cluster alone')])
+    await start(cluster, 3, {})
     await cluster.sleep(2000)
     await expect(cluster.restart(3, { name: 'n3', members })).rejects.toMatchObject({
       reason: 'other-cluster',
@@ -217,7 +216,8 @@ clusterTest(
     expect(cluster.host(2).warnings).toEqual([
       expect.stringMatching(/waiting for the initial members n1, n3.*host-1.*host-3/),
     ])
-    await (await start(cluster, 1, {})).propose('a')
+    await (await start(cluster, 1, {})).stop()
+    await (await cluster.restart(1, { name: 'n1', members })).propose('a')
     await ready(cluster)
     expect(await cluster.converged()).toEqual(['a'])
   },
@@ -301,7 +301,7 @@ clusterTest('all members show when their cluster was created', async (cluster) =
 clusterTest(
   'a node joins, and an evicted one returns, if the members do not fit in a description',
   async (cluster) => {
-    const leader = await start(cluster, 1, {})
+    const leader = await cluster.found(1, { name: 'n1' })
     // With these addresses, 20 members take as much space as 800 usually do.
     const learner = (host: number) =>
       ({ join: ['host-1'], role: 'learner', address: `host-${host}`.padEnd(4000, 'x') }) as const
@@ -356,7 +356,7 @@ clusterTest('a joining node turns to the next leader if its request gets no resp
 
 for (const size of [1, 3]) {
   clusterTest(`a server of a cluster of ${size} is replaced under a new name`, async (cluster) => {
-    await (await cluster.bootstrap(size)).propose('a')
+    await (await (size === 1 ? cluster.bootstrapFirst() : cluster.bootstrap(size))).propose('a')
     const added = await start(cluster, 4, { join: ['host-1'] })
     await ready(cluster)
 

@@ -25,7 +25,7 @@ clusterTest('calls, errors and events give members by name', async (cluster) => 
 })
 
 clusterTest('a learner reports no leader once its leader is silent', async (cluster) => {
-  const leader = await cluster.bootstrap(1)
+  const leader = await cluster.bootstrapFirst()
   const learner = await cluster.join(2, 'learner')
   expect(await learner.waitForLeader()).toBe('n1')
   await leader.stop()

@@ -56,7 +56,7 @@ describe('changeMembership', () => {
   )
 
   clusterTest('a distant learner that keeps pace with constant writes is promoted', async (cluster) => {
-    const leader = await cluster.bootstrap(1)
+    const leader = await cluster.bootstrapFirst()
     cluster.latencyMs = 25
     const change = track(cluster.join(2))
     while (change.outcome === 'pending') await Promise.all([leader.propose('a'), cluster.sleep(5)])
@@ -110,7 +110,7 @@ describe('changeMembership', () => {
   })
 
   clusterTest('confIndex survives a restart from a snapshot', async (cluster) => {
-    const node = await cluster.bootstrap(1)
+    const node = await cluster.bootstrapFirst()
     await node.changeMembership({ add: 2, as: 'learner' })
     const expectedConfIndex = node.status().confIndex
     await node.propose('a')
@@ -131,7 +131,7 @@ describe('changeMembership', () => {
   })
 
   clusterTest('the autopilot promotes a learner only once it has restored the snapshot', async (cluster) => {
-    const leader = await cluster.bootstrap(1)
+    const leader = await cluster.bootstrapFirst()
     await leader.changeMembership({ voterCount: 2 })
     const machine = () => Object.assign(new ListMachine(), { restore: () => cluster.sleep(5000) })
     const { id } = await cluster.start(2, { machine })

@@ -190,7 +190,7 @@ describe('voters', () => {
       })
 
   clusterTest('a lone voter goes straight to three', async (cluster) => {
-    const leader = await cluster.start(1, { name: 'n1' })
+    const leader = await cluster.found(1, { name: 'n1' })
     await add(cluster, 2)
     await expectAfter(cluster, 5000, '1|2')
     await cluster.node(2).stop()
@@ -267,7 +267,7 @@ describe('voters', () => {
     })
 
   clusterTest('a leader that was paused takes no member for dead', async (cluster) => {
-    const leader = await cluster.start(1, { name: 'n1', autopilot })
+    const leader = await cluster.found(1, { name: 'n1', autopilot })
     await add(cluster, 2, { role: 'learner' })
     cluster.partition([1], [cluster.node(2).id])
     await cluster.sleep(500)
@@ -341,7 +341,7 @@ describe('stop', () => {
   )
 
   clusterTest('a cluster of two pauses while its voter restarts', async (cluster) => {
-    await (await cluster.start(1, { name: 'n1' })).propose('a')
+    await (await cluster.found(1, { name: 'n1' })).propose('a')
     await add(cluster, 2)
     await cluster.node(1).stop()
     cluster.crash(1)

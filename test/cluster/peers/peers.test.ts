@@ -241,7 +241,7 @@ describe('addresses', () => {
   })
 
   clusterTest('an address that the transport rejects causes only a warning', async (cluster) => {
-    const leader = await cluster.bootstrap(1)
+    const leader = await cluster.bootstrapFirst()
     cluster.host(1).peers.set = () => BigInt('invalid') as never
     await leader.changeMembership({ add: 2, as: 'learner', address: '::' })
     expect(cluster.host(1).warnings).toEqual([expect.stringContaining('node 2 has an invalid address "::"')])

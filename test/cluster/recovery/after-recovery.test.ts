@@ -87,7 +87,7 @@ clusterTest('the invitations end once a member runs at one of the addresses', as
 
 clusterTest('an invited node prefers the running cluster that its options name', async (cluster) => {
   await survive(cluster, 'recover', { members }, { members })
-  await (await start(cluster, 5, {})).propose('named')
+  await (await cluster.found(5, { name: 'n5' })).propose('named')
   cluster.intercept = () => Promise.reject(new Error('lost'))
   const started = start(cluster, 2, { join: ['host-5'] })
   await cluster.sleep(1000)

@@ -38,7 +38,7 @@ clusterTest("a follower's backup becomes a new cluster with other members", asyn
   const old = leader.status()
   for (const id of cluster.ids) cluster.crash(id)
   expect(await restore(cluster, 4, backup)).toMatchObject({ clusterId: old.clusterId, index: old.applied })
-  const node = await cluster.start(4, { name: 'restored' })
+  const node = await cluster.start(4, { name: 'restored', join: ['host-5'] })
   await cluster.start(5, { name: 'new', join: ['host-4'] })
   const retry = await cluster.node(5).propose('a', { idempotencyKey: 'a' })
   expect(retry.result).toBe(1)

@@ -79,7 +79,7 @@ numericIdTest('two survivors that are both recovered form separate clusters', as
 })
 
 clusterTest('a learner that joined later can be the survivor', async (cluster) => {
-  await (await cluster.bootstrap(1)).propose('a')
+  await (await cluster.bootstrapFirst()).propose('a')
   await cluster.join(2, 'learner')
   await recover(cluster, 2)
   await cluster.join(3)

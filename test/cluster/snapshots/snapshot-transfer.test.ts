@@ -41,7 +41,7 @@ for (const id of [1, 3])
   )
 
 clusterTest('a new member catches up from a snapshot that predates it', async (cluster) => {
-  const leader = await cluster.bootstrap(1, { snapshots: false })
+  const leader = await cluster.bootstrapFirst({ snapshots: false })
   await fill(leader, 5)
   await leader.snapshot()
   await cluster.join(2)

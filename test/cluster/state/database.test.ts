@@ -7,18 +7,24 @@ import type { Entry } from '../../../src/core/types.ts'
 import { WalStorage } from '../../../src/storage/wal/wal-storage.ts'
 import { type Contents, DiskMachine } from '../../support/disk-machine.ts'
 import { callsOf } from '../../support/node-calls.ts'
-import { clusterTest, type Host, type NodeCluster } from '../../support/node-cluster.ts'
+import { clusterTest, type Host, type NodeCluster, numericIdTest } from '../../support/node-cluster.ts'
 import { fill, range, rejectionOf, track } from '../helpers.ts'
 import { inNewSession } from '../sessions.ts'
 
 /** Bootstraps a cluster of on-disk state machines, and returns their disks. */
-async function bootstrapOnDisk(cluster: NodeCluster, size: number, everyEntries = 1000) {
+async function bootstrapOnDisk(
+  cluster: NodeCluster,
+  size: number,
+  everyEntries = 1000,
+  mayGrow = size === 1,
+) {
   const disks = range(5).map((): { synced: Contents } => ({ synced: { items: [], records: new Map() } }))
   const disk = (id: number) => disks[id] as { synced: Contents }
-  const leader = await cluster.bootstrap(size, {
+  const options = {
     machine: ({ id }: Host) => new DiskMachine(disk(id)),
     snapshots: { everyEntries, trailingEntries: 0 },
-  })
+  }
+  const leader = await (mayGrow ? cluster.bootstrapFirst(options) : cluster.bootstrap(size, options))
   return { leader, disk, machine: (id: number) => cluster.host(id).machine as DiskMachine }
 }
 
@@ -63,7 +69,7 @@ describe('compaction across restarts', () => {
 
   for (const threshold of [{ everyEntries: 20 }, { everyBytes: 20_000 }]) {
     clusterTest(`no single process needs to reach ${JSON.stringify(threshold)}`, async (cluster) => {
-      const { machine } = await bootstrapOnDisk(cluster, 1)
+      const { machine } = await bootstrapOnDisk(cluster, 1, 1000, false)
       for (const _ of range(10)) {
         const node = await restart(cluster, { ...threshold, trailingEntries: 0 })
         for (let i = 0; i < 8; i++) await fill(node, 1, 1000)
@@ -79,7 +85,8 @@ describe('compaction across restarts', () => {
     [false, 0],
   ] as const) {
     const title = `the policy ${JSON.stringify(snapshots)} adds at most ${maxRead} entries to what a start reads`
-    clusterTest(title, async (cluster) => {
+    // A sole member with a name also searches its log for peers.
+    numericIdTest(title, async (cluster) => {
       const { leader } = await bootstrapOnDisk(cluster, 1)
       for (const _ of range(50)) await fill(leader, 1, 1000)
       const { applied, firstIndex } = leader.status()

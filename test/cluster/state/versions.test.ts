@@ -177,7 +177,7 @@ describe('a member that rejoins', () => {
     })
 
   clusterTest('blocks activation by the only other member', async (cluster) => {
-    await cluster.bootstrap(1, at(1))
+    await cluster.bootstrapFirst(at(1))
     await cluster.join(2, 'learner')
     await upgrade(cluster, [1])
     cluster.wipe(2)
@@ -234,7 +234,7 @@ describe('after activation, earlier code', () => {
   })
 
   numericIdTest('refuses to join, by name or by id', async (cluster) => {
-    await (await cluster.start(1, { ...at(2), name: 'a' })).barrier()
+    await cluster.found(1, { ...at(2), name: 'a' })
     await expect(cluster.start(2, { ...at(1), name: 'b', join: ['host-1'] })).rejects.toMatchObject(tooOld)
     expect(cluster.node(1).members()).toHaveLength(1)
     await cluster.start(3, at(1))

@@ -30,7 +30,8 @@ export async function runServer(): Promise<void> {
   })
 
   const address = reservedAddress(0)
-  const a = await openNode({ ...options('a'), listen: address })
+  await (await openNode(options('a'))).stop()
+  const a = await openNode({ ...options('a'), listen: address, join: [reservedAddress(1)] })
   await a.propose(1)
   const b = await openNode({ ...options('b'), listen: reservedAddress(1), join: [address] })
   await b.propose(2)
@@ -61,9 +62,10 @@ export async function runServer(): Promise<void> {
     secret: 'correct horse battery staple',
   })
   if ('bun' in process.versions || isDeno) {
-    await expectRefusal(openNode(withSecret('e')), 'secret')
+    await expectRefusal(openNode({ ...withSecret('e'), listen: address }), 'secret')
   } else {
-    const e = await openNode({ ...withSecret('e'), listen: address })
+    await (await openNode(options('e'))).stop()
+    const e = await openNode({ ...withSecret('e'), listen: address, join: [reservedAddress(2)] })
     const f = await openNode({ ...withSecret('f'), listen: reservedAddress(2), join: [address] })
     expectEqual((await f.propose(6)).result, 6)
     await Promise.all([e, f].map((node) => node.stop({ transfer: false })))

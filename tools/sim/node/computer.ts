@@ -11,6 +11,9 @@ import { Process, type Placement, type SimulatedNode } from './process.ts'
 import { firstPort, formatAddress, serviceName } from './transport.ts'
 import type { World } from './world.ts'
 
+/** Stands for a member that the operator plans to add. No computer has this address. */
+const vacantAddress = formatAddress(0)
+
 /** A process whose node has started. */
 export type RunningProcess = Process<Computer> & { readonly node: SimulatedNode }
 
@@ -100,16 +103,24 @@ export class Computer {
     const all = this.#all
     if (name === undefined)
       return { id: this.number, bootstrap: initialMembers === null ? undefined : { voters: initialMembers } }
-    // The only member of a cluster refuses to start beside another cluster, so the operator starts it without
-    // peers.
-    if (this.joinError?.reason === 'other-cluster' && this.history !== null) return { name }
+    // The only member of a cluster refuses to start beside another cluster, so the operator replaces its peers.
+    if (this.joinError?.reason === 'other-cluster' && this.history !== null)
+      return { name, join: [vacantAddress] }
     if (this.isReplica && contacts === null) return { name, join: [serviceName] }
     const members = all.filter(({ number }) => initialMembers?.includes(number))
+    const addresses = Object.fromEntries(
+      members.map((computer) => [computer.name as string, computer.address]),
+    )
+    // The first member of a cluster of one starts without peers. `Process` then restarts it with them.
+    const isFounder = members.length === 1 && members[0] === this
+    if (isFounder && this.history === null && this.repairing === null)
+      return { name, role, members: addresses }
+    const peers = (contacts ?? all).filter((computer) => computer !== this).map(({ address }) => address)
     return {
       name,
       role,
-      members: Object.fromEntries(members.map((computer) => [computer.name as string, computer.address])),
-      join: (contacts ?? all).filter((computer) => computer !== this).map(({ address }) => address),
+      members: members.length > 0 ? addresses : undefined,
+      join: peers.length > 0 ? peers : [vacantAddress],
     }
   }
 

@@ -1,0 +1,35 @@
+/**
+ * `openNode` keeps its log in the subdirectory `raft`, and `WalStorage` in the directory itself. A path that
+ * confuses the two would start an empty log beside the data.
+ */
+
+import { basename, dirname } from 'node:path'
+import { OptionsError } from '../../core/errors.ts'
+import { type FileSteps, listDirectory } from '../fs/steps.ts'
+import { errorCode, toWalError } from '../fs/wal-error.ts'
+import { parseSequence } from './format.ts'
+
+/** @throws OptionsError if `directory` has no log, but there is one a level above or below it */
+export function* assertNoAdjacentLog(directory: string): FileSteps {
+  if (yield* hasLog(directory)) return
+  const parents = basename(directory) === 'raft' ? [dirname(directory)] : []
+  for (const other of [`${directory}/raft`, ...parents]) {
+    if (!(yield* hasLog(other))) continue
+    throw new OptionsError(
+      'directory',
+      'a path that leads to the existing log',
+      directory,
+      `The log was expected there, but is in ${other}. See quorate-raft/docs/guide/troubleshooting.md#the-log-is-one-level-away`,
+    )
+  }
+}
+
+/** Looks for a segment, because an application may have its own file with the name of the manifest. */
+function* hasLog(directory: string): FileSteps<boolean> {
+  try {
+    return (yield* listDirectory(directory)).some((name) => parseSequence(name) !== null)
+  } catch (error) {
+    if (['ENOENT', 'ENOTDIR', 'EACCES'].includes(errorCode(error) as string)) return false
+    throw toWalError('Cannot open the log', error, directory)
+  }
+}
