@@ -31,7 +31,7 @@ export function createMachineClients<M extends Machines>(
       name,
       signatures,
       caller,
-      (watch) => new RemoteWatcher(source, name, { minVersion, version }, watch),
+      (watch) => new RemoteWatcher(source, name, resolved, watch),
     )
     clients[name] = resolved.client === undefined ? client : resolved.client(client as never, context)
   }

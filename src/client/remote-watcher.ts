@@ -6,8 +6,8 @@
 import { onAbort } from '../common/async.ts'
 import type { Clock } from '../common/clock.ts'
 import { parseValue } from '../common/codecs.ts'
-import type { VersionRange } from '../common/version-range.ts'
 import { withoutBarrier, type Watched, type WatchOptions } from '../machines/api/watch.ts'
+import { convertEvent, type EventVersions } from '../machines/watch/conversion.ts'
 import { WatchStream } from '../machines/watch/watch-stream.ts'
 import { checkWatchOptions } from '../machines/watch/watchers.ts'
 import type { Calls } from './calls.ts'
@@ -32,6 +32,7 @@ export interface RemoteSource {
 
 export class RemoteWatcher extends WatchStream<Watched<unknown>> {
   readonly #source: RemoteSource
+  readonly #definition: EventVersions
   readonly #subscriber: Subscriber
   readonly #failsIfStale: boolean
   readonly #queue: PushedEvent[] = []
@@ -40,13 +41,15 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
   /** Ends the stream after the queued events. */
   #failure: Error | null = null
 
-  constructor(source: RemoteSource, machine: string, versions: VersionRange, options: WatchOptions) {
+  constructor(source: RemoteSource, machine: string, definition: EventVersions, options: WatchOptions) {
     super(machine)
     checkWatchOptions(options)
     const { after, key, prefix, signal, failIfStale = false } = options
     const { calls, subscription } = source
+    const versions = { minVersion: definition.minVersion, version: definition.version }
 
     this.#source = source
+    this.#definition = definition
     this.#failsIfStale = failIfStale
     this.#subscriber = {
       machine,
@@ -90,7 +93,14 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
         const [position, data, version] = item
         this.#queuedCharacters -= position.length + data.length
         if (this.#isPaused && this.#queue.length === 0) this.#subscribe(position)
-        return { done: false, value: { event: parseValue(data), position, version } }
+        try {
+          return {
+            done: false,
+            value: convertEvent(this.#definition, { event: parseValue(data), position, version }),
+          }
+        } catch (error) {
+          this.end(error)
+        }
       }
     }
     return this.finalResult()

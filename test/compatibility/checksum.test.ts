@@ -32,8 +32,16 @@ const fixture = [
   [['b', 'clear'], '7a432df0'],
 ] as const
 
+/** The values are those of data that has no recorded declaration, such as the data of 1.0.0-rc.1. */
+class WithoutDeclarations extends MachineSet {
+  override checksum(): string {
+    for (const { store } of this.instances.values()) store.apply([['meta', 'declaration', null]])
+    return super.checksum()
+  }
+}
+
 test('machines have the same checksums as in earlier releases', () => {
-  const machines = new MachineSet({ b: notes, a: notes, unused: notes })
+  const machines = new WithoutDeclarations({ b: notes, a: notes, unused: notes })
   const actual = fixture.map(([command], i) => {
     const context = { term: 1, revision: i + 1, version: 1, elapsed: 0, timestamp: 0 }
     machines.apply([...command], context)

@@ -23,6 +23,7 @@ function release(migrations: readonly Migration<State>[] = [], fields: Partial<S
       fired: ({ state }) => state.fired,
     },
     onTimer: ({ state }, key) => (key === 'faulty' ? fail() : state.fired.push(key)),
+    initialVersion: 1,
     migrations: Object.fromEntries(migrations.map((migration, i) => [i + 2, migration])),
   })
   return { shop }
@@ -136,7 +137,8 @@ for (const [use, first, rates] of [
 clusterTest(
   'a new machine whose migration fails stores only the fields that it has used',
   async (cluster) => {
-    const on = await start<ReturnType<typeof release>>(cluster, { other: release().shop } as never)
+    const other = defineMachine({ state: () => ({}), commands: {} })
+    const on = await start<ReturnType<typeof release>>(cluster, { other } as never)
     const prices = (price: number) => table([['tea', price]])
     await deploy(cluster, release([cents, { ...faulty, name: 'mills' }], { prices: prices(3), fee: 5 }))
     expect(new Set(problems(cluster))).toEqual(new Set(['migration-failed']))
@@ -205,6 +207,7 @@ clusterTest('a migration sets its timer on a new cluster, and without `onTimer`'
     state: (): State => ({ prices: table(), fired: [] }),
     commands: {},
     queries: { fired: ({ state }) => state.fired },
+    initialVersion: 1,
     migrations: { 2: migration },
   })
   const on = await start(cluster, { shop })

@@ -31,7 +31,7 @@ function release(migration?: Migration<State>) {
         ...new Set(Array.from(state.accounts, ([, row]) => JSON.stringify(row))),
       ],
     },
-    ...(migration && { minVersion: 1, migrations: { 2: migration } }),
+    ...(migration && { initialVersion: 1, minVersion: 1, migrations: { 2: migration } }),
   })
   return { bank, other: map<number>() }
 }
@@ -295,6 +295,7 @@ clusterTest(
     const bank = defineMachine({
       state: () => ({ accounts: table() }),
       commands: { size: ({ state }) => state.accounts.size },
+      initialVersion: 1,
       migrations: {
         3: {
           name: 'drop',
@@ -366,6 +367,7 @@ clusterTest('a migration replaces a field, which `state()` does not bring back',
       queries: {
         all: ({ state }) => [Object.keys(state), [...(state.counts?.keys() ?? [])]],
       },
+      initialVersion: 1,
       migrations,
     }),
   })

@@ -1,9 +1,10 @@
-/** Events and stored results, which no migration converts. */
+/** Events, which a migration converts on delivery, and stored results, which no migration converts. */
 
 import {
   CommandRejectedError,
   defineMachine,
   type Machines,
+  type Migration,
   ResultOutdatedError,
   type Watched,
 } from 'quorate-raft/machines'
@@ -17,6 +18,8 @@ import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { accessOf, running, start, take } from './cluster.ts'
 
 const amountOf = (euros: number, version: number) => (version < 2 ? { euros } : { cents: 100 * euros })
+
+const eventToCents = ({ euros }: { euros: number }) => ({ cents: 100 * euros })
 
 interface ReleaseOptions {
   /** The step of the migration to version 2, which changes the amounts from euros to cents. */
@@ -40,7 +43,11 @@ function release({ migrateToCents, minVersion }: ReleaseOptions = {}) {
     },
     onTimer: ({ emit, version }) => emit(amountOf(1, version)),
     minVersion,
-    migrations: migrateToCents === undefined ? {} : { 2: { name: 'cents', step: migrateToCents } },
+    initialVersion: 1,
+    migrations:
+      migrateToCents === undefined
+        ? {}
+        : { 2: { name: 'cents', step: migrateToCents, events: eventToCents } },
   })
   const other = defineMachine({ state: () => ({}), commands: { ping: ({ emit }) => emit('ping') } })
   return { bank, other }
@@ -56,7 +63,7 @@ const before = { idempotencyKey: 'before' }
 const after = { idempotencyKey: 'after' }
 const rejected = { idempotencyKey: 'rejected' }
 const outdated = { code: 'ERR_RESULT_OUTDATED', applied: 'yes', machine: 'bank', method: 'deposit' }
-const oldItem = { event: { euros: 5 }, version: 1 }
+const oldItem = { event: { cents: 500 }, version: 2 }
 const newItem = { event: { cents: 700 }, version: 2 }
 
 async function deploy(cluster: NodeCluster, machines: Machines, ids = cluster.ids): Promise<void> {
@@ -206,6 +213,71 @@ clusterTest('the results in a session keep their versions in a snapshot', async 
   await expect(deposit(1, centsOnly)).rejects.toMatchObject(outdated)
   expect(await deposit(1, centsOrEuros)).toEqual({ euros: 5 })
   expect(await deposit(2, centsOnly)).toEqual({ cents: 500 })
+})
+
+type Conversion = Migration<unknown, number>['events']
+
+/** Has one migration for each conversion, from version 2 on. */
+function converting(conversions: Conversion[], minVersion?: number) {
+  const bank = defineMachine({
+    state: () => ({}),
+    commands: { deposit: ({ emit }, amount: number) => emit(amount) },
+    minVersion,
+    migrations: Object.fromEntries(conversions.map((events, i) => [i + 2, { name: 'a', step() {}, events }])),
+  })
+  return { bank }
+}
+
+const times = (factor: number) => (amount: number) => factor * amount
+const refusal = (version: number) => ({
+  reason: 'incompatible-data',
+  message: expect.stringMatching(`migration ${version} does not convert.*events: 'unchanged'`) as string,
+})
+
+const deliveries: [title: string, Conversion[], minVersion: number | undefined, expected: object][] = [
+  [
+    'every conversion in order',
+    [times(100), 'unchanged', (n: number) => n + 1],
+    undefined,
+    { event: 501, version: 4 },
+  ],
+  ['no conversion', [undefined], undefined, refusal(2)],
+  ['a gap below `minVersion`', [times(100), undefined], undefined, refusal(3)],
+  ['a gap that `minVersion` covers', [times(100), undefined], 2, { event: 500, version: 2 }],
+  ['a conversion after a gap', [undefined, times(10)], 1, { event: 5, version: 1 }],
+  ['a conversion that returns nothing', [() => undefined as never], 1, { code: 'ERR_HANDLER_FAILED' }],
+]
+
+for (const [title, conversions, minVersion, expected] of deliveries)
+  clusterTest(`an old event meets ${title}`, async (cluster) => {
+    const on = await start(cluster, converting([]))
+    await on(1).bank.deposit(5)
+    const [first] = await history(on(1).bank, 1)
+    const machines = converting(conversions, minVersion)
+    await deploy(cluster, machines)
+    await cluster.until(() => accessOf(cluster, 2).find('bank').dataVersion === conversions.length + 1)
+    await on(2).bank.deposit(7)
+
+    for (const { bank } of [on(2), (await connectTo(cluster, machines)).machines]) {
+      const stream = bank.watch({ after: '0' })
+      const outcome = await stream.next().then(
+        ({ value }) => value as unknown,
+        (error: unknown) => error,
+      )
+      expect(outcome).toMatchObject(expected)
+      expect((await stream.next()).done).toBe(outcome instanceof Error)
+      expect(await take(bank.watch({ after: first?.position }), 1)).toMatchObject([{ event: 7 }])
+    }
+  })
+
+clusterTest("an event is converted only up to the watcher's own version", async (cluster) => {
+  const on = await start(cluster, converting([]))
+  await on(1).bank.deposit(5)
+  await deploy(cluster, converting([times(100), times(10)], 2))
+  await cluster.until(() => accessOf(cluster, 2).find('bank').dataVersion === 3)
+  const { machines } = await connectTo(cluster, converting([times(100)]))
+  expect(await history(machines.bank, 1)).toMatchObject([{ event: 500, version: 2 }])
+  expect(await history(on(2).bank, 1)).toMatchObject([{ event: 5000, version: 3 }])
 })
 
 test.each([1, 32, 33, 10_000])('a cached result keeps the version %i', (version) => {

@@ -36,6 +36,7 @@ function notes(migrations: Record<number, Migration<State>> = {}) {
     },
     queries: { length: ({ state }, key: string) => state.rows.get(key)?.length },
     onTimer: ({ state }, key) => state.rows.set(key, 'x'.repeat(20_000)),
+    initialVersion: 1,
     migrations,
     minVersion: 1,
   })

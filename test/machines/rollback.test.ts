@@ -29,6 +29,7 @@ function machine(migrations: Migrations, minVersion?: number) {
       },
     },
     queries: { get: ({ state }, name: string) => state.rows.get(name) },
+    initialVersion: 1,
     migrations,
     minVersion,
   })

@@ -78,6 +78,7 @@ for (const ending of ['last step', 'failure'])
         ...counter,
         minVersion: 1,
         queries: { count: ({ state }) => [...state.rows.keys()].length },
+        initialVersion: 1,
         migrations: {
           2: {
             name: 'count',

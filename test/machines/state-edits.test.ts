@@ -19,6 +19,7 @@ function release(initial: () => State, migration?: Migration<State>, version = 2
       get: ({ state }, field: string) => state[field],
       keys: ({ state }) => [...(state['items'] as Table<number>).keys()],
     },
+    initialVersion: 1,
     migrations: migration === undefined ? {} : { [version]: migration },
   })
   return { app, other: map<number>() }
@@ -130,26 +131,6 @@ clusterTest('what a command or a migration has changed is not taken for an edit'
 })
 
 clusterTest(
-  'a property that is added inside a stored field is named until a migration sets it',
-  async (cluster) => {
-    const on = await start(
-      cluster,
-      release(() => ({ totals: { today: { sold: 0 } } })),
-    )
-    await on(1).app.get('totals')
-    const edited = (): State => ({ totals: { today: { sold: 0, refunded: 0 } } })
-    await deploy(cluster, release(edited))
-    expect(reported(cluster)).toEqual([expect.stringContaining('totals.today.refunded. Add a migration')])
-    expect(logged(cluster)).toEqual(reported(cluster))
-    await deploy(
-      cluster,
-      release(edited, { name: 'refunds', step: ({ state }) => void Object.assign(state, edited()) }),
-    )
-    expect(reported(cluster)).toEqual([])
-  },
-)
-
-clusterTest(
   'stored fields and machines that the release does not declare are named, and kept',
   async (cluster) => {
     const first = release(() => ({ items: table() }))
@@ -157,7 +138,7 @@ clusterTest(
     await on(1).app.add('a')
     await deploy(
       cluster,
-      release(() => ({ renamed: table() })),
+      release(() => ({})),
     )
     expect(reported(cluster)).toEqual([expect.stringContaining('state() does not declare: items.')])
     expect(logged(cluster)).toEqual(reported(cluster))

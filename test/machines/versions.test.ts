@@ -26,6 +26,7 @@ function release(convert?: (row: Account) => Account, minVersion?: number) {
     queries: { load: ({ state }) => state.accounts.get('ann'), fired: ({ state }) => state.fired },
     onTimer: ({ state, version }) => void (state.fired = version),
     minVersion,
+    initialVersion: 1,
     migrations: convert === undefined ? {} : { 2: { name: 'cents', rows: { accounts: convert } } },
   })
   return { bank, other: map<number>() }
@@ -95,6 +96,7 @@ clusterTest('a query waits for a migration in progress, until its timeout', asyn
       state: () => ({}),
       commands: {},
       queries: { version: ({ version }) => version },
+      initialVersion: 1,
       migrations: step === undefined ? {} : { 2: { name: 'long', step } },
     }),
   })
@@ -213,6 +215,7 @@ clusterTest('a migration that never ends on the initial state pauses only its ma
   const endless = defineMachine({
     state: () => ({}),
     commands: {},
+    initialVersion: 1,
     migrations: { 2: { name: 'pages', step: (_, cursor = '0') => String(Number(cursor) + 1) } },
   })
   const on = await start(cluster, { endless, other: map<number>() })

@@ -26,7 +26,17 @@ type RowOf<State, Name> = State extends unknown
  * the same version refuses to start.
  * @experimental
  */
-export type Migration<State> =
+export type Migration<State, Event = never> = {
+  /**
+   * Converts an event of the previous version for a watcher, in the watcher's process, and returns the new
+   * event. Give the parameter the type of the old event. `'unchanged'` declares that old events need no
+   * conversion. Without this property, a watcher throws at an event from before this migration, unless its
+   * `minVersion` covers that event.
+   */
+  readonly events?: ((event: never) => Event) | 'unchanged' | undefined
+} & DataMigration<State>
+
+type DataMigration<State> =
   /**
    * Converts tables of any size. Each function returns the row, even if the function has changed the row in
    * place or has left it unchanged. A result that is probably a mistake, such as `undefined`, `null`, a part
@@ -61,28 +71,39 @@ export type Migration<State> =
       ) => string | undefined | void
     }
 
-export type StepContext = Parameters<Extract<Migration<unknown>, { step: unknown }>['step']>[0]
+export type StepContext = Parameters<Extract<DataMigration<unknown>, { step: unknown }>['step']>[0]
 
 export type RowFunction = (row: unknown, key: string) => unknown
 
 export type RowConverters = Readonly<Record<string, RowFunction>>
 
-export type AnyMigration =
-  | { readonly name: string; readonly rows: RowConverters }
-  | {
-      readonly name: string
-      readonly step: (context: StepContext, cursor?: string) => unknown
-    }
+export type AnyMigration = Pick<Migration<unknown, unknown>, 'events'> &
+  (
+    | { readonly name: string; readonly rows: RowConverters }
+    | {
+        readonly name: string
+        readonly step: (context: StepContext, cursor?: string) => unknown
+      }
+  )
 
 /**
  * Returns the functions of a migration.
- * @throws OptionsError if the migration has no name, or has neither of the two forms
+ * @throws OptionsError if the migration has no name, has neither of the two forms, or has invalid `events`
  */
 export function functionsOf(option: string, migration: unknown): unknown[] {
-  const { name, rows, step, ...rest } = isObject(migration) ? (migration as Record<string, unknown>) : {}
+  const {
+    name,
+    rows,
+    step,
+    events = 'unchanged',
+    ...rest
+  } = isObject(migration) ? (migration as Record<string, unknown>) : {}
+  if (events !== 'unchanged' && typeof events !== 'function')
+    throw new OptionsError(`${option}.events`, "a function or 'unchanged'", events)
+  const conversions = events === 'unchanged' ? [] : [events]
   if (typeof name === 'string' && name.trim() !== '' && Object.keys(rest).length === 0) {
-    if (isObject(rows) && step === undefined) return Object.values(rows)
-    if (rows === undefined && step !== undefined) return [step]
+    if (isObject(rows) && step === undefined) return [...Object.values(rows), ...conversions]
+    if (rows === undefined && step !== undefined) return [step, ...conversions]
   }
   throw new OptionsError(option, '{ name, rows } or { name, step }, with a name that is not empty', migration)
 }

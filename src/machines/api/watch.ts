@@ -36,9 +36,9 @@ export interface Watched<Event> {
   /** An opaque string. Pass it as `after` to resume with the next event. */
   readonly position: string
   /**
-   * The version that the machine's data had when the event was emitted: the version of the latest completed
-   * migration, or 1. No migration converts events, so the event of another version may not have the
-   * declared type.
+   * The version of `event`: that of the latest migration which had completed when the event was emitted, or
+   * 1, raised by each migration whose `events` have converted it. It is at least the `minVersion` of the
+   * watcher's definition.
    */
   readonly version: number
 }

@@ -148,6 +148,7 @@ export function machinesOf(
         emit(timerEvent)
         if (isFaulty && key === faultyKey) throw new Error('faulty timer')
       },
+      initialVersion: 1,
       migrations: Object.fromEntries(
         migrationVersions[name]
           .filter((version) => version <= releaseVersion)

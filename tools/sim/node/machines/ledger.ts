@@ -144,6 +144,7 @@ export function ledger(release: 'previous' | 'next', versions: Versions = {}): M
       transfers: 0,
       ...(isNext && { fees: 100 }),
     }),
+    initialVersion: 1,
     eventKey: (event: { account: string; balance: number }) => event.account,
     history: { maxBytes: 2000 },
     commands: { ...commandsWith(Number(isNext)) },

@@ -1,0 +1,140 @@
+/**
+ * Finds the edits of a release that would hide stored data: a name that looks renamed, and a property that
+ * `state()` has added inside a stored field.
+ *
+ * The data alone does not tell which release has caused a difference. The leader therefore records the
+ * {@link Declaration} of its release in the row `declaration` of `meta`, once that release has no such edit.
+ * A release is compared only with that record, so the differences that earlier releases have left do not
+ * count. Data without a record accepts any release.
+ */
+
+import { parseValue } from '../../common/codecs.ts'
+import type { Store, Write } from '../data/store.ts'
+import { isTable } from '../data/transaction.ts'
+import { fieldsOf, hasProperties, outlineOf, undeclaredFields } from './declarations.ts'
+
+interface Declaration {
+  /** The version of the latest migration that the data had. */
+  readonly version: number
+  /** The fields of `state()`, or none if the release lacks the machine. */
+  readonly fields: readonly string[]
+  /**
+   * The fields and the paths of properties that any release has declared at this version. A rollback can
+   * return to each of those releases, so these names are never new.
+   */
+  readonly known: readonly string[]
+  /** The fields that the steps of later migrations have read, assigned or deleted. */
+  readonly used: readonly string[]
+}
+
+/** A machine of this member's release. */
+interface Release {
+  readonly name: string
+  /** The result of `state()`. */
+  readonly initial: Store
+}
+
+function declarationOf(store: Store): Declaration | null {
+  return JSON.parse(store.rows('meta').get('declaration') ?? 'null') as Declaration | null
+}
+
+function toWrites(store: Store, declaration: Declaration): Write[] {
+  const text = JSON.stringify(declaration)
+  return text === store.rows('meta').get('declaration') ? [] : [['meta', 'declaration', text]]
+}
+
+/** Records the declaration of a release, unless the store already has that record. */
+export function declarationWrites(initial: Store, store: Store, version: number): Write[] {
+  const previous = declarationOf(store)
+  const fields = fieldsOf(initial)
+  const known = new Set([
+    ...(previous?.version === version ? previous.known : []),
+    ...(previous === null ? undeclaredFields(initial, store) : []),
+    ...fields,
+    ...fields.filter((field) => !isTable(initial, field)).flatMap((field) => outlineOf(initial, field)),
+  ])
+  return toWrites(store, { version, fields, known: [...known], used: [] })
+}
+
+/** Records that a step of a migration has used these fields. */
+export function usageWrites(initial: Store, store: Store, usedFields: ReadonlySet<string>): Write[] {
+  const previous = declarationOf(store)
+  if (previous === null) return []
+  const used = [...previous.fields, ...fieldsOf(initial)].filter((field) => usedFields.has(field))
+  return toWrites(store, { ...previous, used: [...new Set([...previous.used, ...used])] })
+}
+
+/** Returns the stored fields that the recorded release has declared. */
+export function fieldsInUse(store: Store): string[] {
+  return (declarationOf(store)?.fields ?? []).filter((field) => store.rows('fields').get(field) !== undefined)
+}
+
+/** Describes an edit since the recorded release that no migration has carried out on the data. */
+export function findEdit(
+  release: Release,
+  store: Store,
+  droppedNames: readonly string[],
+): string | undefined {
+  const previous = declarationOf(store)
+  if (previous === null) return undefined
+  return (
+    findRenamedField(release, store, previous, droppedNames) ?? findAddedProperty(release, store, previous)
+  )
+}
+
+function findRenamedField(
+  { name, initial }: Release,
+  store: Store,
+  { known, used }: Declaration,
+  droppedNames: readonly string[],
+): string | undefined {
+  const declared = fieldsOf(initial)
+  const added = declared.filter((field) => !known.includes(field))
+  if (added.length === 0) return undefined
+
+  // A migration may leave the old field in place. It has no reason to use the new field if there are no rows.
+  const isEmpty = (field: string): boolean => isTable(store, field) && store.rows(`state.${field}`).size === 0
+  const isMoved = (field: string): boolean =>
+    used.includes(field) && (isEmpty(field) || added.some((one) => used.includes(one)))
+  const dropped = fieldsInUse(store).find(
+    (field) => !declared.includes(field) && !isMoved(field) && !droppedNames.includes(`${name}.${field}`),
+  )
+  if (dropped === undefined) return undefined
+  return (
+    `state() drops the stored field ${dropped} and adds ${added.join(', ')}. ` +
+    'If the field was renamed, restore its name, or move its data in a migration. ' +
+    `Otherwise add ${JSON.stringify(`${name}.${dropped}`)} to the member's option \`droppedNames\``
+  )
+}
+
+function findAddedProperty({ initial }: Release, store: Store, previous: Declaration): string | undefined {
+  const known = new Set(previous.known)
+  const missingPaths = (path: string, declared: unknown, stored: unknown): string[] => {
+    // No migration could set a property of a value that a command has replaced, for example with `null`.
+    if (!hasProperties(declared) || !hasProperties(stored)) return []
+    return Object.entries(declared).flatMap(([key, value]) => {
+      const child = `${path}.${key}`
+      if (Object.hasOwn(stored, key)) return missingPaths(child, value, stored[key])
+      return value === undefined || known.has(child) ? [] : [child]
+    })
+  }
+
+  const missing = fieldsOf(initial).flatMap((field) =>
+    known.has(field) ? missingPaths(field, plainValue(initial, field), plainValue(store, field)) : [],
+  )
+  if (missing.length === 0) return undefined
+  return `state() adds properties that the stored fields lack: ${missing.slice(0, 10).join(', ')}. Set them in a migration, or make them top-level fields`
+}
+
+function plainValue(store: Store, field: string): unknown {
+  const text = store.rows('fields').get(field)
+  return text === undefined || isTable(store, field) ? undefined : parseValue(text)
+}
+
+/** Explains why a new machine is refused. */
+export function describeRenamedMachine(dropped: string): string {
+  return (
+    `the release adds it and drops the stored machine ${dropped}. If the machine was renamed, restore its name. ` +
+    `Otherwise add ${JSON.stringify(dropped)} to the member's option \`droppedNames\``
+  )
+}

@@ -1,0 +1,48 @@
+/**
+ * Converts old events for a watcher, with the migrations of the watcher's own definition. The stored events
+ * never change, because positions contain their checksums.
+ */
+
+import { HandlerError, RefusedError } from '../../common/errors.ts'
+import { describeCause } from '../../core/errors.ts'
+import type { ResolvedMachine } from '../api/definition.ts'
+import { refusePromise } from '../api/synchronous.ts'
+import type { Watched } from '../api/watch.ts'
+
+/** The parts of a definition that determine which events its watchers understand. */
+export type EventVersions = Pick<ResolvedMachine, 'migrations' | 'minVersion' | 'version'>
+
+/**
+ * Returns the item at the latest version that an unbroken series of conversions reaches.
+ * @throws RefusedError if that version is below `minVersion`
+ * @throws HandlerError if a conversion fails
+ */
+export function convertEvent(machine: EventVersions, item: Watched<unknown>): Watched<unknown> {
+  if (item.version >= machine.version) return item
+  let { event, version } = item
+  for (const [next, { events }] of machine.migrations) {
+    if (next <= version) continue
+    if (events === undefined) {
+      if (version >= machine.minVersion) break
+      throw new RefusedError(
+        'incompatible-data',
+        `Cannot deliver an event of version ${item.version}, because migration ${next} does not convert events. ` +
+          "Give that migration a function `events`, or `events: 'unchanged'` if the events keep their shape and unit",
+      )
+    }
+    if (events !== 'unchanged') event = callConversion(events, event, next)
+    version = next
+  }
+  return { event, position: item.position, version }
+}
+
+function callConversion(convert: (event: never) => unknown, event: unknown, version: number): unknown {
+  try {
+    const result = refusePromise(convert(event as never))
+    if (result === undefined && event !== undefined) throw new TypeError('it must return the event')
+    return result
+  } catch (cause) {
+    const problem = `The function \`events\` of migration ${version} has failed: ${describeCause(cause)}`
+    throw new HandlerError('exception', problem, cause)
+  }
+}
