@@ -32,6 +32,7 @@ interface StartOptions
     >,
     Partial<TimingOptions> {
   readonly data: string
+  readonly disposable?: boolean
   readonly learner?: true
   readonly voters?: number
   readonly transport: TransportName
@@ -55,6 +56,7 @@ export function addStartCommand(program: Command): Command {
     .description('run one node; without --members and --join, a new node creates a cluster alone')
     .requiredOption('--name <name>', 'member name, unique in the cluster')
     .requiredOption('--data <directory>', 'directory for the log and snapshots')
+    .option('--disposable', "accept --data on tmpfs or in a container's own layer, where it will be lost")
     .addOption(
       new Option(
         '--members <name=host:port,...>',
@@ -215,6 +217,7 @@ function toServiceOptions(options: StartOptions): ServiceOptions {
     faults: options.faults,
     appVersion: options.appVersion,
     directory: options.data,
+    disposable: options.disposable,
     role: options.learner ? 'learner' : 'voter',
     voterCount: options.voters,
     heartbeatIntervalMs: options.heartbeatMs,
@@ -229,6 +232,7 @@ function describeError(error: unknown): string {
   const { code, message, fix = '' } = error as NodeJS.ErrnoException & { fix?: string }
   if (code === 'ERR_TRANSPORT_INSECURE')
     return message.replace(fix, `Set ${secretVariable}, or pass --secret-file or the --tls options`)
+  if (fix.includes('`disposable: true`')) return message.replace('`disposable: true`', '--disposable')
   if (code === 'ERR_JOIN' && /quorate handshake|not a quorate node/.test(message))
     return `${message}. If the cluster uses --transport http, this node must use it too`
   return code === undefined || message.includes(code) ? message : `${code}: ${message}`

@@ -190,6 +190,8 @@ export class TestCluster {
       `--listen=${this.#listenAddress(id)}`,
       `--http=${this.httpAddress(id)}`,
       `--data=${this.dataDirectory(id)}`,
+      // The temporary directory may be on tmpfs.
+      '--disposable',
       // Small segments are quick to preallocate.
       '--segment-mb=1',
       ...relaxedTiming,
