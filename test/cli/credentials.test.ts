@@ -168,7 +168,7 @@ test.each(['\n', '\r\n'])('a final %j in a secret is ignored', async (end) => {
   }
 })
 
-test.each([`${'x'.repeat(15)}\n`, `${secret}\n${secret}`])('the secret %j is refused', async (text) => {
+test.each([`${'x'.repeat(15)}\n`, `${secret}\nshort`])('the secret %j is refused', async (text) => {
   const a = await Member.create('a', { secret: text })
-  await expect(a.open()).rejects.toThrow('at least 16 characters on one line')
+  await expect(a.open()).rejects.toThrow('at least 16 characters for each secret')
 })

@@ -29,7 +29,7 @@ async function open<M extends Machines>(
 
 function expectStatus(member: Member, ...texts: string[]): Promise<void> {
   return vi.waitFor(async () => {
-    const out = (await quorate('status', '--endpoints', member.address)).out.replaceAll(/\s+/g, ' ')
+    const out = (await quorate('status', '--endpoints', member.address)).out.replaceAll(/\n {2}\| |\s+/g, ' ')
     for (const text of texts) expect(out).toContain(text)
   }, 30_000)
 }

@@ -217,7 +217,10 @@ describe('reloading', () => {
     const a = await Member.create('a', { tls })
     await a.open()
     writeFileSync(tls.key, renewed.key)
-    await untilLogged(a.logs.warn, /previous ones stay in use.*key values mismatch.*`key` matches `cert`/)
+    await untilLogged(
+      a.logs.warn,
+      /previous ones stay in use.*key values mismatch.*key.* matches the first certificate in/,
+    )
     await expectServed(a, forA)
     writeFileSync(tls.cert, renewed.cert)
     await untilLogged(a.logs.info, /reloaded the TLS files/)
@@ -306,7 +309,7 @@ describe('reloading', () => {
     rmSync(tls.cert)
     await untilLogged(a.logs.warn, /ENOENT/)
     writeFiles({ ...renewed, ca: 'garbage' }, directory)
-    await untilLogged(a.logs.warn, /valid PEM credentials/)
+    await untilLogged(a.logs.warn, /valid PEM.* has no /)
     writeFiles(forB, directory)
     await untilLogged(a.logs.warn, /got one for quorate:\/\/quorate\/b/)
     await expectServed(a, forA)
