@@ -24,6 +24,13 @@ export interface ClientTransport {
   dial(address: string, listener: ChannelListener, expected?: MemberSource['expected']): Channel
 }
 
+interface Header {
+  readonly type?: string
+  readonly id: number
+  readonly outcome: Outcome
+  readonly revision?: number
+}
+
 type Responder = (outcome: Outcome, value: string) => void
 
 /**
@@ -41,6 +48,8 @@ export class MemberConnection {
   /** The latest status of the member, and the time of its arrival. */
   status: MemberStatus | null = null
   statusAt = 0
+  /** The highest revision that the member has reported, with a response or a status. */
+  revision = 0
   /** Why the connection has ended. Its requests then get no response. */
   error: ChannelError | null = null
   onEnd: (error: Error) => void = () => {}
@@ -107,7 +116,8 @@ export class MemberConnection {
   #receive(message: string): void {
     try {
       const { header, value } = decodeMessage(message)
-      const { type, id, outcome } = header as { type?: string; id: number; outcome: Outcome }
+      const { type, id, outcome, revision = 0 } = header as Header
+      this.revision = Math.max(this.revision, revision)
       if (type === 'status') return this.#setStatus(value)
       if (type === 'events') return this.onEvents(value)
       if (type === 'progress') return this.onProgress(value)

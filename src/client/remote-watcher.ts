@@ -8,6 +8,7 @@ import type { Clock } from '../common/clock.ts'
 import { parseValue } from '../common/codecs.ts'
 import { withoutBarrier, type Watched, type WatchOptions } from '../machines/api/watch.ts'
 import { convertEvent, type EventVersions } from '../machines/watch/conversion.ts'
+import type { CallTime } from '../machines/watch/history.ts'
 import { WatchStream } from '../machines/watch/watch-stream.ts'
 import { checkWatchOptions } from '../machines/watch/watchers.ts'
 import type { Calls } from './calls.ts'
@@ -22,6 +23,7 @@ export interface RemoteSource {
   readonly clock: Clock
   readonly calls: Calls
   readonly subscription: Subscription
+  callTime(): CallTime
   /** Returns the error for `failIfStale`, or `null`. */
   staleness(): Error | null
   /**
@@ -77,10 +79,12 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
       subscription.add(this.#subscriber, after)
     } else {
       // The member catches up before it responds with its position. That barrier is needed even with `after`,
-      // which may come from a member that is ahead of the client's member.
+      // which may come from a member that is ahead of the client's member. By then the member may have
+      // applied what another process has written after the call, so `since` extends the stream backward.
+      const since = after === undefined ? source.callTime() : undefined
       calls
         .call({ type: 'position', ...versions }, [machine], { signal: this.ended, timeoutMs: Infinity })
-        .then((present) => this.#subscribe(after === undefined ? (present as string) : after))
+        .then((present) => this.#subscribe(after === undefined ? (present as string) : after, since))
         .catch((error: unknown) => this.end(error))
     }
   }
@@ -106,9 +110,9 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
     return this.finalResult()
   }
 
-  #subscribe(after: string): void {
+  #subscribe(after: string, since?: CallTime): void {
     this.#isPaused = false
-    if (!this.ended.aborted) this.#source.subscription.add(this.#subscriber, after)
+    if (!this.ended.aborted) this.#source.subscription.add(this.#subscriber, after, since)
   }
 
   #enqueue(event: PushedEvent): void {

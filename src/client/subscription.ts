@@ -3,6 +3,7 @@
  * position.
  */
 
+import type { CallTime } from '../machines/watch/history.ts'
 import type { MemberConnection } from './member-connection.ts'
 import {
   decodeError,
@@ -26,6 +27,8 @@ interface Registration {
   id: number
   /** The subscriber has received all its events up to this position. */
   after: string | undefined
+  /** While this is set, the subscriber also awaits the events between its call and `after`. */
+  since: CallTime | undefined
 }
 
 export class Subscription {
@@ -35,15 +38,15 @@ export class Subscription {
   #unacknowledgedLength = 0
 
   /** @param after - with `undefined`, the subscriber starts from the applied state of the member */
-  add(subscriber: Subscriber, after: string | undefined): void {
+  add(subscriber: Subscriber, after: string | undefined, since?: CallTime): void {
     const { request, machine, selection } = subscriber
     const value = JSON.stringify([machine, { ...selection, after }])
     // A `watch` request gets a response only if it fails.
-    const id = this.#connection?.send(request, value, (_, error) => {
+    const id = this.#connection?.send({ ...request, since }, value, (_, error) => {
       this.delete(subscriber)
       subscriber.onError(decodeError(error))
     })
-    this.#registrations.set(subscriber, { id: id ?? 0, after })
+    this.#registrations.set(subscriber, { id: id ?? 0, after, since })
     if (id !== undefined) this.#byId.set(id, subscriber)
   }
 
@@ -63,12 +66,12 @@ export class Subscription {
     if (connection === null) return
     connection.onEvents = (text) => this.#deliver(text)
     connection.onProgress = (text) => this.#advancePositions(JSON.parse(text) as Progress)
-    for (const [subscriber, { id, after }] of this.#registrations) {
+    for (const [subscriber, { id, after, since }] of this.#registrations) {
       // A new start from the applied state would silently skip the events since the first start.
       if (id !== 0 && after === undefined) {
         this.#registrations.delete(subscriber)
         subscriber.onError(new Error('The connection has ended before the watcher had a position'))
-      } else this.add(subscriber, after)
+      } else this.add(subscriber, after, since)
     }
   }
 
@@ -80,6 +83,7 @@ export class Subscription {
       const registration = this.#registrations.get(subscriber) as Registration
       const event = events[index] as PushedEvent
       registration.after = event[0]
+      registration.since = undefined
       subscriber.onEvent(event)
     }
     this.#unacknowledgedLength += text.length
@@ -91,8 +95,10 @@ export class Subscription {
   #advancePositions(progress: Progress): void {
     const positions = new Map(progress.positions)
     const behind = new Set(progress.behind)
-    for (const [{ machine }, registration] of this.#registrations)
-      if (registration.id <= progress.lastId && !behind.has(registration.id))
-        registration.after = positions.get(machine)
+    for (const [{ machine }, registration] of this.#registrations) {
+      if (registration.id > progress.lastId || behind.has(registration.id)) continue
+      registration.after = positions.get(machine)
+      registration.since = undefined
+    }
   }
 }

@@ -135,7 +135,7 @@ export class ClientConnection implements ChannelListener {
     try {
       const call = this.#parse(value) as readonly unknown[]
       this.#checkCall(request, call)
-      this.#events.add(id, this.#member.machines.find(call[0]), call[1] as WatchOptions)
+      this.#events.add(id, this.#member.machines.find(call[0]), call[1] as WatchOptions, request.since)
     } catch (error) {
       this.#respond(id, 'error', encodeError(error))
     }
@@ -173,7 +173,7 @@ export class ClientConnection implements ChannelListener {
     try {
       const text = checkLength(outcome === 'result' ? stringifyValue(value) : encodeError(value))
       if (!mayWait || this.#channel.offer === undefined) return this.#respond(id, outcome, text)
-      const isAccepted = this.#channel.offer(encodeMessage({ id, outcome }, text))
+      const isAccepted = this.#channel.offer(this.#encode({ id, outcome }, text))
       if (!isAccepted) this.#respond(id, 'busy', '')
     } catch (error) {
       this.#respond(id, 'error', encodeError(resultError(request.type, error)))
@@ -181,7 +181,15 @@ export class ClientConnection implements ChannelListener {
   }
 
   #respond(id: number, outcome: Outcome, value: string): void {
-    if (this.#state !== 'closed') this.#channel.send(encodeMessage({ id, outcome }, value))
+    if (this.#state !== 'closed') this.#channel.send(this.#encode({ id, outcome }, value))
+  }
+
+  /** Adds the revision of the latest event. The client's next watcher starts after it. */
+  #encode(header: object, value: string): string {
+    let revision = 0
+    for (const { history } of this.#member.machines.instances.values())
+      revision = Math.max(revision, history.at(history.last)?.revision ?? 0)
+    return encodeMessage({ ...header, revision }, value)
   }
 
   #run(request: Request, value: string, signal: AbortSignal): Promise<unknown> {
@@ -272,7 +280,7 @@ export class ClientConnection implements ChannelListener {
     try {
       // A client that only watches sends no request at which its revocation would be noticed.
       this.#caller.authorize()
-      this.#channel.send(encodeMessage({ type: 'status' }, stringifyValue(this.#status())))
+      this.#channel.send(this.#encode({ type: 'status' }, stringifyValue(this.#status())))
       if (!this.#isBusy) this.#events.reportProgress()
     } catch (error) {
       this.#disconnect(error)

@@ -15,7 +15,7 @@ import { overloadedError } from '../common/errors.ts'
 import type { TimeSlice } from '../common/time-slice.ts'
 import type { WatchOptions } from '../machines/api/watch.ts'
 import { Cursor, type Feed } from '../machines/watch/cursor.ts'
-import type { StoredEvent } from '../machines/watch/history.ts'
+import { type CallTime, sequenceOf, type StoredEvent } from '../machines/watch/history.ts'
 import { checkWatchOptions } from '../machines/watch/watchers.ts'
 
 const maxWatcherBytes = 32 * 2 ** 20
@@ -47,8 +47,11 @@ export class EventPublisher {
     return this.#bytes
   }
 
-  /** @throws OptionsError, PositionError, or RefusedError if the client has too many watchers */
-  add(id: number, feed: Feed, options: WatchOptions): void {
+  /**
+   * @param since - extends the start from `options.after` back to the client's call of `watch`
+   * @throws OptionsError, PositionError, or RefusedError if the client has too many watchers
+   */
+  add(id: number, feed: Feed, options: WatchOptions, since?: CallTime): void {
     checkWatchOptions(options)
     this.delete(id)
     if (this.#bytes >= maxWatcherBytes) {
@@ -62,6 +65,7 @@ export class EventPublisher {
     })
     if (options.after === undefined) cursor.resume(feed.history.last + 1)
     else cursor.resumeAfter(options.after)
+    if (since !== undefined) cursor.resume(feed.history.firstSince(since, sequenceOf(options.after) ?? 0))
     this.#cursors.set(id, cursor)
     this.#feeds.add(feed)
     this.#bytes += sizeOf(cursor)

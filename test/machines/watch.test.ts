@@ -6,7 +6,7 @@ import { connectTo } from '../client/cluster.ts'
 import { range } from '../cluster/helpers.ts'
 import { countCalls } from '../support/count-calls.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
-import { callerTest } from './callers.ts'
+import { callerTest, memberCaller, startCallers as startCallersOf } from './callers.ts'
 import { accessOf, start, take } from './cluster.ts'
 
 const snapshots = { everyEntries: 4, trailingEntries: 0, minRatio: 0 }
@@ -358,6 +358,36 @@ describe('the start of a watcher', () => {
     await values.set('later', 2)
     expect((await watcher.next()).value).toMatchObject({ event: { key: 'own' } })
   })
+
+  callerTest('precedes a write that another process begins after the call', async (cluster, startCallers) => {
+    const [caller] = await startCallers(machines)
+    const writer = memberCaller<typeof machines>(cluster, 1)
+    await caller.machines.values.set('old', 0)
+    await writer.machines.values.set('old', 1)
+    await cluster.sleep(600)
+    const watcher = caller.machines.values.watch()
+    await writer.machines.values.set('new', 1)
+    await cluster.sleep(100)
+    await writer.machines.values.set('later', 1)
+    expect((await take(watcher, 2)).map(({ event }) => event.key)).toEqual(['new', 'later'])
+  })
+
+  for (const [count, outcome] of [
+    [1, { value: { event: { key: 'new' } } }],
+    [200, { reason: 'expired' }],
+  ] as const)
+    clusterTest(`is the call of a client that is cut off during ${count} later writes`, async (cluster) => {
+      const [caller] = await startCallersOf(cluster, 'client')(machines)
+      const { values } = memberCaller<typeof machines>(cluster, 1).machines
+      caller.isolate()
+      await values.set('old', 0)
+      await cluster.sleep(3000)
+      const first = caller.machines.values.watch().next()
+      await cluster.sleep(3000)
+      await Promise.all(range(count).map((i) => values.set('new', i)))
+      caller.heal()
+      expect(await first.catch((error: unknown) => error)).toMatchObject(outcome)
+    })
 
   clusterTest('is not moved back by a command that precedes the call', async (cluster) => {
     const { values } = (await start(cluster, machines))(2)
