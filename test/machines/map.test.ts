@@ -1,4 +1,4 @@
-import { type MachineNode, map } from 'quorate-raft/machines'
+import { type MachineNode, map, table } from 'quorate-raft/machines'
 import { expect, test } from 'vitest'
 import { clusterTest } from '../support/node-cluster.ts'
 import { callerTest } from './callers.ts'
@@ -42,6 +42,40 @@ callerTest('no write takes undefined as its new value', async (_cluster, start) 
   }
   expect(await values.update([{ key: 'a', expected: undefined, delete: true }])).toBe(false)
   expect(await values.get('a')).toBe(1)
+})
+
+callerTest('refuses an update that writes a key twice', async (_cluster, start) => {
+  const { values } = (await start({ values: map<number>() }))[0].machines
+  await values.set('a', 10)
+  const [set, remove] = [
+    { key: 'a', value: 5 },
+    { key: 'a', delete: true },
+  ] as const
+  for (const updates of [
+    [
+      { ...set, expected: 10 },
+      { ...set, expected: 10 },
+    ],
+    [set, set],
+    [set, remove],
+    [remove, set],
+  ])
+    await expect(values.update(updates)).rejects.toThrow('1: expected a key that no earlier update')
+  expect(await values.get('a')).toBe(10)
+  expect(await values.update([{ key: 'a', expected: 10 }, set, { key: 'a', expected: 10 }])).toBe(true)
+  expect(await values.update([remove, remove])).toBe(true)
+})
+
+callerTest('an explicit undefined does not select every key', async (_cluster, start) => {
+  const { values } = (await start({ values: map<number>() }))[0].machines
+  await values.set('a', 1)
+  const missing = undefined as never
+  await expect(values.list({ prefix: missing })).rejects.toMatchObject({ option: 'prefix' })
+  expect(() => values.watch({ key: missing })).toThrow('`key` to be a string')
+  expect(() => values.watch({ prefix: missing })).toThrow('`prefix` to be a string')
+  expect(() => values.follow({ prefix: missing })).toThrow('`prefix` to be a string')
+  expect(() => table().keys({ prefix: missing }).next()).toThrow('`prefix` to be a string')
+  expect((await values.list({ after: undefined, before: undefined })).entries).toEqual([['a', 1]])
 })
 
 test('refuses the option `schema`, rather than store values that it has not validated', () => {

@@ -73,7 +73,7 @@ clusterTest(
   },
 )
 
-clusterTest('timers that fire together share a revision', async (cluster) => {
+clusterTest('timers that are due together get consecutive revisions', async (cluster) => {
   const pair = defineMachine({
     state: () => ({}),
     commands: { set: ({ setTimer }) => ['a', 'b'].forEach((key) => setTimer(key, { afterMs: 100 })) },
@@ -82,8 +82,7 @@ clusterTest('timers that fire together share a revision', async (cluster) => {
   const on = await start(cluster, { pair })
   await on(1).pair.set()
   const items = await take(on(1).pair.watch(), 2)
-  const revision = await cluster.node(1).barrier()
-  expect(items.map(({ event }) => event)).toEqual([revision, revision])
+  expect(items[1]?.event).toBe(Number(items[0]?.event) + 1)
 })
 
 clusterTest('a timer stays stored until a release has `onTimer`, even an empty one', async (cluster) => {
@@ -233,3 +232,24 @@ for (const when of ['before', 'during'])
       await stopped
     },
   )
+
+clusterTest('timers that read their revision get one each, and delay no other machine', async (cluster) => {
+  const ledger = defineMachine({
+    state: () => ({ rows: table<string>() }),
+    commands: {
+      hold({ setTimer }, count: number) {
+        for (let i = 0; i < count; i++) setTimer(String(i), { afterMs: 100 })
+      },
+    },
+    queries: { size: ({ state }) => state.rows.size },
+    onTimer: ({ state, revision }, key) => state.rows.set(String(revision), key),
+  })
+  const machines = (await start(cluster, { ledger, alarms }))(1)
+  const events = machines.alarms.watch()
+  await machines.ledger.hold(500)
+  await machines.alarms.set('a', { afterMs: 100 })
+  await events.next()
+  expect(await machines.ledger.size()).toBeLessThan(250)
+  await cluster.sleep(250)
+  expect(await machines.ledger.size()).toBe(500)
+})

@@ -16,6 +16,9 @@ export type MachineCall =
 /** The command that fires the due timers of all machines. */
 export const fireTimers: MachineCall = []
 
+/** The result of {@link fireTimers} if due timers are left only because each needs a revision of its own. */
+export const needsRevisions = true
+
 /**
  * Returns the command that stores the initial values that a machine lacks, or else runs the next step of the
  * machine's migration.

@@ -4,16 +4,15 @@
 export interface WatchOptions {
   /**
    * The position of an event or a query, from any member.
-   * @defaultValue about the cluster's present. The stream includes every change that a later successful
-   * command of this machine makes through the same node or client, and every change that a later linearizable
-   * query there does not reflect. A deduplicated retry makes no change. The stream may omit what other
-   * processes write before that query, and may begin with slightly earlier changes
+   * @defaultValue the time of the call. The stream includes every change that any process begins later, and
+   * may begin with slightly earlier changes. A member that is not ready starts the stream once it has caught
+   * up, but before its own later commands and linearizable queries
    */
   readonly after?: string | undefined
-  /** Selects the events with this key. */
-  readonly key?: string | undefined
-  /** Selects the events whose keys start with this string. */
-  readonly prefix?: string | undefined
+  /** Selects the events with this key. An explicit `undefined` is an error. */
+  readonly key?: string
+  /** Selects the events whose keys start with this string. An explicit `undefined` is an error. */
+  readonly prefix?: string
   /** Ends the stream. */
   readonly signal?: AbortSignal | undefined
   /**

@@ -1,0 +1,91 @@
+/**
+ * Refuses a command that stores a shared object. Like a `Map`, a table keeps the object that it is given, so
+ * a change of the row would also change a default row of the application, or another row.
+ */
+
+import { crc32 } from '../../codec/crc32.ts'
+import { argumentError } from '../../core/errors.ts'
+import { isBytes, isObject } from '../../core/validate.ts'
+
+/** The mutable objects in a row at one time, each with a shallow copy of its contents. */
+export type RowObjects = ReadonlyMap<object, readonly unknown[]>
+
+/** The command that first stored each object, and the contents that the object had. */
+const origins = /* @__PURE__ */ new WeakMap<
+  object,
+  readonly [command: symbol, contents: readonly unknown[]]
+>()
+
+/** The objects that one command stores. */
+export class Aliases {
+  readonly #command = Symbol()
+  /** The objects in the finished rows, and whether each has changed after `set`. */
+  readonly #finished = new Map<object, boolean>()
+
+  /**
+   * @param row - has been encoded, so it is plain data without a cycle
+   * @throws UsageError if an earlier command has stored an object in the row
+   */
+  add(table: string, row: unknown): RowObjects {
+    const objects = collect(row, new Map())
+    for (const [object, contents] of objects) {
+      const [command, first] = origins.get(object) ?? []
+      if (first === undefined) origins.set(object, [this.#command, contents])
+      // A constant date or byte array cannot be frozen, so it is accepted until it changes.
+      else if (command !== this.#command && !(isLeaf(object) && isSame(first, contents))) {
+        const summary = `Cannot store an object in ${table} that an earlier command has stored`
+        const fix = 'Create each default with a function, or store a copy from structuredClone()'
+        throw argumentError(summary, fix, undefined)
+      }
+    }
+    return objects
+  }
+
+  /**
+   * Checks a row at the end of the command.
+   * @param atSet - the result of `add`, if the row was passed to `set`
+   * @throws UsageError as `add` does, or if an object is in two rows, and has changed after `set`
+   */
+  finish(table: string, row: unknown, atSet: RowObjects | undefined): void {
+    for (const [object, contents] of this.add(table, row)) {
+      const hasChanged = !isSame(atSet?.get(object) ?? contents, contents)
+      const other = this.#finished.get(object)
+      if (other !== undefined && (other || hasChanged)) {
+        const summary = `Cannot store an object in ${table} that is also in another row or field, and has changed after it was stored`
+        throw argumentError(summary, 'Store a copy from structuredClone()', undefined)
+      }
+      this.#finished.set(object, hasChanged)
+    }
+  }
+}
+
+function collect(value: unknown, objects: Map<object, readonly unknown[]>): RowObjects {
+  if (!isObject(value) || objects.has(value)) return objects
+  const contents = contentsOf(value)
+  // Freezing does not protect the contents of a collection or a date.
+  const isCollection = !Array.isArray(value) && Symbol.iterator in value
+  if (isCollection || isLeaf(value) || !Object.isFrozen(value)) objects.set(value, contents)
+  for (const item of contents) collect(item, objects)
+  return objects
+}
+
+function contentsOf(object: object): unknown[] {
+  if (isBytes(object)) return [crc32(object)]
+  if (isLeaf(object)) return [Number(object)]
+  if (!(Symbol.iterator in object)) return [...Object.keys(object), ...(Object.values(object) as unknown[])]
+  const items = [...(object as Iterable<unknown>)]
+  return tagOf(object) === '[object Map]' ? items.flat() : items
+}
+
+function isLeaf(object: object): boolean {
+  return isBytes(object) || tagOf(object) === '[object Date]'
+}
+
+/** Unlike `instanceof`, also recognizes the objects of another realm. */
+function tagOf(object: object): string {
+  return Object.prototype.toString.call(object)
+}
+
+function isSame(a: readonly unknown[], b: readonly unknown[]): boolean {
+  return a.length === b.length && a.every((item, i) => item === b[i])
+}

@@ -1,0 +1,92 @@
+/** The time to live of a map's keys through restarts, crashes and steps of the clocks. */
+
+import { locks, map } from 'quorate-raft/machines'
+import { describe, expect } from 'vitest'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
+import { start, take } from './cluster.ts'
+
+const machines = { values: map<number>(), locks: locks() }
+const ids = [1, 2, 3]
+const dayMs = 86_400_000
+
+function stepClocks(cluster: NodeCluster, offsetMs: number): void {
+  for (const id of ids) cluster.host(id).clock.wallOffsetMs = offsetMs
+}
+
+async function crashAll(cluster: NodeCluster, downMs: number): Promise<void> {
+  for (const id of ids) cluster.crash(id)
+  await cluster.sleep(downMs)
+  await Promise.all(ids.map((id) => cluster.start(id)))
+}
+
+for (const [idleMs, downMs] of [
+  [15_000, 0],
+  [0, 15_000],
+] as const)
+  clusterTest(`a key counts ${idleMs} ms before a crash and ${downMs} ms of downtime`, async (cluster) => {
+    const on = await start(cluster, machines)
+    const deadline = cluster.time.now + 25_000
+    await on(1).values.set('key', 1, { ttlMs: 25_000 })
+    await cluster.sleep(idleMs)
+    await crashAll(cluster, downMs)
+    const events = on(2).values.watch()
+    await on(2).values.set('later', 2, { ttlMs: 20_000 })
+    expect((await take(events, 2))[1]?.event).toEqual({ type: 'expire', key: 'key' })
+    expect(cluster.time.now - deadline).toBeGreaterThanOrEqual(0)
+    expect(cluster.time.now - deadline).toBeLessThan(200)
+    expect(await on(3).values.get('later')).toBe(2)
+  })
+
+clusterTest('the first calls after an outage do not see the keys that have expired', async (cluster) => {
+  const on = await start(cluster, machines)
+  const keys = ['a', 'b', 'c', 'd']
+  await on(1).values.update(keys.map((key) => ({ key, value: 1, ttlMs: 10_000 })))
+  const { position } = await on(1).values.list()
+  await crashAll(cluster, 20_000)
+  const results = await Promise.all([
+    ...ids.map((id) => on(id).values.get('a')),
+    on(1)
+      .values.list()
+      .then(({ entries }) => entries),
+    on(1).values.delete('b'),
+    on(2).values.compareAndSet('c', 1, 2),
+    on(3).values.update([{ key: 'd', expected: 1, value: 2 }]),
+  ])
+  expect(results).toEqual([undefined, undefined, undefined, [], false, false, false])
+  const events = await take(on(1).values.watch({ after: position }), 4)
+  expect(events.map(({ event }) => `${event.type} ${event.key}`).sort()).toEqual(
+    keys.map((key) => `expire ${key}`),
+  )
+})
+
+clusterTest('a lease does not count downtime', async (cluster) => {
+  const on = await start(cluster, machines)
+  await on(1).locks.acquire('lock', { ttlMs: 15_000 })
+  await on(1).values.set('key', 1, { ttlMs: 15_000 })
+  await crashAll(cluster, 20_000)
+  expect(await on(2).values.get('key')).toBeUndefined()
+  expect((await on(2).locks.query('lock')).held).toHaveLength(1)
+})
+
+describe('a step of the clocks expires nothing', () => {
+  const sequels: Record<string, (cluster: NodeCluster) => Promise<unknown>> = {
+    'on a running cluster': (cluster) => cluster.sleep(3000),
+    'if the leader crashes at once': async (cluster) => {
+      cluster.crash((await cluster.leader()).id)
+      await cluster.sleep(5000)
+    },
+    'if all members crash later': (cluster) => cluster.sleep(3000).then(() => crashAll(cluster, 0)),
+  }
+  for (const [title, sequel] of Object.entries(sequels))
+    clusterTest(title, async (cluster) => {
+      const on = await start(cluster, machines)
+      await on(1).values.set('key', 1, { ttlMs: 3_600_000 })
+      for (const id of [2, 3]) await cluster.restart(id)
+      await on(3).values.get('key')
+      stepClocks(cluster, -dayMs)
+      await cluster.sleep(3000)
+      stepClocks(cluster, 0)
+      await sequel(cluster)
+      expect(await on(3).values.compareAndSet('key', 1, 2)).toBe(true)
+    })
+})
