@@ -16,8 +16,7 @@ export interface DirectoryOptions {
   readonly name: string
   /**
    * The member's data directory. The log and the snapshots are stored in its subdirectory `raft`, so the
-   * application can keep its own files here too. A repair renames `raft`, so that subdirectory must not be a
-   * mount point or a symbolic link.
+   * application can keep its own files here too. `raft` may be a mount point or a symbolic link.
    */
   readonly directory: string
   /**

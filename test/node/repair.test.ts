@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { lstatSync, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { MemNetwork, MemTransport, seededRandom } from 'quorate-raft'
 import { RaftNode, type RaftNodeOptions, type ClusterTransportHandler } from 'quorate-raft/cluster'
 import { WalStorage } from 'quorate-raft/wal'
@@ -19,6 +19,8 @@ type Options = Partial<
   >
 >
 
+/** Options with which a member can find its cluster only through the addresses that it has stored. */
+const obsoletePeer = { join: ['gone'] }
 const members = { a: 'a', b: 'b', c: 'c' }
 const memberOn = (machine: string): string => machine.replace(/\d$/, '')
 
@@ -57,9 +59,10 @@ class Rig {
     )
   }
 
-  /** Starts a, then b and c with `join`, so that a has no peers in its options. */
-  async grow(options: Options = {}): Promise<[TestNode, TestNode, TestNode]> {
-    const a = await this.node('a', options)
+  /** Starts a, then b and c with `join`, after a has restarted with a peer. */
+  async grow(): Promise<[TestNode, TestNode, TestNode]> {
+    await this.node('a', {})
+    const a = await this.node('a', obsoletePeer)
     const nodes = [a, await this.node('b', { join: ['a'] }), await this.node('c', { join: ['a'] })] as const
     await a.propose('kept')
     await this.until(() => nodes.every((node) => node.status().confState.voters.length === 3))
@@ -89,7 +92,9 @@ class Rig {
   /** Kills a member, and flips a bit near the start of each file whose path matches. */
   corrupt(name: string, pattern: RegExp): void {
     this.kill(name)
-    const paths = Object.keys(this.files(name, pattern)).filter((path) => path.startsWith('/data/raft/'))
+    const paths = Object.keys(this.files(name, pattern)).filter(
+      (path) => path.startsWith('/data/raft/') && !path.includes('/corrupt-'),
+    )
     expect(paths).not.toEqual([])
     for (const path of paths) this.disk(name).flipBit(path, 8 * 20)
   }
@@ -164,12 +169,12 @@ describe('a node with corrupt data', () => {
     manifest: /MANIFEST$/,
     snapshot: /\.snapshot$/,
   }))
-    rigTest(`rejoins without peers in its options, and keeps its corrupt ${what}`, async (rig) => {
+    rigTest(`rejoins with obsolete peers in its options, and keeps its corrupt ${what}`, async (rig) => {
       const [old, b] = await rig.grow()
       for (const round of [1, 2]) {
         rig.corrupt('a', pattern)
         const corrupt = Object.values(rig.files('a', new RegExp(`/raft/.*${pattern.source}`)))
-        const a = await rig.node('a', {})
+        const a = await rig.node('a', obsoletePeer)
         expect(await a.read(null)).toEqual(['kept'])
         expect(ids(b)).not.toContain(old.id)
         expect(Object.values(rig.files('a', new RegExp(`corrupt-${round}/.*${pattern.source}`)))).toEqual(
@@ -178,6 +183,13 @@ describe('a node with corrupt data', () => {
         await rig.until(() => b.status().confState.voters.includes(a.id))
       }
     })
+
+  rigTest('does not rejoin without peers in its options', async (rig) => {
+    await rig.grow()
+    rig.corrupt('a', /\.wal$/)
+    await expect(rig.node('a', {})).rejects.toMatchObject({ option: 'join' })
+    expect(await (await rig.node('a', { join: ['b'] })).read(null)).toEqual(['kept'])
+  })
 
   rigTest('serves no local read from the state that a corrupt snapshot has left behind', async (rig) => {
     await rig.grow()
@@ -219,7 +231,7 @@ describe('a node with corrupt data', () => {
       const files = () => rig.files('a', /^(?!.*raft\.join$)/)
       const before = files()
       const refusal = { code: 'ERR_WAL_CORRUPT', cause: { code: 'ERR_JOIN' } }
-      await expect(rig.node('a', {})).rejects.toMatchObject(refusal)
+      await expect(rig.node('a', obsoletePeer)).rejects.toMatchObject(refusal)
       expect(files()).toEqual(before)
     })
 
@@ -229,7 +241,7 @@ describe('a node with corrupt data', () => {
     const files = () => rig.files('c', /^(?!.*raft\.join$)/)
     const before = files()
 
-    const starting = rig.node('c', {})
+    const starting = rig.node('c', obsoletePeer)
     const transport = rig.transport('c')
     const request = transport.request.bind(transport)
     let recovery = null as Promise<TestNode> | null
@@ -255,31 +267,37 @@ describe('a node with corrupt data', () => {
     expect(Object.keys(rig.files('a', /raft\//))).toHaveLength(1)
   })
 
-  rigTest('never bootstraps, whichever call of the repair a power loss interrupts', async (rig) => {
-    const [, b] = await rig.grow()
-    const { clusterId } = b.status()
-    for (let limit = 0, isInterrupted = true; isInterrupted; limit++) {
-      rig.corrupt('a', /MANIFEST$/)
-      const lost = new Promise<true>((resolve) => {
-        let calls = -Infinity
-        rig.disk('a').fault = (call, path) => {
-          if (call.op === 'list' && path === '/data') calls = 0
-          // Only these calls decide what survives.
-          if (!/^(rename|remove|sync|makeDirectory)/.test(call.op) || calls++ !== limit) return undefined
-          rig.kill('a')
-          resolve(true)
-          return undefined
+  for (const layout of ['plain', 'mounted'])
+    rigTest(
+      `never bootstraps, whichever call of the repair of a ${layout} directory a power loss interrupts`,
+      async (rig) => {
+        const [, b] = await rig.grow()
+        const { clusterId } = b.status()
+        for (let limit = 0, isInterrupted = true; isInterrupted; limit++) {
+          rig.corrupt('a', /MANIFEST$/)
+          const lost = new Promise<true>((resolve) => {
+            let calls = -Infinity
+            rig.disk('a').fault = (call) => {
+              if (call.op === 'rename' && call.to === '/data/raft.repair') calls = 0
+              if (layout === 'mounted' && call.op === 'rename' && call.from === '/data/raft') return 'EBUSY'
+              // Only these calls decide what survives.
+              if (!/^(rename|remove|sync|makeDirectory)/.test(call.op) || calls++ !== limit) return undefined
+              rig.kill('a')
+              resolve(true)
+              return undefined
+            }
+          })
+          isInterrupted = await Promise.race([lost, rig.node('a', obsoletePeer).then(() => false)])
+          rig.disk('a').fault = (call) =>
+            layout === 'mounted' && call.op === 'rename' && call.from === '/data/raft' ? 'EBUSY' : undefined
+          const a = await rig.node('a', obsoletePeer)
+          expect([await a.read(null), a.status().clusterId]).toEqual([['kept'], clusterId])
+          await rig.until(() => b.status().confState.voters.includes(a.id))
+          expect(Object.keys(rig.files('a', /corrupt-\d+\/MANIFEST$/))).toHaveLength(limit + 1)
+          expect(isInterrupted || limit > 10).toBe(true)
         }
-      })
-      isInterrupted = await Promise.race([lost, rig.node('a', {}).then(() => false)])
-      rig.disk('a').fault = null
-      const a = await rig.node('a', {})
-      expect([await a.read(null), a.status().clusterId]).toEqual([['kept'], clusterId])
-      await rig.until(() => b.status().confState.voters.includes(a.id))
-      expect(Object.keys(rig.files('a', /corrupt-\d+\/MANIFEST$/))).toHaveLength(limit + 1)
-      expect(isInterrupted || limit > 10).toBe(true)
-    }
-  })
+      },
+    )
 
   rigTest('replaces its database only after the others have removed it', async (rig) => {
     const disk: { synced: Contents } = { synced: { items: [], records: new Map() } }
@@ -327,6 +345,23 @@ describe('a node with corrupt data', () => {
     expect([await node.read(null), node.id === old.id]).toEqual([5, false])
     expect(readdirSync(member.directory).sort()).toEqual(['raft', 'raft.corrupt-1'])
   })
+
+  test.each(['raft', 'raft/snapshots'])('keeps its data on the disk to which %s links', async (name) => {
+    const cluster = await bootstrapCluster()
+    const [member, old] = [cluster.members[0], cluster.nodes[0]]
+    await old.propose(5)
+    await old.stop()
+    const [link, disk] = [`${member.directory}/${name}`, `${member.directory}/disk`]
+    renameSync(link, disk)
+    symlinkSync(disk, link)
+    writeFileSync(`${member.directory}/raft/MANIFEST`, 'damaged')
+
+    const node = await member.open()
+    expect([await node.read(null), node.id === old.id]).toEqual([5, false])
+    expect(lstatSync(link).isSymbolicLink()).toBe(true)
+    expect(readFileSync(`${member.directory}/raft/corrupt-1/MANIFEST`, 'utf8')).toBe('damaged')
+    expect(readdirSync(`${member.directory}/raft/snapshots/corrupt-1`)).not.toEqual([])
+  })
 })
 
 async function writeThrough(rig: Rig, node: TestNode, command: string): Promise<void> {
@@ -353,10 +388,10 @@ describe('a member with old data', () => {
       const revert = rig.copy('a')
       await writeThrough(rig, a, 'later')
       revert()
-      const first = await rig.node('a', {})
+      const first = await rig.node('a', obsoletePeer)
       await rig.until(() => first.health() === 'shut-out')
       await rig.sleep(30_000)
-      const old = await rig.node('a', {})
+      const old = await rig.node('a', obsoletePeer)
       await rig.sleep(30_000)
       expect([old.health(), ids(b).includes(a.id)]).toEqual(['shut-out', true])
       await expect(old.propose('more')).rejects.toMatchObject({
@@ -371,9 +406,9 @@ describe('a member with old data', () => {
     const [a] = await rig.grow()
     const revert = rig.copy('c')
     rig.corrupt('c', /\.wal$/)
-    await writeThrough(rig, await rig.node('c', {}), 'later')
+    await writeThrough(rig, await rig.node('c', obsoletePeer), 'later')
     revert()
-    const old = await rig.node('c', {})
+    const old = await rig.node('c', obsoletePeer)
     await rig.until(() => old.health() === 'removed')
     await expectRejoin(rig, old, a)
   })
@@ -383,11 +418,11 @@ describe('a member with old data', () => {
     rig.copy('c', 'c2')
     await writeThrough(rig, a, 'later')
     rig.kill('c')
-    const copy = await rig.node('c2', {})
+    const copy = await rig.node('c2', obsoletePeer)
     await rig.sleep(30_000)
     expect(copy.health()).toBe('shut-out')
     expect(ids(a)).toContain(original.id)
-    expect(await (await rig.node('c', {})).read(null)).toEqual(['kept', 'later'])
+    expect(await (await rig.node('c', obsoletePeer)).read(null)).toEqual(['kept', 'later'])
   })
 })
 
@@ -397,7 +432,7 @@ describe('a current copy', () => {
       const [a] = await rig.grow()
       const transport = new MemTransport(rig.network, { address: 'c' })
       const start = vi.spyOn(transport, 'start')
-      const original = await rig.node('c', { transport })
+      const original = await rig.node('c', { transport, join: ['a'] })
       await rig.until(() => original.health() === 'ready')
       await a.transferLeadership(role === 'leader' ? 'c' : 'a')
       await original.propose('before')
@@ -452,7 +487,8 @@ describe('a copy of the whole cluster', () => {
     await Promise.all(join.map((machine) => rig.node(machine, { join: ['a', 'b', 'c'] })))
     await rig.sleep(10_000)
     for (const node of production) expect(await node.read(null)).toEqual(['kept'])
-    for (const name of ['a', 'b', 'c']) expect(await (await rig.node(name, {})).read(null)).toEqual(['kept'])
+    for (const name of ['a', 'b', 'c'])
+      expect(await (await rig.node(name, obsoletePeer)).read(null)).toEqual(['kept'])
   })
 })
 
@@ -482,9 +518,9 @@ describe('an interrupted join', () => {
   rigTest('of a member with corrupt data continues under the id that it has stored', async (rig) => {
     const [a] = await rig.grow()
     rig.corrupt('c', /\.wal$/)
-    await crashAfterAdmission(rig, 'c', () => rig.node('c', {}))
+    await crashAfterAdmission(rig, 'c', () => rig.node('c', obsoletePeer))
     const admitted = a.members().find(({ name }) => name === 'c')?.id
-    const c = await rig.node('c', {})
+    const c = await rig.node('c', obsoletePeer)
     expect([c.id, await c.read(null)]).toEqual([admitted, ['kept']])
     expect(rig.files('c', /raft\.join/)).toEqual({})
   })
