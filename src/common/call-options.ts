@@ -18,6 +18,10 @@ export function checkCallOptions(options: {
   if (!consistencies.has(consistency))
     throw new OptionsError('consistency', '"linearizable", "lease" or "local"', consistency)
   if (!priorities.has(priority)) throw new OptionsError('priority', '"normal" or "high"', priority)
-  if (key !== undefined && (typeof key !== 'string' || key.length === 0 || key.length > 256))
+  if (key === undefined) return
+  if (typeof key !== 'string' || key.length === 0 || key.length > 256)
     throw new OptionsError('idempotencyKey', 'a string of 1 to 256 characters', redacted)
+  // UTF-8 encodes all lone surrogates alike, so different keys would collide.
+  if (/\p{Cs}/u.test(key))
+    throw new OptionsError('idempotencyKey', 'a string without a lone surrogate', redacted)
 }

@@ -29,7 +29,11 @@ describe.each([
     ['its key and its session', { maxKeys: 1, maxSessions: 1 }, { reason: { applied: 'unknown' } }],
   ] as const)
     clusterTest(`is not applied again after the eviction of ${evicted}`, async (cluster) => {
-      const on = await start(cluster, machines, withInternals({ limits }))
+      const on = await start(
+        cluster,
+        machines,
+        withInternals({ limits: { minKeyRetentionMs: -1, ...limits } }),
+      )
       const { client, network } = await connectTo(cluster, machines)
       const other = (await connectTo(cluster, machines)).machines.account
       const { deposit } = client.machines.account.with({ idempotencyKey: 'payment' })

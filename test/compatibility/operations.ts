@@ -25,6 +25,7 @@ const samples: { readonly [Type in Operation['type']]: readonly Extract<Operatio
   closeSession: [{ type: 'closeSession', session: 300 }],
   admit: [{ type: 'admit', node: 1, storageId: 2 }],
   skipTo: [{ type: 'skipTo', index: 2 ** 50 }],
+  startRevisions: [{ type: 'startRevisions', revision: 2 ** 50 }],
   requestChecksums: [{ type: 'requestChecksums' }],
   reportChecksum: [{ type: 'reportChecksum', node: 1, index: 2, checksum: 'abc', version: 3 }],
   activateVersion: [{ type: 'activateVersion', version: 2, formatLevel: 1, confIndex: 3 }],

@@ -10,9 +10,17 @@ export interface Limits {
   /** The size of the results of all sessions. */
   readonly maxSessionBytes: number
   readonly sessionIdleMs: number
+  /** Beyond this number or the next size, keys are evicted once they are older than `minKeyRetentionMs`. */
   readonly maxKeys: number
+  /** The size of the keys with their small results. */
   readonly maxKeyBytes: number
   readonly keyRetentionMs: number
+  readonly minKeyRetentionMs: number
+  /** A result of at most this size is kept for as long as its key. */
+  readonly maxSmallResultBytes: number
+  /** This limit and the next apply to the larger results, and to all keys in the logs of 1.0.0-rc.1. */
+  readonly maxKeyResults: number
+  readonly maxKeyResultBytes: number
   /**
    * The size at which a record of idempotency keys is full. An on-disk state machine rewrites the last record
    * at each commit.
@@ -98,9 +106,13 @@ export const defaultLimits: Limits = {
   maxResultsPerSession: 1000,
   maxSessionBytes: 8_388_608,
   sessionIdleMs: 600_000,
-  maxKeys: 100_000,
+  maxKeys: 500_000,
   maxKeyBytes: 32 * MIB,
   keyRetentionMs: 24 * 60 * 60 * 1000,
+  minKeyRetentionMs: 120_000,
+  maxSmallResultBytes: 64,
+  maxKeyResults: 100_000,
+  maxKeyResultBytes: 32 * MIB,
   keyBlockBytes: 3500,
   maxBacklogMs: 1000,
   maxBacklogCommands: 65_536,

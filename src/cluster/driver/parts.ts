@@ -28,6 +28,7 @@ import { Backlog } from '../requests/backlog.ts'
 import { Checksums } from '../requests/checksums.ts'
 import { Evaluator } from '../requests/evaluator.ts'
 import { Intake } from '../requests/intake.ts'
+import { KeyAdmission } from '../requests/key-admission.ts'
 import { LeaderTasks } from '../requests/leader-tasks.ts'
 import { Proposals } from '../requests/proposals.ts'
 import { Reads } from '../requests/reads.ts'
@@ -121,8 +122,10 @@ export function createParts(config: NodeConfig, identity: Identity): Parts {
   const backlog = new Backlog(config, cluster)
   const appender = new Appender(config, cluster)
   const effects = effectsOf(config.stateMachine)
-  const evaluator = effects === undefined ? null : new Evaluator(config, effects, { ...cluster, appender })
-  const intake = new Intake(config, { ...cluster, backlog, appender, evaluator })
+  const keyAdmission = new KeyAdmission(cluster)
+  const evaluator =
+    effects === undefined ? null : new Evaluator(config, effects, { ...cluster, appender, keyAdmission })
+  const intake = new Intake(config, { ...cluster, backlog, appender, evaluator, keyAdmission })
   const proposals = new Proposals(config, incarnation, { ...cluster, intake, effects, backlog })
   const reads = new Reads(config, cluster)
   const requests = { ...cluster, backlog, appender, evaluator, intake, proposals, reads }

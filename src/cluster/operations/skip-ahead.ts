@@ -13,16 +13,14 @@
 import type { Clock } from '../../common/clock.ts'
 import { argumentError } from '../../core/errors.ts'
 import type { EntryId } from '../../core/types.ts'
+import { indexesPerMs, maxWallTime } from '../peers/skip-rate.ts'
 
-const indexesPerMs = 1000
 const termsPerMs = 1
 /**
  * The distance to skip from a position that is not in the past, which shows that either this clock or the
  * clock of an earlier restore or recovery was wrong.
  */
 const fallbackMs = 1e6
-/** The year 2200. Later times would leave too few indexes that are safe integers. */
-const maxWallTime = 7_258_118_400_000
 /** Longer than the resolution of any wall clock. */
 const pauseMs = 20
 

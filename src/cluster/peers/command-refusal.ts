@@ -18,6 +18,7 @@ export type CommandRefusal = readonly [
   positions: number[],
   code: string,
   issues?: Issues,
+  retryAfterMs?: number | undefined,
 ]
 
 /** Keeps the response small if every command of a batch is refused. */
@@ -36,19 +37,24 @@ export function addRefusal(refusals: CommandRefusal[], position: number, error: 
   if (!(error instanceof RefusedError || error instanceof HandlerError)) throw error
   const message = withoutFix(error).slice(0, maxRefusalLength)
   const [, , positions] = refusals.find(([, known]) => known === message) ?? []
-  if (positions === undefined) refusals.push([error.reason, message, [position], error.code])
-  else positions.push(position)
+  if (positions !== undefined) positions.push(position)
+  else if (error instanceof RefusedError && error.retryAfterMs !== null)
+    refusals.push([error.reason, message, [position], error.code, [], error.retryAfterMs])
+  else refusals.push([error.reason, message, [position], error.code])
   return positions === undefined ? message.length : 0
 }
 
-export function errorOfRefusal([reason, message, , code, issues]: CommandRefusal, leader: string): Error {
+export function errorOfRefusal(refusal: CommandRefusal, leader: string): Error {
+  const [reason, message, , code, issues, retryAfterMs] = refusal
   if (reason === 'invalid-argument') return Object.assign(argumentError(message, '', undefined), { issues })
   if (code === 'ERR_HANDLER_FAILED') return new HandlerError(reason as HandlerError['reason'], message)
-  return new RefusedError(reason as RefusalReason, message, { leader })
+  return new RefusedError(reason as RefusalReason, message, { leader, retryAfterMs })
 }
 
 export function isRefusal(item: unknown): boolean {
-  const [reason, message, positions, , issues = []] = Array.isArray(item) ? (item as unknown[]) : []
+  const [reason, message, positions, , issues = [], retryAfterMs = 0] = Array.isArray(item)
+    ? (item as unknown[])
+    : []
   const hasError = typeof reason === 'string' && typeof message === 'string' && Array.isArray(issues)
-  return hasError && Array.isArray(positions) && positions.every(isUint)
+  return hasError && isUint(retryAfterMs) && Array.isArray(positions) && positions.every(isUint)
 }

@@ -5,19 +5,20 @@ import type { ClusterTime } from '../../common/state-machine.ts'
 import type { EntryId, LogIndex, Term } from '../../core/types.ts'
 import { CommitLatency } from '../api/metrics.ts'
 import type { Peers } from '../peers/peers.ts'
+import { indexesPerMs, maxWallTime } from '../peers/skip-rate.ts'
 import type { Timekeeper } from '../peers/timekeeper.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
 import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
-import { decodeEnvelopes, hasTime, setTime } from '../state/envelope.ts'
+import { decodeEnvelopes, encodeEnvelope, hasTime, setTime } from '../state/envelope.ts'
 
-type Options = Config<'id' | 'clock' | 'maxPendingBytes'>
+type Options = Config<'id' | 'clock' | 'maxPendingBytes' | 'startsRevisionsFromTime'>
 
 interface Parts {
   readonly core: Pick<CoreHandle, 'status'>
   readonly writes: Pick<WriteQueue, 'isFull'>
-  readonly applier: Pick<Applier, 'term'>
+  readonly applier: Pick<Applier, 'term' | 'revision'>
   readonly peers: Pick<Peers, 'nameOf'>
   readonly timekeeper: Pick<Timekeeper, 'isReady' | 'prepare' | 'stamp'>
 }
@@ -48,13 +49,40 @@ export class Appender {
    * @throws RefusedError if nothing was appended
    */
   append(raw: CoreRequests, entries: readonly Uint8Array[], term: Term, time?: ClusterTime): LogIndex {
-    const { id } = this.#options
-    const { peers, timekeeper } = this.#parts
     this.assertCanAppend(term)
     const isChange =
       time !== undefined ||
       entries.some((data) => decodeEnvelopes(data).some(({ operation }) => hasTime(operation)))
-    if (isChange) setTime(entries, time ?? timekeeper.stamp(term))
+    if (isChange && this.mustStartRevisions(term)) this.startRevisions(raw, term)
+    if (isChange) setTime(entries, time ?? this.#parts.timekeeper.stamp(term))
+    return this.#propose(raw, entries, term, isChange)
+  }
+
+  /** Returns whether {@link Appender.startRevisions} must precede the next change. */
+  mustStartRevisions(term: Term): boolean {
+    const isFirstChange = this.#parts.applier.revision === 0 && this.lastChangeIndex(term) === 0
+    return isFirstChange && this.#options.startsRevisionsFromTime === true
+  }
+
+  /**
+   * Makes the revisions of a new cluster start from the agreed time, so that they exceed the fencing tokens
+   * of every earlier cluster. This waits for the first change, because until then a member with a wrong clock
+   * may be the only voter.
+   * @throws RefusedError if nothing was appended
+   */
+  startRevisions(raw: CoreRequests, term: Term): void {
+    const now = Math.max(0, Math.floor(this.#parts.timekeeper.stamp(term).timestamp))
+    if (now > maxWallTime) {
+      const problem = `Cannot derive the first revision from the cluster's time, which is in the year ${new Date(now).getUTCFullYear()}`
+      throw new RefusedError('wrong-clock', problem)
+    }
+    const operation = { type: 'startRevisions', revision: now * indexesPerMs } as const
+    this.#propose(raw, [encodeEnvelope({ incarnation: 0, proposal: 0, operation })], term, true)
+  }
+
+  #propose(raw: CoreRequests, entries: readonly Uint8Array[], term: Term, isChange: boolean): LogIndex {
+    const { id } = this.#options
+    const { peers } = this.#parts
     const { index, dropped } = raw.proposeWithoutCopy(entries)
     if (index !== undefined) {
       const lastIndex = index + entries.length - 1

@@ -33,6 +33,7 @@ import {
   packEntries,
 } from '../state/envelope.ts'
 import type { Appender } from './appender.ts'
+import type { KeyAdmission } from './key-admission.ts'
 
 type Options = Config<
   'clock' | 'codecs' | 'limits' | 'maxCommandMs' | 'maxDataBytes' | 'maxEffectBytes' | 'maxBatchBytes'
@@ -49,6 +50,7 @@ interface Parts {
   >
   readonly timekeeper: Pick<Timekeeper, 'stamp'>
   readonly appender: Appender
+  readonly keyAdmission: KeyAdmission
 }
 
 /** Commands, and operations on client sessions, that a member has submitted together. */
@@ -177,7 +179,11 @@ export class Evaluator {
           tasks.wake()
           return false
         }
-        this.#appendSlice(batch, prediction)
+        try {
+          this.#appendSlice(batch, prediction)
+        } finally {
+          this.#parts.keyAdmission.endBatch(prediction.lastIndex)
+        }
       } catch (error) {
         if (error instanceof RefusedError) this.#finish(error)
         else {
@@ -204,6 +210,7 @@ export class Evaluator {
     // The response can describe only consecutive entries.
     if (entrySizes.length > 0 && core.status().lastIndex !== index + entrySizes.length - 1)
       throw overloadedError('The leader has appended another entry', 0)
+    if (appender.mustStartRevisions(term)) core.request((raw) => appender.startRevisions(raw, term))
     this.#prediction = this.#predict(term, appender.lastChangeIndex(term))
     return this.#prediction
   }
@@ -290,7 +297,7 @@ export class Evaluator {
 
   /**
    * Returns the operation to append, and advances the prediction.
-   * @throws the errors of {@link Draft.evaluate}, after which the prediction is unchanged
+   * @throws the errors of {@link KeyAdmission.admit} and {@link Draft.evaluate}, after which the prediction is unchanged
    */
   #evaluate(operation: Operation, prediction: Prediction, { timestamp, elapsed }: ClusterTime): Operation {
     const { draft, term, version, requests, head: base } = prediction
@@ -299,6 +306,7 @@ export class Evaluator {
       prediction.revision = revision
       return operation
     }
+    this.#parts.keyAdmission.admit(operation)
     const context = { revision, term, timestamp, elapsed, version }
     const effect = draft.evaluate(this.#decode(operation.command), context, operation.caller)
     const counter = ++this.#effectCounter

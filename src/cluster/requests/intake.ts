@@ -15,10 +15,17 @@ import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
 import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
-import { decodeEnvelopes, type Envelope, envelopeCount, isInternal } from '../state/envelope.ts'
+import {
+  decodeEnvelopes,
+  encodeEnvelope,
+  type Envelope,
+  envelopeCount,
+  isInternal,
+} from '../state/envelope.ts'
 import type { Appender } from './appender.ts'
 import type { Backlog } from './backlog.ts'
 import type { Batch, Evaluator } from './evaluator.ts'
+import type { KeyAdmission } from './key-admission.ts'
 
 type Options = Config<'codecs' | 'tickMs'>
 
@@ -29,6 +36,7 @@ interface Parts {
   readonly timekeeper: Pick<Timekeeper, 'isReady' | 'prepare'>
   readonly backlog: Pick<Backlog, 'assertCanAppend'>
   readonly appender: Appender
+  readonly keyAdmission: KeyAdmission
   readonly split: Pick<Split, 'refusal'>
   /** `null` unless the state machine has effects. */
   readonly evaluator: Evaluator | null
@@ -37,6 +45,8 @@ interface Parts {
 interface LocalBatch extends Omit<Batch, 'envelopes'> {
   readonly entries: readonly Uint8Array[]
   readonly isInternal: boolean
+  /** Whether a command has an idempotency key. Other batches need not be decoded. */
+  readonly hasKeys: boolean
 }
 
 export class Intake {
@@ -70,7 +80,7 @@ export class Intake {
     if (evaluator !== null && !batch.isInternal)
       return evaluator.add({ envelopes: entries.flatMap(decodeEnvelopes), term, isHighPriority, respond })
     try {
-      respond(this.#append(raw, entries, term))
+      respond(this.#append(raw, entries, term, batch.hasKeys ? entries.flatMap(decodeEnvelopes) : []))
     } catch (error) {
       if (!(error instanceof RefusedError)) throw error
       respond(error)
@@ -107,7 +117,7 @@ export class Intake {
     }
     const refusals = this.#findUndecodable(envelopes)
     if (refusals.length > 0) return { index: 0, entrySizes: [], refusals, evaluationMs: 0 }
-    return core.request((raw) => this.#append(raw, entries, term))
+    return core.request((raw) => this.#append(raw, entries, term, envelopes))
   }
 
   /**
@@ -143,9 +153,35 @@ export class Intake {
     return refusals
   }
 
-  /** @throws RefusedError if nothing was appended */
-  #append(raw: CoreRequests, entries: readonly Uint8Array[], term: Term): ProposeResponse {
-    const index = this.#parts.appender.append(raw, entries, term)
-    return { index, entrySizes: entries.map(envelopeCount), refusals: [], evaluationMs: 0 }
+  /**
+   * Appends a batch, apart from the commands for whose idempotency keys there is no room.
+   * @param envelopes - the contents of `entries`, which may be omitted if no command has a key
+   * @throws RefusedError if the whole batch is refused
+   */
+  #append(
+    raw: CoreRequests,
+    entries: readonly Uint8Array[],
+    term: Term,
+    envelopes: readonly Envelope[],
+  ): ProposeResponse {
+    const { appender, keyAdmission } = this.#parts
+    appender.assertCanAppend(term)
+    const refusals: CommandRefusal[] = []
+    const admitted: Envelope[] = []
+    for (const [position, envelope] of envelopes.entries()) {
+      try {
+        keyAdmission.admit(envelope.operation)
+        admitted.push(envelope)
+      } catch (error) {
+        addRefusal(refusals, position, error)
+      }
+    }
+    const appended = refusals.length === 0 ? entries : admitted.map(encodeEnvelope)
+    try {
+      const index = appended.length === 0 ? 0 : appender.append(raw, appended, term)
+      return { index, entrySizes: appended.map(envelopeCount), refusals, evaluationMs: 0 }
+    } finally {
+      keyAdmission.endBatch(appender.lastChangeIndex(term))
+    }
   }
 }

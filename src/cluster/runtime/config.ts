@@ -9,6 +9,8 @@ export interface NodeConfig extends Omit<ResolvedNodeOptions, 'id' | 'initialMem
    * from an earlier state.
    */
   readonly id: NodeId
+  /** Whether this node, as the leader of a new cluster, starts its revisions from the time instead of 0. */
+  readonly startsRevisionsFromTime?: boolean | undefined
 }
 
 /** The settings that one part of a node uses. */

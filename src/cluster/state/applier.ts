@@ -66,8 +66,8 @@ export interface AppliedBatch {
   operations: number
   bytes: number
   readonly startedAt: number
-  /** The revision before the batch. */
-  readonly previousRevision: Revision
+  /** The revision before the batch, plus the revisions that the batch has skipped. */
+  previousRevision: Revision
   readonly completions: Completion[]
   /** A configuration change ends a batch. Every node skips a change that is invalid. */
   confChange: { readonly entry: ConfChangeEntry; readonly isSkipped: boolean } | null
@@ -202,7 +202,12 @@ export class Applier {
   appearsNew({ requestId, idempotencyKey }: CommandOperation): boolean {
     const { sessions, keys } = this.#state
     if (requestId !== null && !sessions.isNew(requestId)) return false
-    return idempotencyKey === null || !keys.has(idempotencyKey)
+    return idempotencyKey === null || !keys.known.has(idempotencyKey)
+  }
+
+  /** Returns the time until there is room for a new idempotency key behind `pending` others, or 0. */
+  msUntilRoomForKey(pending: number, elapsed: number): number {
+    return this.#state.keys.msUntilRoom(pending, elapsed)
   }
 
   /** Whether the version with which the cluster starts is in effect. Requests wait for that. */
@@ -442,6 +447,9 @@ export class Applier {
         break
       case 'skipTo':
         // `completeRecovery` carries out the skip, after the whole log has been applied.
+        break
+      case 'startRevisions':
+        if (state.revision === 0) state.revision = batch.previousRevision = operation.revision
         break
       case 'closeSession':
         state.revision++

@@ -5,7 +5,7 @@
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { crc32 } from '../../codec/crc32.ts'
-import type { ClusterTime } from '../../common/state-machine.ts'
+import type { ClusterTime, Revision } from '../../common/state-machine.ts'
 import type { VersionRange } from '../../common/version-range.ts'
 import { createAllocator } from '../../core/slab.ts'
 import type { Entry, LogIndex, NodeId } from '../../core/types.ts'
@@ -32,6 +32,8 @@ export interface CommandOperation {
   readonly type: 'command'
   readonly requestId: RequestId | null
   readonly idempotencyKey: string | null
+  /** Set if the entry was written under the earlier rule for the eviction of keys (idempotency-keys.ts). */
+  readonly hasLegacyKey?: true | undefined
   readonly command: Uint8Array
   /** The version of the application that the command needs. The default is 1. */
   readonly version?: number
@@ -60,6 +62,8 @@ export type Operation =
   | { readonly type: 'admit'; readonly node: NodeId; readonly storageId: number }
   /** The last entry in the log of a recovered node. When the node starts, it continues at `index`. */
   | { readonly type: 'skipTo'; readonly index: LogIndex }
+  /** Precedes the first command of a new cluster, which then has the revision after `revision`. */
+  | { readonly type: 'startRevisions'; readonly revision: Revision }
   | { readonly type: 'requestChecksums' }
   | ChecksumReport
   /**
@@ -87,11 +91,14 @@ const kinds = {
   sessionCommand: 1,
   closeSession: 3,
   admit: 4,
-  keyedCommand: 5,
+  /** The two legacy kinds are only read. */
+  legacyKeyedCommand: 5,
   requestChecksums: 6,
   reportChecksum: 7,
   openSession: 8,
-  keyedSessionCommand: 9,
+  legacyKeyedSessionCommand: 9,
+  keyedCommand: 10,
+  keyedSessionCommand: 11,
   /** Precedes the kind of a command whose version is not 1. */
   versioned: 16,
   activateVersion: 17,
@@ -101,6 +108,7 @@ const kinds = {
   called: 20,
   skipTo: 24,
   revertVersion: 25,
+  startRevisions: 26,
 } as const
 
 /**
@@ -188,6 +196,8 @@ export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): 
       return header.byte(kinds.admit).uvarint(operation.node).uvarint(operation.storageId).view().slice()
     case 'skipTo':
       return header.byte(kinds.skipTo).uvarint(operation.index).view().slice()
+    case 'startRevisions':
+      return header.byte(kinds.startRevisions).uvarint(operation.revision).view().slice()
     case 'requestChecksums':
       return header.byte(kinds.requestChecksums).view().slice()
     case 'reportChecksum': {
@@ -329,17 +339,30 @@ function readOperation(reader: ByteReader): Operation {
 
   switch (kind) {
     case kinds.command:
+    case kinds.legacyKeyedCommand:
+    case kinds.legacyKeyedSessionCommand:
     case kinds.keyedCommand:
     case kinds.sessionCommand:
     case kinds.keyedSessionCommand: {
-      const hasBoth = kind === kinds.keyedSessionCommand
-      const idempotencyKey = hasBoth || kind === kinds.keyedCommand ? reader.text() : null
+      const hasLegacyKey =
+        kind === kinds.legacyKeyedCommand || kind === kinds.legacyKeyedSessionCommand || undefined
+      const hasBoth = kind === kinds.keyedSessionCommand || kind === kinds.legacyKeyedSessionCommand
+      const idempotencyKey = kind === kinds.command || kind === kinds.sessionCommand ? null : reader.text()
       const requestId =
         hasBoth || kind === kinds.sessionCommand
           ? { session: reader.uvarint(), sequence: reader.uvarint(), acknowledged: reader.uvarint() }
           : null
       const command = reader.bytes()
-      return { type: 'command', requestId, idempotencyKey, command, version, caller, evaluation }
+      return {
+        type: 'command',
+        requestId,
+        idempotencyKey,
+        hasLegacyKey,
+        command,
+        version,
+        caller,
+        evaluation,
+      }
     }
     case kinds.openSession:
       return { type: 'openSession', nonce: reader.uvarint() }
@@ -349,6 +372,8 @@ function readOperation(reader: ByteReader): Operation {
       return { type: 'admit', node: reader.uvarint(), storageId: reader.uvarint() }
     case kinds.skipTo:
       return { type: 'skipTo', index: reader.uvarint() }
+    case kinds.startRevisions:
+      return { type: 'startRevisions', revision: reader.uvarint() }
     case kinds.requestChecksums:
       return { type: 'requestChecksums' }
     case kinds.reportChecksum:

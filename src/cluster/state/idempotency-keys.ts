@@ -1,161 +1,104 @@
 /**
- * The replicated results of the commands that were proposed with an idempotency key.
+ * The replicated outcomes of the commands that were proposed with an idempotency key.
  *
- * Keys are appended to blocks in their stored form, and each block is one record. A snapshot therefore
- * encodes nothing, and handles about a thousand records instead of 100,000.
+ * Two tables keep large results from shortening the life of keys. `#outcomes` decides whether a key is known,
+ * and has its result if that is small, or else a summary. `#results` has the latest large results.
  *
- * The oldest block may begin with keys that have been evicted, and a node that loads the block gets those
- * keys back. No outcome changes as a result: the keys in force are always the newest keys that fit the
- * limits, so the next lookup evicts the older keys again.
+ * In the logs of 1.0.0-rc.1, `#results` alone has every key. Those commands must replay under that rule: a
+ * key that was evicted and used again would otherwise count as a retry, and an acknowledged command would
+ * vanish.
  */
 
-import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { Pause } from '../../common/clock.ts'
 import type { Revision } from '../../common/state-machine.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'
-import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
-
-interface Block {
-  /** The key of the block's record. */
-  readonly name: string
-  /**
-   * For each key: the elapsed time, the key, the checksum of the command, and the result. Bytes that have
-   * been written never change.
-   */
-  readonly data: ByteWriter
-  readonly keys: string[]
-  /** The elapsed time of each key. */
-  readonly times: number[]
-  /** The offset of each key in `data`, followed by the length of `data`. */
-  readonly offsets: number[]
-}
+import { checksumOf, type CommandOperation } from './envelope.ts'
+import { KeyTable, type StoredKey } from './key-table.ts'
+import type { RecordChanges, StateRecord } from './records.ts'
+import { type EncodedResult, packResult, summarize, unpackResult } from './results.ts'
 
 export class IdempotencyKeys {
-  /** Oldest first. Each block has at least one key that is not evicted. */
-  readonly #blocks: Block[] = []
-  readonly #blockOfKey = new Map<string, Block>()
-  readonly #changes: RecordChanges | null
+  readonly #outcomes: KeyTable
+  readonly #results: KeyTable
   readonly #limits: Limits
-  /** The number of evicted keys in the oldest block. */
-  #evicted = 0
-  #count = 0
-  #bytes = 0
 
   /** @param changes - receives every change, unless it is `null` */
   constructor(changes: RecordChanges | null, limits: Limits = defaultLimits) {
-    this.#changes = changes
     this.#limits = limits
+    this.#outcomes = new KeyTable('outcomes', changes, limits)
+    this.#results = new KeyTable('keys', changes, {
+      ...limits,
+      maxKeys: limits.maxKeyResults,
+      maxKeyBytes: limits.maxKeyResultBytes,
+      minKeyRetentionMs: -Infinity,
+    })
   }
 
-  /** Fills the empty table from the output of {@link IdempotencyKeys.records}. */
+  /** Fills the empty tables from the output of {@link IdempotencyKeys.records}. */
   async load(records: readonly StateRecord[], pause: Pause): Promise<void> {
-    for (const [[revision = 0], data] of recordsOfType(records, 'keys')) {
-      const block = this.#addBlock(revision, data.length)
-      block.data.raw(data)
-      for (const reader = new ByteReader(data, RangeError); !reader.isAtEnd;) {
-        const { key, elapsed } = readKey(reader)
-        // The key may have been evicted and used again. Evicting the earlier use once more would forget the
-        // later use on this node alone, and this node would then apply a retry that the other nodes skip. The
-        // earlier use is therefore renamed to the empty string, which is not a valid key.
-        const earlier = this.#blockOfKey.get(key)
-        if (earlier !== undefined) earlier.keys[earlier.keys.indexOf(key)] = ''
-        this.#addKey(block, key, elapsed, reader.offset)
-      }
-      await pause()
-    }
+    await this.#outcomes.load(records, pause)
+    await this.#results.load(records, pause)
   }
 
   *records(): Iterable<StateRecord> {
-    for (const { name, data } of this.#blocks) yield [name, data.view()]
-  }
-
-  /** The number of keys that a lookup would find. The simulator compares this number between replicas. */
-  get size(): number {
-    return this.#blockOfKey.size
+    yield* this.#outcomes.records()
+    yield* this.#results.records()
   }
 
   /**
-   * Returns the stored size of each key that is not evicted, oldest first. The simulator compares the sizes
-   * with its model.
-   */
-  sizes(): number[] {
-    return this.#blocks.flatMap((block) => block.keys.map((_, i) => sizeOf(block, i))).slice(this.#evicted)
-  }
-
-  /**
-   * Returns whether the key is stored. Unlike a lookup, this method evicts nothing, so a call on only one
+   * The table that decides whether a key is known. These members evict nothing, so a call on only one
    * replica does not make the replicas diverge.
    */
-  has(key: string): boolean {
-    return this.#blockOfKey.has(key)
+  get known(): Pick<KeyTable, 'has' | 'size' | 'sizes'> {
+    return this.#outcomes.size > 0 ? this.#outcomes : this.#results
+  }
+
+  /** See {@link KeyTable.msUntilRoom}. */
+  msUntilRoom(pending: number, now: number): number {
+    return this.#outcomes.msUntilRoom(pending, now)
   }
 
   /**
    * Returns the cached result, `'new'` if the command must be executed, or `'key-reused'` if the key was used
    * with another command.
-   * @param commandCrc - the CRC-32 of the command
    */
-  lookUp(key: string, commandCrc: number, elapsed: number): Uint8Array | 'new' | 'key-reused' {
-    this.#evict(elapsed)
-    const block = this.#blockOfKey.get(key)
-    if (block === undefined) return 'new'
-    const offset = block.offsets[block.keys.lastIndexOf(key)]
-    const { checksum, result } = readKey(new ByteReader(block.data.view(offset), RangeError))
-    return checksum === commandCrc ? result : 'key-reused'
+  lookUp(key: string, operation: CommandOperation, elapsed: number): Uint8Array | 'new' | 'key-reused' {
+    // This also precedes the change of the rule. A node that has loaded a snapshot would otherwise keep the
+    // evicted keys of its oldest block, and skip a command that the other nodes apply.
+    this.#results.evict(elapsed)
+    this.#outcomes.evict(elapsed)
+    const { hasLegacyKey = false } = operation
+    // The first command with the current rule changes the rule for the existing keys too.
+    if (!hasLegacyKey && this.#outcomes.size === 0)
+      for (const stored of this.#results.values()) this.#addOutcome(stored, ...unpackResult(stored.result))
+
+    const stored = (hasLegacyKey ? this.#results : this.#outcomes).get(key)
+    if (stored === undefined) return 'new'
+    if (stored.checksum !== checksumOf(operation)) return 'key-reused'
+    const [{ kind }] = unpackResult(stored.result)
+    return ((kind === 'summary' ? this.#results.get(key) : undefined) ?? stored).result
   }
 
   /** Caches the result of a command for which {@link IdempotencyKeys.lookUp} has just returned `'new'`. */
-  store(key: string, commandCrc: number, result: Uint8Array, revision: Revision, elapsed: number): void {
-    let block = this.#blocks.at(-1)
-    if (block === undefined || block.data.length >= this.#limits.keyBlockBytes)
-      block = this.#addBlock(revision, block === undefined ? 0 : this.#limits.keyBlockBytes + blockSlack)
-    block.data.uvarint(elapsed).text(key).uvarint(commandCrc).bytes(result)
-    this.#addKey(block, key, elapsed, block.data.length)
-    this.#changes?.set(block.name, block.data.view())
-    this.#evict(elapsed)
+  store(
+    key: string,
+    operation: CommandOperation,
+    result: EncodedResult,
+    revision: Revision,
+    elapsed: number,
+  ): void {
+    const { hasLegacyKey = false } = operation
+    const stored = { key, elapsed, checksum: checksumOf(operation), result: packResult(result, revision) }
+    if (!hasLegacyKey) this.#addOutcome(stored, result, revision)
+    if (hasLegacyKey || this.#isLarge(result)) this.#results.add(stored, revision)
   }
 
-  #addBlock(revision: Revision, capacity: number): Block {
-    const data = new ByteWriter(capacity)
-    const block = { name: `keys/${revision}`, data, keys: [], times: [], offsets: [0] }
-    this.#blocks.push(block)
-    return block
+  #addOutcome(stored: StoredKey, result: EncodedResult, revision: Revision): void {
+    const packed = this.#isLarge(result) ? packResult(summarize(result), revision) : stored.result
+    this.#outcomes.add({ ...stored, result: packed }, revision)
   }
 
-  #addKey(block: Block, key: string, elapsed: number, end: number): void {
-    block.keys.push(key)
-    block.times.push(elapsed)
-    block.offsets.push(end)
-    this.#blockOfKey.set(key, block)
-    this.#count++
-    this.#bytes += sizeOf(block, block.keys.length - 1)
+  #isLarge({ bytes }: EncodedResult): boolean {
+    return bytes.length > this.#limits.maxSmallResultBytes
   }
-
-  #evict(now: number): void {
-    const { keyRetentionMs, maxKeys, maxKeyBytes } = this.#limits
-    for (let block = this.#blocks[0]; block !== undefined; block = this.#blocks[0]) {
-      const i = this.#evicted
-      const age = now - (block.times[i] as number)
-      if (age <= keyRetentionMs && this.#count <= maxKeys && this.#bytes <= maxKeyBytes) return
-      this.#blockOfKey.delete(block.keys[i] as string)
-      this.#count--
-      this.#bytes -= sizeOf(block, i)
-      this.#evicted++
-      if (this.#evicted < block.keys.length) continue
-      this.#evicted = 0
-      this.#blocks.shift()
-      this.#changes?.set(block.name, null)
-    }
-  }
-}
-
-/** Room for the key that fills a block, so that the block's buffer rarely grows. */
-const blockSlack = 256
-
-function sizeOf({ offsets }: Block, i: number): number {
-  return (offsets[i + 1] as number) - (offsets[i] as number)
-}
-
-function readKey(reader: ByteReader): { elapsed: number; key: string; checksum: number; result: Uint8Array } {
-  return { elapsed: reader.uvarint(), key: reader.text(), checksum: reader.uvarint(), result: reader.bytes() }
 }

@@ -24,6 +24,7 @@ const recordTypes = /* @__PURE__ */ new Set([
   'session',
   'result',
   'keys',
+  'outcomes',
 ])
 
 /**

@@ -20,7 +20,7 @@ export interface EncodedResult {
   readonly version?: number
 }
 
-const kinds = ['value', 'codecFailure', 'rejection'] as const
+const kinds = ['value', 'codecFailure', 'rejection', 'summary'] as const
 /**
  * A cached result starts with a varint. This many low bits hold the kind, and the remaining bits hold the
  * version minus 1.
@@ -60,6 +60,33 @@ export function encodeRejection({ reason, message, details }: CommandRejectedErr
   }
 }
 
+/** A longer reason would let rejections fill the memory that is meant for keys. */
+const maxReasonLength = 64
+
+/**
+ * Returns what remains of a large result for as long as its idempotency key: no bytes if the command was
+ * applied, and otherwise the reason for the rejection in JSON.
+ */
+export function summarize(result: EncodedResult): EncodedResult {
+  if (result.kind !== 'rejection') return { kind: 'summary', bytes: new Uint8Array(0) }
+  const { reason } = decodeResult(
+    { kind: 'rejection', bytes: result.bytes },
+    rejectionCodec,
+  ) as CommandRejectedError
+  const kept = reason.length <= maxReasonLength ? reason : 'undecodable-rejection'
+  return { kind: 'summary', bytes: encodeText(JSON.stringify(kept)) }
+}
+
+function errorOfSummary(bytes: Uint8Array): Error {
+  if (bytes.length === 0) return new ResultOutdatedError('its result is no longer stored')
+  const message = 'The command was rejected, but the message and the details are no longer stored'
+  return new CommandRejectedError(JSON.parse(decodeText(bytes)) as string, { message })
+}
+
+function versionError(version: number, bound: string): ResultOutdatedError {
+  return new ResultOutdatedError(`its stored result has version ${version}, and the caller needs ${bound}`)
+}
+
 /**
  * Returns the value, or the error for the proposer.
  * @param readable - the versions that the caller understands. No migration converts a cached value
@@ -70,9 +97,10 @@ export function decodeResult(
   readable?: VersionRange,
 ): { readonly value: unknown } | Error {
   const { minVersion = 1, version: maxVersion = Infinity } = readable ?? {}
+  if (kind === 'summary') return errorOfSummary(bytes)
   if (kind === 'codecFailure') return new ResultCodecError(decodeText(bytes))
-  if (kind === 'value' && version < minVersion) return new ResultOutdatedError(version, minVersion)
-  if (version > maxVersion) return new ResultOutdatedError(version, maxVersion)
+  if (kind === 'value' && version < minVersion) return versionError(version, `at least version ${minVersion}`)
+  if (version > maxVersion) return versionError(version, `at most version ${maxVersion}`)
   try {
     if (kind === 'value') return { value: codec.decode(bytes) }
     const [reason, message, details] = rejectionCodec.decode(bytes)

@@ -31,7 +31,14 @@ test('the header and the state round-trip for any chunk size', () =>
 
 test('a large header has several chunks, is point-in-time, and is read in steps', async () => {
   const state = SystemState.empty()
-  const store = (i: number): void => state.keys.store(`k${i}`, 1, new Uint8Array(100), i, 0)
+  const command = {
+    type: 'command',
+    requestId: null,
+    idempotencyKey: null,
+    command: Uint8Array.of(1),
+  } as const
+  const result = { kind: 'value', bytes: new Uint8Array(60) } as const
+  const store = (i: number): void => state.keys.store(`k${i}`.padEnd(40), command, result, i, 0)
   for (let i = 1; i <= 2000; i++) store(i)
   const [records, frames] = [[...state.keys.records()], encodeHeader(state)]
   store(2001)

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { defaultLimits, withInternals } from '../../../src/cluster/api/internals.ts'
-import { IdempotencyKeys } from '../../../src/cluster/state/idempotency-keys.ts'
+import { KeyTable } from '../../../src/cluster/state/key-table.ts'
 import type { RecordChanges, StateRecord } from '../../../src/cluster/state/records.ts'
 import { SessionTable } from '../../../src/cluster/state/session-table.ts'
 import { deferred } from '../../../src/common/async.ts'
@@ -155,21 +155,24 @@ describe('idempotency keys', () => {
 
   test.each([
     [{ maxKeys: 3 }, 'abcda-bcdaéf-bg-h-abcd-af'],
+    [{ maxKeys: 1, minKeyRetentionMs: 3 }, 'abcda-bcdaéf-bgfhba-cd-af'],
     [{ maxKeyBytes: 35 }, 'abcda-bcdaéf-bg-h-abcd-af'],
     [{ keyRetentionMs: 3 }, 'abcda-bcdaéf-bgfhba-cd-af'],
   ])('are evicted alike by a node that has loaded them, with %j', async (limit, executed) => {
-    const limits = { ...defaultLimits, keyBlockBytes: 70, ...limit }
+    const limits = { ...defaultLimits, keyBlockBytes: 70, minKeyRetentionMs: 0, ...limit }
     const changes: RecordChanges = new Map()
-    const original = new IdempotencyKeys(changes, limits)
+    const original = new KeyTable('keys', changes, limits)
     const outcomes = []
     const checksum = 2 ** 31
     // A key is used again both before and after its eviction, within a block and across blocks.
     for (const [time, key] of Array.from('abcdaabcdaéfébgfhbabcdcaf').entries()) {
-      const copy = new IdempotencyKeys(null, limits)
+      const copy = new KeyTable('keys', null, limits)
       await copy.load(stored(changes), () => undefined)
       const [expected, actual] = [original, copy].map((keys) => {
-        const cached = keys.lookUp(key, checksum, time)
-        if (cached === 'new') keys.store(key, checksum, Uint8Array.of(time), time + 1, time)
+        keys.evict(time)
+        const cached = keys.get(key) ?? 'new'
+        if (cached === 'new')
+          keys.add({ key, checksum, result: Uint8Array.of(time), elapsed: time }, time + 1)
         return { cached, sizes: keys.sizes(), records: [...keys.records()] }
       })
       expect(actual).toEqual(expected)

@@ -160,9 +160,10 @@ export class Deduplication {
   }
 
   #evictKeys(now: number): void {
-    const { keyRetentionMs, maxKeys, maxKeyBytes } = this.#world.config.limits
+    const { keyRetentionMs, minKeyRetentionMs, maxKeys, maxKeyBytes } = this.#world.config.limits
     for (const [key, { time, bytes }] of this.#keys) {
       if (now - time > keyRetentionMs) this.#world.cover('key evicted by age')
+      else if (now - time <= minKeyRetentionMs) return
       else if (this.#keys.size > maxKeys) this.#world.cover('key evicted by count')
       else if (this.#keyBytes > maxKeyBytes) this.#world.cover('key evicted by size')
       else return

@@ -1,0 +1,184 @@
+/**
+ * A replicated table of idempotency keys with their results, which evicts the oldest keys first.
+ *
+ * Keys are appended to blocks in their stored form, and each block is one record. A snapshot therefore
+ * encodes nothing, and handles one record for dozens of keys.
+ *
+ * The oldest block may begin with keys that have been evicted, and a node that loads the block gets those
+ * keys back. No outcome changes as a result: the keys in force are always the newest keys that fit the
+ * limits, so the next lookup evicts the older keys again.
+ */
+
+import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
+import type { Pause } from '../../common/clock.ts'
+import type { Revision } from '../../common/state-machine.ts'
+import type { Limits } from '../api/internals.ts'
+import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
+
+export interface StoredKey {
+  readonly key: string
+  readonly elapsed: number
+  /** The CRC-32 of the command. */
+  readonly checksum: number
+  readonly result: Uint8Array
+}
+
+interface Block {
+  /** The key of the block's record. */
+  readonly name: string
+  /**
+   * For each key: the elapsed time, the key, the checksum of the command, and the result. Bytes that have
+   * been written never change.
+   */
+  readonly data: ByteWriter
+  readonly keys: string[]
+  /** The elapsed time of each key. */
+  readonly times: number[]
+  /** The offset of each key in `data`, followed by the length of `data`. */
+  readonly offsets: number[]
+}
+
+export class KeyTable {
+  readonly #recordType: string
+  /** Oldest first. Each block has at least one key that is not evicted. */
+  readonly #blocks: Block[] = []
+  readonly #blockOfKey = new Map<string, Block>()
+  readonly #changes: RecordChanges | null
+  readonly #limits: Limits
+  /** The number of evicted keys in the oldest block. */
+  #evicted = 0
+  #count = 0
+  #bytes = 0
+
+  /** @param changes - receives every change, unless it is `null` */
+  constructor(recordType: string, changes: RecordChanges | null, limits: Limits) {
+    this.#recordType = recordType
+    this.#changes = changes
+    this.#limits = limits
+  }
+
+  /** Fills the empty table from the output of {@link KeyTable.records}. */
+  async load(records: readonly StateRecord[], pause: Pause): Promise<void> {
+    for (const [[revision = 0], data] of recordsOfType(records, this.#recordType)) {
+      const block = this.#addBlock(revision, data.length)
+      block.data.raw(data)
+      for (const reader = new ByteReader(data, RangeError); !reader.isAtEnd;) {
+        const { key, elapsed } = readKey(reader)
+        this.#addKey(block, key, elapsed, reader.offset)
+      }
+      await pause()
+    }
+  }
+
+  *records(): Iterable<StateRecord> {
+    for (const { name, data } of this.#blocks) yield [name, data.view()]
+  }
+
+  /** The number of keys that a lookup would find. The simulator compares this number between replicas. */
+  get size(): number {
+    return this.#blockOfKey.size
+  }
+
+  /**
+   * Returns the stored size of each key that is not evicted, oldest first. The simulator compares the sizes
+   * with its model.
+   */
+  sizes(): number[] {
+    return this.#blocks.flatMap((block) => block.keys.map((_, i) => sizeOf(block, i))).slice(this.#evicted)
+  }
+
+  has(key: string): boolean {
+    return this.#blockOfKey.has(key)
+  }
+
+  get(key: string): StoredKey | undefined {
+    const block = this.#blockOfKey.get(key)
+    return block && keyAt(block, block.keys.lastIndexOf(key))
+  }
+
+  /** Returns the keys that are not evicted, oldest first. */
+  values(): StoredKey[] {
+    return this.#blocks.flatMap((block) => block.keys.map((_, i) => keyAt(block, i))).slice(this.#evicted)
+  }
+
+  /**
+   * Returns the time until another key fits in `maxKeys`, or the key that it would displace may be evicted.
+   * @param pending - the number of keys that will be added before it
+   */
+  msUntilRoom(pending: number, now: number): number {
+    const { maxKeys, minKeyRetentionMs } = this.#limits
+    if (this.#count + pending < maxKeys) return 0
+    let displaced = this.#evicted + this.#count + pending - maxKeys
+    for (const { times } of this.#blocks) {
+      if (displaced < times.length)
+        return Math.max(0, (times[displaced] as number) + minKeyRetentionMs + 1 - now)
+      displaced -= times.length
+    }
+    return minKeyRetentionMs + 1
+  }
+
+  /** @param revision - names a new block, and must be higher than at the previous call */
+  add({ key, elapsed, checksum, result }: StoredKey, revision: Revision): void {
+    let block = this.#blocks.at(-1)
+    if (block === undefined || block.data.length >= this.#limits.keyBlockBytes)
+      block = this.#addBlock(revision, block === undefined ? 0 : this.#limits.keyBlockBytes + blockSlack)
+    block.data.uvarint(elapsed).text(key).uvarint(checksum).bytes(result)
+    this.#addKey(block, key, elapsed, block.data.length)
+    this.#changes?.set(block.name, block.data.view())
+    this.evict(elapsed)
+  }
+
+  #addBlock(revision: Revision, capacity: number): Block {
+    const data = new ByteWriter(capacity)
+    const block = { name: `${this.#recordType}/${revision}`, data, keys: [], times: [], offsets: [0] }
+    this.#blocks.push(block)
+    return block
+  }
+
+  #addKey(block: Block, key: string, elapsed: number, end: number): void {
+    // The key may have been evicted and used again. The eviction of the earlier use must not forget the later
+    // use, or a node that has loaded both would apply a retry that the other nodes skip. The earlier use is
+    // therefore renamed to the empty string, which is not a valid key.
+    const earlier = this.#blockOfKey.get(key)
+    if (earlier !== undefined) earlier.keys[earlier.keys.lastIndexOf(key)] = ''
+    block.keys.push(key)
+    block.times.push(elapsed)
+    block.offsets.push(end)
+    this.#blockOfKey.set(key, block)
+    this.#count++
+    this.#bytes += sizeOf(block, block.keys.length - 1)
+  }
+
+  evict(now: number): void {
+    const { keyRetentionMs, minKeyRetentionMs, maxKeys, maxKeyBytes } = this.#limits
+    for (let block = this.#blocks[0]; block !== undefined; block = this.#blocks[0]) {
+      const i = this.#evicted
+      const age = now - (block.times[i] as number)
+      const hasRoom = this.#count <= maxKeys && this.#bytes <= maxKeyBytes
+      if (age <= keyRetentionMs && (hasRoom || age <= minKeyRetentionMs)) return
+      this.#blockOfKey.delete(block.keys[i] as string)
+      this.#count--
+      this.#bytes -= sizeOf(block, i)
+      this.#evicted++
+      if (this.#evicted < block.keys.length) continue
+      this.#evicted = 0
+      this.#blocks.shift()
+      this.#changes?.set(block.name, null)
+    }
+  }
+}
+
+/** Room for the key that fills a block, so that the block's buffer rarely grows. */
+const blockSlack = 256
+
+function sizeOf({ offsets }: Block, i: number): number {
+  return (offsets[i + 1] as number) - (offsets[i] as number)
+}
+
+function keyAt({ data, offsets }: Block, i: number): StoredKey {
+  return readKey(new ByteReader(data.view(offsets[i]), RangeError))
+}
+
+function readKey(reader: ByteReader): StoredKey {
+  return { elapsed: reader.uvarint(), key: reader.text(), checksum: reader.uvarint(), result: reader.bytes() }
+}
