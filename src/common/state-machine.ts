@@ -100,6 +100,13 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    */
   readonly version?: number | undefined
   /**
+   * The version that the state has before the first command, from 1 to `version`. A new cluster records it
+   * with that state, and calls `migrate` only for the later versions. An existing cluster ignores it.
+   * Required if the state machine has `migrate` and a `version` above 1.
+   * @defaultValue 1
+   */
+  readonly initialVersion?: number | undefined
+  /**
    * Returns the version that introduced a command, on the node that proposes it. While an earlier version is
    * in effect, the command is refused with `version-not-active`, and no member decodes it. Without this
    * method, every command has version 1.
@@ -107,8 +114,8 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
   commandVersion?(command: Command): number
   /**
    * Converts the state from `context.version - 1` to `context.version` when that version is activated, at the
-   * same revision on every node. A new state machine counts as version 1, so a new cluster runs every
-   * migration before its first command, even if it starts from existing data. An exception stops the node.
+   * same revision on every node. A new cluster runs the migrations after `initialVersion` before its first
+   * command. An exception stops the node.
    */
   migrate?(context: ApplyContext): void | PromiseLike<void>
   /**

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { running, start } from './cluster.ts'
 
-type State = { fee?: number }
+type State = { fee?: number; euros?: number }
 
 const times = (factor: number): Migration<State> => ({
   name: `times ${factor}`,
@@ -70,11 +70,12 @@ clusterTest(
 )
 
 clusterTest('a migration may assign a new field that has its version', async (cluster) => {
-  const on = await start(cluster, release({}))
+  const on = await start(cluster, release({ euros: 7 }))
   await on(2).shop.fee()
-  await deploy(
-    cluster,
-    release({ fee: 500 }, [{ name: 'fee', step: ({ state }) => void (state.fee = 7) }], 2),
-  )
-  expect(await on(2).shop.fee()).toBe(7)
+  const step = ({ state }: { state: State }): void => {
+    state.fee = 100 * (state.euros as number)
+    delete state.euros
+  }
+  await deploy(cluster, release({ euros: 0, fee: 500 }, [{ name: 'fee', step }], 2))
+  expect(await on(2).shop.fee()).toBe(700)
 })

@@ -93,7 +93,10 @@ clusterTest('what an earlier release or a rollback has left only warns', async (
 })
 
 const copy = (state: State) => (state['new'] = table([...(state['old'] as Table<number>)]))
-const moves = { copies: step(copy), moves: step((state) => [copy(state), delete state['old']]) }
+const moves = {
+  copies: step(copy),
+  moves: step((state) => [(state['new'] = state['old']), delete state['old']]),
+}
 
 for (const [verb, migration] of Object.entries(moves))
   clusterTest(`a migration that ${verb} the data permits a rename without a pause`, async (cluster) => {

@@ -7,9 +7,11 @@ import { ListMachine } from './node-cluster.ts'
  */
 export class VersionedMachine extends ListMachine {
   readonly version: number
+  readonly initialVersion: number
 
-  constructor(version: number) {
+  constructor(version: number, initialVersion = 1) {
     super()
+    this.initialVersion = initialVersion
     this.version = version
   }
 

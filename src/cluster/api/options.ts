@@ -19,6 +19,7 @@ import type { Random } from '../../core/random.ts'
 import type { NodeId } from '../../core/types.ts'
 import {
   assertInteger,
+  isIntegerAtLeast,
   assertKnownOptions,
   assertMethods,
   assertNodeId,
@@ -504,7 +505,7 @@ function assertStateMachine(machine: AnyStateMachine): void {
   if (typeof machine === 'function')
     throw new OptionsError('stateMachine', 'an object', machine, 'Pass an instance, not a class or a factory')
   assertMethods('stateMachine', machine, ['apply', 'snapshot'])
-  if (machine.version !== undefined) assertVersion('stateMachine.version', machine.version)
+  assertVersions(machine)
   for (const method of ['commandVersion', 'migrate', 'query', 'restoreFrom', 'checksum'] as const)
     if (machine[method] !== undefined) assertMethods('stateMachine', machine, [method])
   if (machine.restoreFrom === undefined) assertMethods('stateMachine', machine, ['restore'])
@@ -518,6 +519,21 @@ function assertStateMachine(machine: AnyStateMachine): void {
       `a DurableStateMachine with a method ${missing[0]}()`,
       machine,
       `Implement ${missing.join('() and ')}(). If the state is in memory, rename its other methods among ${durableMethods.join(', ')}`,
+    )
+  }
+}
+
+function assertVersions(machine: AnyStateMachine): void {
+  const { version = 1 } = machine
+  assertVersion('stateMachine.version', version)
+  // Only a trial could show that `migrate` leaves the initial state unchanged, and it may write to a database.
+  const { initialVersion = version > 1 && machine.migrate !== undefined ? undefined : 1 } = machine
+  if (!isIntegerAtLeast(initialVersion, 1) || initialVersion > version) {
+    throw new OptionsError(
+      'stateMachine.initialVersion',
+      `the version of the initial state, from 1 to ${version}`,
+      initialVersion,
+      `Set it to ${version} if a new instance has the latest shape and units, or to 1 if a new cluster must call \`migrate\` for every version`,
     )
   }
 }

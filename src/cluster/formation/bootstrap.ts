@@ -1,6 +1,6 @@
 /** The part of `loading` in which an initial member writes the first state of a new cluster. */
 
-import { RaftError } from '../../core/errors.ts'
+import { OptionsError, RaftError } from '../../core/errors.ts'
 import type { InitialMember } from '../api/members.ts'
 import type { Cluster } from '../peers/cluster-record.ts'
 import type { Identity } from '../peers/identity.ts'
@@ -14,6 +14,30 @@ interface Parts {
   readonly applier: Applier
   readonly identity: Identity
   readonly snapshots: Pick<Snapshots, 'saveInitial'>
+}
+
+/**
+ * Returns what the initial members compare. Equal states of different versions would diverge, because only one
+ * of them would be migrated.
+ */
+export async function describeInitialState(applier: Applier): Promise<string> {
+  const checksum = await applier.checksum()
+  return applier.initialVersion === 1 ? checksum : `${checksum} at version ${applier.initialVersion}`
+}
+
+/**
+ * Call this function before the node records a cluster, so that a corrected option still takes effect.
+ * @throws OptionsError if this node would create the cluster at an earlier version than its state has
+ */
+export function assertCanCreate({ applier, identity }: Parts, cluster: Cluster): void {
+  const { version = 1 } = cluster
+  if (version >= applier.initialVersion || !cluster.initialMembers.some(({ id }) => id === identity.id))
+    return
+  throw new OptionsError(
+    'holdVersion',
+    `at least ${applier.initialVersion} on all initial members, because a new cluster starts at the \`initialVersion\` of the state machine`,
+    version,
+  )
 }
 
 /**
@@ -50,7 +74,7 @@ async function verifyInitialState(parts: Parts, handshake: Handshake): Promise<v
   const { applier, identity } = parts
   const expected = identity.cluster?.initialState ?? null
   if (expected === null || applier.database?.isInitialized === true) return
-  const actual = handshake.initialState ?? (await applier.checksum())
+  const actual = handshake.initialState ?? (await describeInitialState(applier))
   if (actual !== expected) {
     throw new RaftError(
       'ERR_INITIAL_STATE',

@@ -39,7 +39,7 @@ import type { Tasks } from '../runtime/tasks.ts'
 import type { Snapshots } from '../snapshots/snapshots.ts'
 import type { Applier } from '../state/applier.ts'
 import { emptyMembership, initialMembership } from '../state/membership.ts'
-import { bootstrap } from './bootstrap.ts'
+import { assertCanCreate, bootstrap, describeInitialState } from './bootstrap.ts'
 import { completeRecovery } from './complete-recovery.ts'
 import { Handshake } from './handshake.ts'
 import { randomNodeId } from './node-id.ts'
@@ -152,7 +152,7 @@ export class Formation {
     lifecycle.enter(initialMembers === null ? 'joining' : 'bootstrapping')
     // A named node that joins gets its state from the leader, so its initial state does not matter.
     const mayBootstrapWithPeers = initialMembers === null ? name === null : initialMembers.length > 1
-    if (mayBootstrapWithPeers) this.#handshake.setInitialState(await applier.checksum())
+    if (mayBootstrapWithPeers) this.#handshake.setInitialState(await describeInitialState(applier))
     const cluster = this.#handshake.decide(clock.now())
     if (cluster !== null) return this.#load(cluster)
     peers.update(initialMembership(initialMembers ?? []))
@@ -218,7 +218,10 @@ export class Formation {
   async #load(cluster: Cluster | null): Promise<void> {
     const { lifecycle, tasks, core, applier, identity, snapshots } = this.#parts
     lifecycle.enter('loading')
-    if (cluster !== null) applier.checkRelease(cluster)
+    if (cluster !== null) {
+      applier.checkRelease(cluster)
+      assertCanCreate(this.#parts, cluster)
+    }
     const peersWithCluster = this.#handshake.peersWithCluster()
     if (cluster !== null) await this.#handshake.join(cluster)
     const voters = identity.membersToBootstrap

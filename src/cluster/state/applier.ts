@@ -15,6 +15,7 @@ import {
   isDurable,
   type Revision,
   type SnapshotView,
+  type VersionContext,
 } from '../../common/state-machine.ts'
 import { payloadSize } from '../../core/entry-size.ts'
 import {
@@ -90,6 +91,8 @@ export class Applier {
   readonly database: Database | null
   /** `undefined` unless the state machine has effects. */
   readonly upgrade: Upgrade | undefined
+  /** The version of the state machine's own state, before the node has a log. */
+  readonly initialVersion: number
   readonly #machine: AnyStateMachine
   readonly #executor: CommandExecutor
   readonly #clock: Clock
@@ -135,6 +138,7 @@ export class Applier {
   ) {
     const { stateMachine, clock, limits } = config
     this.database = isDurable(stateMachine) ? new Database(stateMachine, identity.stateId, config) : null
+    this.initialVersion = stateMachine.initialVersion ?? 1
     this.#machine = stateMachine
     this.#executor = new CommandExecutor(config)
     this.upgrade = effectsOf(stateMachine)?.upgrade()
@@ -504,7 +508,7 @@ export class Applier {
         'Implement it, or call `barrier()` and read the state directly',
       )
     }
-    const result = this.#machine.query(query, { version: this.version })
+    const result = this.#machine.query(query, this.#context())
     if (!isThenable(result)) return copyForRead(this.#machine, 'result', result)
     this.#runningQueries++
     return Promise.resolve(result)
@@ -527,7 +531,7 @@ export class Applier {
     }
     return this.#paused(() =>
       callStateMachine('checksum', async () => {
-        const checksum: unknown = await this.#machine.checksum?.({ version: this.version })
+        const checksum: unknown = await this.#machine.checksum?.(this.#context())
         if (typeof checksum === 'string' && checksum.length <= maxChecksumLength) return checksum
         throw new TypeError(
           `expected a string of at most ${maxChecksumLength} characters, got ${describeValue(checksum)}`,
@@ -565,7 +569,7 @@ export class Applier {
       // A Node.js stream can emit an error from `process.nextTick`. The steps below attach its listener in
       // microtasks, which precede that error only if the stream is created in a microtask too.
       await Promise.resolve()
-      let source = await callStateMachine('snapshot', () => this.#machine.snapshot({ version: this.version }))
+      let source = await callStateMachine('snapshot', () => this.#machine.snapshot(this.#context()))
       if (isBytes(source)) {
         // The state machine may have returned a buffer that later commands modify.
         const copy = new Uint8Array(source)
@@ -582,6 +586,10 @@ export class Applier {
       resume()
       await callStateMachine('release', () => view?.release?.())
     }
+  }
+
+  #context(): VersionContext {
+    return { version: this.index === 0 ? this.initialVersion : this.version }
   }
 
   async #paused<T>(operation: () => Promise<T>): Promise<T> {
@@ -615,7 +623,7 @@ export class Applier {
   /** Starts a new cluster at index 1, with the state machine's current state as the initial state. */
   async initialize(membership: Membership): Promise<void> {
     const state = SystemState.empty(this.database !== null, this.#limits)
-    Object.assign(state, { index: 1, term: 1, membership })
+    Object.assign(state, { index: 1, term: 1, membership, version: this.initialVersion })
     await this.database?.replaceRecords(state)
     this.#publish(state)
   }

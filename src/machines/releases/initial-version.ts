@@ -2,7 +2,7 @@
 
 import { OptionsError } from '../../core/errors.ts'
 import type { AnyMigration } from '../api/migration.ts'
-import type { Store } from '../data/store.ts'
+import type { Store, Write } from '../data/store.ts'
 import { fieldsOf, hasInitialized } from './declarations.ts'
 import { dataVersion, noEntry, type Shape, storedVersion, tryMigration } from './migrations.ts'
 
@@ -27,16 +27,19 @@ export function assertInitialVersion(name: string, shape: Shape, initial: Store)
 /**
  * Returns the fields whose initial values are already converted, each with the version of the latest
  * migration that would convert the value again. A migration that only assigns a field is harmless, and
- * differs from a conversion in that a second run changes nothing.
+ * differs from a conversion in that its result does not depend on the field's previous value.
  */
 export function convertedFields(name: string, shape: Shape, initial: Store): Map<string, number> {
   const fields = new Map<string, number>()
   for (const migration of shape.migrations) {
     if (migration[0] > (shape.initialVersion ?? 1)) break
     const once = migrated(name, initial, migration)
-    const twice = once && migrated(name, once, migration)
-    if (once === null || twice === null) continue
-    for (const field of fieldsOf(initial)) if (!isEqual(once, twice, field)) fields.set(field, migration[0])
+    if (once === null) continue
+    for (const field of fieldsOf(initial)) {
+      if (isEqual(initial, once, field)) continue
+      const twice = migrated(name, withField(initial, once, field), migration)
+      if (twice !== null && !isEqual(once, twice, field)) fields.set(field, migration[0])
+    }
   }
   return fields
 }
@@ -62,6 +65,15 @@ export function findEarlyField(converted: ReadonlyMap<string, number>, store: St
 function migrated(name: string, store: Store, migration: [number, AnyMigration]): Store | null {
   const copy = store.clone()
   return tryMigration(name, copy, migration, noEntry) === null ? null : copy
+}
+
+/** Returns a copy of `store` that has the field of `source`. */
+function withField(store: Store, source: Store, field: string): Store {
+  const table = `state.${field}`
+  const rows = Array.from(source.rows(table).entries(), ([key, text]): Write => [table, key, text])
+  const copy = store.clone()
+  copy.apply([['fields', field, source.rows('fields').get(field) ?? null], [table], ...rows])
+  return copy
 }
 
 function isEqual(a: Store, b: Store, field: string): boolean {

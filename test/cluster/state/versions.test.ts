@@ -23,6 +23,53 @@ function activated(cluster: NodeCluster, version = 2): Promise<void> {
   return cluster.until(() => cluster.ids.every((id) => cluster.node(id).status().version === version))
 }
 
+describe('the initial state', () => {
+  const from = (initialVersion: number, version = 3): NodeOptions => ({
+    machine: () => new VersionedMachine(version, initialVersion),
+  })
+
+  clusterTest('is migrated from its declared version, which a replay keeps', async (cluster) => {
+    await cluster.bootstrap(3, from(2))
+    await cluster.node(1).propose('a')
+    await upgrade(cluster, [1], from(1))
+    await upgrade(cluster, [2], from(3))
+    await cluster.join(4, 'learner')
+    expect(await cluster.converged()).toEqual(['migrated to 3', 'a'])
+  })
+
+  clusterTest('needs no migration at the latest version, which excludes earlier code', async (cluster) => {
+    await cluster.bootstrap(3, from(2, 2))
+    await cluster.node(1).propose('v2')
+    expect(await cluster.converged()).toEqual(['v2'])
+    await expect(cluster.restart(2, at(1))).rejects.toMatchObject(tooOld)
+  })
+
+  clusterTest('of an existing cluster keeps its version', async (cluster) => {
+    await cluster.bootstrap(3, at(1))
+    await upgrade(cluster, cluster.ids, { ...from(2, 2), holdVersion: 1 })
+    await cluster.node(1).activateVersion()
+    expect(await cluster.converged()).toEqual(['migrated to 2'])
+  })
+
+  clusterTest('must have the same version on all initial members', async (cluster) => {
+    cluster.initialMembers = [1, 2]
+    await Promise.all([cluster.start(1, from(1)), cluster.start(2, from(2))])
+    await expect(cluster.node(1).propose('a')).rejects.toThrow('at version 2')
+  })
+
+  clusterTest('needs a declared version that the options allow', async (cluster) => {
+    cluster.initialMembers = [1]
+    const undeclared = () => Object.assign(new VersionedMachine(2), { initialVersion: undefined })
+    for (const options of [{ machine: undeclared }, from(4), from(0)])
+      await expect(cluster.start(1, options)).rejects.toMatchObject({ option: 'stateMachine.initialVersion' })
+    await expect(cluster.start(1, { ...from(2), holdVersion: 1 })).rejects.toMatchObject({
+      option: 'holdVersion',
+    })
+    await cluster.start(1, { ...from(2), holdVersion: 2 })
+    expect(await cluster.node(1).propose('a')).toMatchObject({ result: 2 })
+  })
+})
+
 describe('an upgrade', () => {
   clusterTest('takes one rollout, and refuses new commands until it is complete', async (cluster) => {
     const decode = (bytes: Uint8Array): string => {
