@@ -38,6 +38,8 @@ export interface Embedding {
   readonly rejoin: Rejoin | null
   /** Lets a standalone node gain peers, because its storage cannot be lost, as in a test cluster. */
   readonly neverLosesStorage?: boolean
+  /** Set by `openNode`. See `NodeConfig`. */
+  readonly startsRevisionsFromTime?: boolean
   /** Called once the transport has started, before the node has joined. */
   readonly onStarted: (node: StartedNode) => void
 }
@@ -47,7 +49,7 @@ export const notEmbedded: Embedding = { rejoin: null, onStarted() {} }
 /** Starts a node that bootstraps or joins its cluster by itself. See `RaftNode.start`. */
 export async function startMember(
   options: ResolvedNodeOptions,
-  { rejoin, neverLosesStorage = false, onStarted }: Embedding,
+  { rejoin, neverLosesStorage = false, startsRevisionsFromTime, onStarted }: Embedding,
 ): Promise<StartedNode> {
   const { name, storage } = options
   effectsOf(options.stateMachine)?.checkHoldVersion(options.holdVersion)
@@ -64,6 +66,7 @@ export async function startMember(
   const config: NodeConfig = {
     ...options,
     isStandalone,
+    startsRevisionsFromTime,
     get id() {
       return identity.id
     },
