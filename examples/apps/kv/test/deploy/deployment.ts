@@ -57,7 +57,8 @@ export interface Container {
 /** Starts a node with the arguments and environment of a container. */
 export function startContainer(cluster: TestCluster, id: number, container: Container): TestProcess {
   const { args, env } = localize(cluster, id, container)
-  return cluster.startProcess(id, args, env)
+  // A temporary directory takes the place of the volume, and may be on tmpfs.
+  return cluster.startProcess(id, [...args, '--disposable'], env)
 }
 
 /**
