@@ -36,6 +36,11 @@ export type Health =
    * refuses the application's calls, locks and jobs until that ends.
    */
   | 'split'
+  /**
+   * A majority of the voters has reported another checksum of the state. The member keeps its data and its
+   * vote, but refuses the application's calls until a later comparison agrees.
+   */
+  | 'diverged'
   /** The member was removed from the cluster. */
   | 'removed'
   /** The member's data was cloned or rolled back. See {@link ShutOutError}. */
@@ -43,7 +48,12 @@ export type Health =
   /** The member was stopped or has failed. */
   | 'stopped'
 
-/** Returns whether a running member may have missed the commands of five election timeouts or more. */
+/**
+ * Returns whether a running member has diverged, or may have missed the commands of five election timeouts
+ * or more.
+ */
 export function isStale(health: Health): boolean {
-  return health === 'no-quorum' || health === 'lagging' || health.endsWith('-stalled')
+  return (
+    health === 'no-quorum' || health === 'lagging' || health === 'diverged' || health.endsWith('-stalled')
+  )
 }

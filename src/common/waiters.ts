@@ -25,6 +25,7 @@ export interface Cancellation {
     | 'removed'
     | 'shut-out'
     | 'split'
+    | 'diverged'
     | 'cluster-replaced'
     | 'revoked'
   /** Completes an error message, as in "timed out after 50 ms". */

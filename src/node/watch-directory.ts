@@ -8,14 +8,14 @@ import type { StartedNode } from '../cluster/operations/start.ts'
 
 const intervalMs = 2000
 
-/** Polls `isLost` until the node stops. The other members learn the result from the node's reports. */
+/** Polls `isLost` until the node stops. */
 export function watchDirectory(node: StartedNode, path: string, isLost: () => boolean): void {
   if (node.lifecycle.hasStopped()) return
   const { clock, log } = node.config
   const message = `the directory ${path} or its lock file was deleted or moved, so a restart may lose this node's data; run \`quorate-raft status\` for advice`
   const check = (): void => {
     const hasLostDirectory = isLost()
-    node.reports.provide('hasLostDirectory', () => hasLostDirectory || undefined)
+    node.directories.record(hasLostDirectory)
     if (hasLostDirectory) log('error', message, { path })
     cancel = clock.setTimer(intervalMs, check)
   }

@@ -136,6 +136,7 @@ const verdicts: Record<Health, string> = {
   'apply-stalled': 'degraded',
   'network-stalled': 'degraded',
   lagging: 'degraded',
+  diverged: 'degraded',
   removed: 'degraded',
   'shut-out': 'degraded',
   stopped: 'degraded',

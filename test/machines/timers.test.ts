@@ -48,7 +48,7 @@ test('timers fire in the order of their times and keys, and never early', () => 
 clusterTest(
   'timers fire once and on time, across a snapshot and a failover, with one entry each',
   async (cluster) => {
-    const on = await start(cluster, { alarms })
+    const on = await start(cluster, { alarms }, { checksumIntervalMs: Infinity })
     const at = cluster.node(1).time().timestamp + 9000
     await on(1).alarms.set('date', { at })
     await on(1).alarms.set('cancelled', { afterMs: 1000 })

@@ -11,6 +11,7 @@ import { EventQueue } from '../api/events.ts'
 import { Formation } from '../formation/formation.ts'
 import { MessageFilter } from '../formation/message-filter.ts'
 import { AgreedClock } from '../peers/agreed-clock.ts'
+import { Directories } from '../peers/directories.ts'
 import { HealthCheck } from '../peers/health-check.ts'
 import type { Identity } from '../peers/identity.ts'
 import { Incarnations } from '../peers/incarnations.ts'
@@ -22,6 +23,7 @@ import { Revocations } from '../peers/revocations.ts'
 import { RpcClient } from '../peers/rpc-client.ts'
 import { Split } from '../peers/split.ts'
 import { Strangers } from '../peers/strangers.ts'
+import { Suspension } from '../peers/suspension.ts'
 import { Timekeeper } from '../peers/timekeeper.ts'
 import { Appender } from '../requests/appender.ts'
 import { Backlog } from '../requests/backlog.ts'
@@ -62,7 +64,9 @@ export interface Parts {
   readonly rpc: RpcClient
   readonly reports: Reports
   readonly liveness: Liveness
+  readonly suspension: Suspension
   readonly split: Split
+  readonly directories: Directories
   readonly health: HealthCheck
   readonly incarnations: Incarnations
   readonly monitor: Monitor
@@ -107,17 +111,29 @@ export function createParts(config: NodeConfig, identity: Identity): Parts {
   const rpc = new RpcClient(config, incarnation, { ...runtime, peers })
   const reports = new Reports(config, { ...runtime, rpc })
   const liveness = new Liveness(config, { ...runtime, reports })
-  const network = { ...runtime, revocations, peers, rpc, reports, liveness }
+  const suspension = new Suspension(config, runtime)
+  const network = { ...runtime, revocations, peers, rpc, reports, liveness, suspension }
 
   const ticker = new Ticker(config, network)
   const strangers = new Strangers(network)
   const split = new Split(config, network)
-  const health = new HealthCheck(config, { ...network, split })
+  const directories = new Directories(config, network)
+  const health = new HealthCheck(config, network)
   const incarnations = new Incarnations(config, incarnation, network)
   const monitor = new Monitor(config, network)
   const agreedClock = new AgreedClock(config, network)
   const timekeeper = new Timekeeper(config, { ...network, agreedClock })
-  const cluster = { ...network, ticker, strangers, split, health, incarnations, monitor, timekeeper }
+  const cluster = {
+    ...network,
+    ticker,
+    strangers,
+    split,
+    directories,
+    health,
+    incarnations,
+    monitor,
+    timekeeper,
+  }
 
   const backlog = new Backlog(config, cluster)
   const appender = new Appender(config, cluster)

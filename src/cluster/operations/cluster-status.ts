@@ -91,7 +91,13 @@ export interface ClusterStatus {
 }
 
 /** A voter with any other health cannot acknowledge entries in time, or soon will not. */
-const workingHealth = /* @__PURE__ */ new Set<Health | null>(['ready', 'starting', 'electing', 'split'])
+const workingHealth = /* @__PURE__ */ new Set<Health | null>([
+  'ready',
+  'starting',
+  'electing',
+  'split',
+  'diverged',
+])
 
 export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopilot'> }): ClusterStatus {
   const { config, core, applier, identity, reports, liveness, versions } = parts
@@ -105,7 +111,9 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
     // A live member's own figure is used, because its applied index is older than this node's commit index.
     const lagEntries = report && (isAlive ? report.lag : Math.max(0, commit - report.applied))
     const clockOffsetMs = isAlive ? (report?.clockOffsetMs ?? null) : null
-    const health = isAlive ? (report?.health ?? null) : null
+    let health = isAlive ? (report?.health ?? null) : null
+    if (health === 'ready' && parts.suspension.has('split')) health = 'split'
+    else if (health === 'ready' && report?.hasDiverged === true) health = 'diverged'
 
     return {
       id,
@@ -116,7 +124,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
       isLeaving: isAlive && report?.departure === 'leaving',
       isAlive,
       silenceMs,
-      health: health === 'ready' && parts.split.cause !== null ? 'split' : health,
+      health,
       isOverloaded: isAlive && report?.isOverloaded === true,
       lagEntries,
       diskLatencyMs: isAlive ? (report?.diskLatencyMs ?? null) : null,
@@ -133,7 +141,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
   const isLeaderless =
     liveness.activeLeader === null &&
     members.some(({ health }) => health === 'no-quorum') &&
-    !members.some(({ health }) => health === 'ready' || health === 'split')
+    !members.some(({ health }) => health === 'ready' || health === 'split' || health === 'diverged')
   const works = ({ health }: MemberStatus): boolean =>
     workingHealth.has(health) || (isLeaderless && health === 'no-quorum')
 

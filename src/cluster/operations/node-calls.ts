@@ -79,7 +79,7 @@ export const readOptionNames: readonly string[] = ['signal', 'timeoutMs', 'consi
 
 /** The functions are not async, which would allocate a second promise and a frame for each call. */
 export function createCalls(node: StartedNode): NodeCalls {
-  const { config, proposals, reads, split } = node
+  const { config, proposals, reads, suspension } = node
 
   function propose(
     command: unknown,
@@ -93,7 +93,7 @@ export function createCalls(node: StartedNode): NodeCalls {
       const requestId = details.requestId === undefined ? null : checkRequestId(details.requestId)
 
       const rejection =
-        (details.ignoresSplit === true ? null : split.refusal()) ?? proposals.rejectIfOverloaded(context)
+        (details.ignoresSplit === true ? null : suspension.refusal()) ?? proposals.rejectIfOverloaded(context)
       if (rejection !== null) return rejection
 
       const operation = {
@@ -115,7 +115,7 @@ export function createCalls(node: StartedNode): NodeCalls {
     try {
       const context = begin(options, readOptionNames, details)
       const copy = copyForRead(config.stateMachine, 'query', query)
-      return split.refusal() ?? reads.query(readTarget(options), context, copy)
+      return suspension.refusal() ?? reads.query(readTarget(options), context, copy)
     } catch (error) {
       const reason = error as Error
       return Promise.reject(reason)

@@ -58,7 +58,7 @@ function checkSplit({ config, identity, split }: MemberParts, responses: Discove
  * along with any member, in the first round, and while the node is alone, is leaderless, or may be split.
  */
 function addressesToAsk(
-  { config, core, applier, identity, liveness, split }: MemberParts,
+  { config, core, applier, identity, liveness, suspension }: MemberParts,
   isFirst: boolean,
 ): readonly string[] {
   const isLeaderless = liveness.activeLeader === null
@@ -70,7 +70,7 @@ function addressesToAsk(
   // An old member that has not joined a restored or recovered cluster may start at any time.
   const addresses = new Set(applier.membership.addresses.values())
   const maySplit =
-    identity.isRenewed && (split.cause !== null || config.seeds.some((seed) => !addresses.has(seed)))
+    identity.isRenewed && (suspension.has('split') || config.seeds.some((seed) => !addresses.has(seed)))
   // A silent member may have moved together with the leader, so that neither has the other's address.
   const seeds = isFirst || maySplit || isAlone || isLeaderless || missing.length > 0 ? config.seeds : []
   return [...seeds, ...missing.flatMap(({ address }) => address ?? [])]

@@ -12,7 +12,7 @@ import type { Applier } from '../state/applier.ts'
 import type { Liveness } from './liveness.ts'
 import type { MemberReport } from './member-report.ts'
 import type { Reports } from './reports.ts'
-import type { Split } from './split.ts'
+import type { Suspension } from './suspension.ts'
 
 type Options = Config<'id' | 'clock' | 'log' | 'electionTimeoutMs'>
 
@@ -24,7 +24,7 @@ interface Parts {
   readonly applier: Pick<Applier, 'index' | 'membership' | 'stalledMs'>
   readonly liveness: Pick<Liveness, 'activeLeader' | 'hasNoQuorum'>
   readonly reports: Reports
-  readonly split: Pick<Split, 'cause' | 'listeners'>
+  readonly suspension: Pick<Suspension, 'cause' | 'listeners'>
 }
 
 /**
@@ -66,7 +66,7 @@ export class HealthCheck {
     const { lifecycle, reports } = parts
     this.#options = options
     this.#parts = parts
-    reports.provide('health', () => this.#withoutSplit)
+    reports.provide('health', () => this.#withoutSuspension)
     reports.provide('lag', () => this.#lag())
     reports.provide('diskLatencyMs', () =>
       Math.max(parts.writes.latency.summary().p99Ms, parts.writes.age ?? 0),
@@ -76,18 +76,20 @@ export class HealthCheck {
       () => options.clock.now() - this.#refusedAt < overloadTimeouts * options.electionTimeoutMs,
     )
     reports.onReceived((peer, report, sentAt) => this.#received(peer, report, sentAt !== null))
-    parts.split.listeners.add(() => this.#report())
+    parts.suspension.listeners.add(() => this.#report())
     lifecycle.onShutOut(() => this.#report())
     lifecycle.onStopped(() => this.#report())
   }
 
   get value(): Health {
-    const { lifecycle, split } = this.#parts
-    return split.cause !== null && lifecycle.isServing ? 'split' : this.#withoutSplit
+    const { lifecycle, suspension } = this.#parts
+    return suspension.cause !== null && lifecycle.isServing
+      ? suspension.cause.reason
+      : this.#withoutSuspension
   }
 
-  /** The health apart from a split, as sent in reports. The first problem that applies is returned. */
-  get #withoutSplit(): Health {
+  /** The health apart from a suspension, as sent in reports. The first problem that applies is returned. */
+  get #withoutSuspension(): Health {
     const { lifecycle, liveness, writes, applier } = this.#parts
     if (!lifecycle.isRunning) return 'stopped'
     if (lifecycle.shutOut !== null) return 'shut-out'

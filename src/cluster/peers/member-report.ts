@@ -9,11 +9,13 @@ import type { Departure } from '../runtime/lifecycle.ts'
 import { type Incarnation, isIncarnation } from './incarnation.ts'
 
 export interface MemberReport {
-  /** Never `split`, which would hide whether the member can vote. */
+  /** Never `split` or `diverged`, which would hide whether the member can vote. */
   readonly health: Health
   /** Present while the member itself finds another cluster with a leader. See `split.ts`. */
   readonly hasFoundSplit?: true | undefined
-  /** Present while the member's data directory is missing. See `node/watch-directory.ts`. */
+  /** Present while the member's checksum is outvoted. See `requests/checksums.ts`. */
+  readonly hasDiverged?: true | undefined
+  /** Present while the member's data directory is missing. See `directories.ts`. */
   readonly hasLostDirectory?: true | undefined
   /**
    * The members to which this member's bulk connection keeps failing. See `node/failing-links.ts`. The field
@@ -65,6 +67,7 @@ const validators: Readonly<Record<keyof MemberReport, (value: unknown) => boolea
   // A later release may have more values of `health`, `role` and `departure`.
   health: (value) => typeof value === 'string',
   hasFoundSplit: (value) => value === undefined || value === true,
+  hasDiverged: (value) => value === undefined || value === true,
   hasLostDirectory: (value) => value === undefined || value === true,
   failingLinks: (value) => value === undefined || (Array.isArray(value) && value.every(isNodeId)),
   incarnation: isIncarnation,

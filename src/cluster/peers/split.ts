@@ -7,21 +7,20 @@
  * the result from that member's reports.
  */
 
-import { type Cancellation, refusalError } from '../../common/waiters.ts'
 import { memberIds } from '../../core/conf-state.ts'
 import type { Member } from '../api/members.ts'
 import type { Config } from '../runtime/config.ts'
-import type { Tasks } from '../runtime/tasks.ts'
 import type { Applier } from '../state/applier.ts'
 import { type Cluster, originOf } from './cluster-record.ts'
 import type { Liveness } from './liveness.ts'
 import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
+import type { Suspension } from './suspension.ts'
 
-type Options = Config<'id' | 'log' | 'tickMs' | 'listedAddresses'>
+type Options = Config<'id' | 'log' | 'listedAddresses'>
 
 interface Parts {
-  readonly tasks: Pick<Tasks, 'wake' | 'sleep'>
+  readonly suspension: Suspension
   readonly applier: Pick<Applier, 'membership'>
   readonly peers: Pick<Peers, 'nameOf'>
   readonly reports: Reports
@@ -29,10 +28,6 @@ interface Parts {
 }
 
 export class Split {
-  /** The reason for which this member refuses work, or `null` if it is not split. */
-  cause: Cancellation | null = null
-  /** Called when a split begins. */
-  readonly listeners: Set<(cause: Cancellation) => void> = new Set()
   readonly #options: Options
   readonly #parts: Parts
   /** Whether this member has itself found another cluster with a leader. */
@@ -73,37 +68,26 @@ export class Split {
   }
 
   /**
-   * Returns the rejection for a call of the application, or `null` if this member is not split. If the
-   * promise rejected at once, a caller's retry loop would run in microtasks only, and the member would never
-   * notice the end of the split.
-   */
-  refusal(): Promise<never> | null {
-    if (this.cause === null) return null
-    const error = refusalError('Cannot serve the request', this.cause)
-    return this.#parts.tasks.sleep(this.#options.tickMs).then(() => Promise.reject(error))
-  }
-
-  /**
    * The member that has reported the split may be gone for good, and would then never report the end of
    * the split.
    */
   onTimer(): void {
-    if (this.cause !== null) this.#update()
+    if (this.#parts.suspension.has('split')) this.#update()
   }
 
   #update(): void {
     const { id: self, log } = this.#options
-    const { tasks, applier, peers, reports, liveness } = this.#parts
+    const { suspension, applier, peers, reports, liveness } = this.#parts
     const finder = memberIds(applier.membership.confState).find((id) =>
       id === self ? this.#isFound : liveness.isAlive(id) && reports.latest(id)?.hasFoundSplit === true,
     )
-    if ((finder === undefined) === (this.cause === null)) return
-    tasks.wake()
-    this.cause = null
-    if (finder === undefined) return void log('info', 'this node is no longer split')
+    if ((finder !== undefined) === suspension.has('split')) return
+    if (finder === undefined) {
+      suspension.end('split')
+      return void log('info', 'this node is no longer split')
+    }
     const message = `the cluster is split, because a peer of the restored or recovered node ${peers.nameOf(finder)} belongs to another cluster that has a leader`
-    this.cause = { reason: 'split', message }
     log('error', `refusing all calls, locks and jobs: ${message}`)
-    for (const listener of this.listeners) listener(this.cause)
+    suspension.begin({ reason: 'split', message })
   }
 }

@@ -8,8 +8,9 @@ import { RefusedError } from '../../common/errors.ts'
 import { describeCause } from '../../core/errors.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
 import { addRefusal, type CommandRefusal } from '../peers/command-refusal.ts'
+import type { Directories } from '../peers/directories.ts'
 import type { ProposeRequest, ProposeResponse } from '../peers/rpc.ts'
-import type { Split } from '../peers/split.ts'
+import type { Suspension } from '../peers/suspension.ts'
 import type { Timekeeper } from '../peers/timekeeper.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
@@ -37,7 +38,8 @@ interface Parts {
   readonly backlog: Pick<Backlog, 'assertCanAppend'>
   readonly appender: Appender
   readonly keyAdmission: KeyAdmission
-  readonly split: Pick<Split, 'refusal'>
+  readonly suspension: Pick<Suspension, 'has' | 'refusal'>
+  readonly directories: Pick<Directories, 'refusal'>
   /** `null` unless the state machine has effects. */
   readonly evaluator: Evaluator | null
 }
@@ -77,6 +79,8 @@ export class Intake {
   appendLocal(raw: CoreRequests, batch: LocalBatch): void {
     const { evaluator } = this.#parts
     const { entries, term, isHighPriority, respond } = batch
+    const error = this.#commandRefusal()
+    if (error !== null && hasCommand(entries.flatMap(decodeEnvelopes))) return respond(error)
     if (evaluator !== null && !batch.isInternal)
       return evaluator.add({ envelopes: entries.flatMap(decodeEnvelopes), term, isHighPriority, respond })
     try {
@@ -97,13 +101,17 @@ export class Intake {
     { term, priority }: ProposeRequest,
   ): ProposeResponse | Promise<ProposeResponse> {
     if (entries.length === 0) throw new RangeError('malformed propose request')
-    const { core, applier, backlog, appender, evaluator, split } = this.#parts
+    const { core, applier, backlog, appender, evaluator, suspension } = this.#parts
     appender.assertLeader(term)
     if (!applier.isInitialized) throw new RefusedError('not-leader', 'The leader is initializing the cluster')
     const envelopes = entries.flatMap(decodeEnvelopes)
-    // The follower may have started just now, and not have heard of the split.
-    const refusal = envelopes.some(({ operation }) => operation.type === 'command') ? split.refusal() : null
-    if (refusal !== null) return refusal
+    if (hasCommand(envelopes)) {
+      const error = this.#commandRefusal()
+      if (error !== null) throw error
+      // The follower may have started just now, and not have heard of a split.
+      const refusal = suspension.refusal()
+      if (refusal !== null) return refusal
+    }
     const isHighPriority = priority === 'high'
     if (!envelopes.some(({ operation }) => isInternal(operation))) {
       backlog.assertCanAppend(envelopes.length, isHighPriority)
@@ -132,6 +140,15 @@ export class Intake {
       if (error instanceof RefusedError) return null
       throw error
     }
+  }
+
+  /** Returns the error for any command, or `null` if the leader accepts commands. */
+  #commandRefusal(): RefusedError | null {
+    const { suspension, directories } = this.#parts
+    // The leader would evaluate commands on a wrong state. Their proposers wait for the next leader.
+    if (suspension.has('diverged'))
+      return new RefusedError('transferring', 'The state of the leader has diverged')
+    return directories.refusal()
   }
 
   /**
@@ -184,4 +201,8 @@ export class Intake {
       keyAdmission.endBatch(appender.lastChangeIndex(term))
     }
   }
+}
+
+function hasCommand(envelopes: readonly Envelope[]): boolean {
+  return envelopes.some(({ operation }) => operation.type === 'command')
 }

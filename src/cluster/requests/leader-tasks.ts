@@ -4,7 +4,7 @@ import { detached } from '../../common/async-context.ts'
 import { promiseTry } from '../../common/async.ts'
 import { describeCause } from '../../core/errors.ts'
 import type { Term } from '../../core/types.ts'
-import type { Split } from '../peers/split.ts'
+import type { Suspension } from '../peers/suspension.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
@@ -14,8 +14,8 @@ import type { Applier } from '../state/applier.ts'
 /** The argument of a {@link RaftNode.whileLeader} task. */
 export interface Leadership {
   /**
-   * Aborted when the node steps down, starts to transfer leadership, is split, stops or fails, or the task
-   * throws or is cancelled.
+   * Aborted when the node steps down, starts to transfer leadership, is split, has diverged, stops or fails, or
+   * the task throws or is cancelled.
    */
   readonly signal: AbortSignal
   /**
@@ -50,7 +50,7 @@ interface Parts {
   readonly tasks: Tasks
   readonly core: Pick<CoreHandle, 'leader' | 'status'>
   readonly applier: Pick<Applier, 'term' | 'isInitialized'>
-  readonly split: Pick<Split, 'cause'>
+  readonly suspension: Pick<Suspension, 'cause'>
 }
 
 export class LeaderTasks {
@@ -80,7 +80,7 @@ export class LeaderTasks {
     if (this.#registrations.size === 0) return
     const establishedTerm = this.#establishedTerm()
     for (const registration of this.#registrations) {
-      const term = this.#parts.split.cause === null || registration.isInternal ? establishedTerm : null
+      const term = this.#parts.suspension.cause === null || registration.isInternal ? establishedTerm : null
       if (registration.run?.term === term) continue
       abort(registration)
       // Runs of one task never overlap, and an abort listener may have removed the task.

@@ -41,6 +41,7 @@ import type { Revision } from '../../common/state-machine.ts'
 import { type Cancellation, refusalError, type RequestContext, type Waiter } from '../../common/waiters.ts'
 import type { LogIndex } from '../../core/types.ts'
 import type { HealthCheck } from '../peers/health-check.ts'
+import type { Suspension } from '../peers/suspension.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
 import { type Lifecycle, removal } from '../runtime/lifecycle.ts'
@@ -99,6 +100,7 @@ interface Parts {
     Applier,
     'index' | 'revision' | 'query' | 'isReadable' | 'isInitialized' | 'hasRunningQueries'
   >
+  readonly suspension: Pick<Suspension, 'refusal'>
   readonly health: Pick<HealthCheck, 'recordOverload'>
 }
 
@@ -318,6 +320,9 @@ export class Reads {
 
   #runQuery(read: Read): void {
     this.#delete(read)
+    // The member may have been suspended while the query waited.
+    const rejection = this.#parts.suspension.refusal()
+    if (rejection !== null) return read.resolve(rejection)
     const refusal = this.#loadShedder.errorAtStart(read.context, this.#window.used)
     if (refusal !== null) {
       this.#parts.health.recordOverload()

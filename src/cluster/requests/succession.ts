@@ -1,6 +1,6 @@
 /**
- * Finds a voter that can take over as leader, and hands over to such a voter when the leader stalls or is
- * replaying its log (thesis §3.10).
+ * Finds a voter that can take over as leader, and hands over to such a voter when the leader stalls, has
+ * diverged or is replaying its log (thesis §3.10).
  */
 
 import { RefusedError } from '../../common/errors.ts'
@@ -9,6 +9,7 @@ import type { LogIndex, NodeId } from '../../core/types.ts'
 import type { Peers } from '../peers/peers.ts'
 import type { RpcClient } from '../peers/rpc-client.ts'
 import type { ReadyToLeadRequest } from '../peers/rpc.ts'
+import type { Suspension } from '../peers/suspension.ts'
 import type { Timekeeper } from '../peers/timekeeper.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
@@ -30,6 +31,7 @@ interface Parts {
   readonly backlog: Pick<Backlog, 'allowsTakeover' | 'expectTakeover' | 'durationMs'>
   readonly peers: Pick<Peers, 'nameOf'>
   readonly rpc: RpcClient
+  readonly suspension: Pick<Suspension, 'has'>
   readonly timekeeper: Pick<Timekeeper, 'elapsed' | 'learn'>
   readonly reads: Pick<Reads, 'barrier'>
 }
@@ -115,7 +117,7 @@ export class Succession {
    */
   async confirmReady({ index, confIndex, elapsed }: ReadyToLeadRequest): Promise<void> {
     const { id, clock, limits, electionTimeoutMs } = this.#options
-    const { lifecycle, tasks, writes, applier, backlog, peers, timekeeper } = this.#parts
+    const { lifecycle, tasks, writes, applier, backlog, peers, suspension, timekeeper } = this.#parts
     const startedAt = clock.now()
     const waitMs = Math.min(limits.maxBacklogMs, electionTimeoutMs) / 4
 
@@ -133,6 +135,8 @@ export class Succession {
 
     if (lifecycle.departure !== null)
       throw new RefusedError('transferee-not-ready', `Node ${peers.nameOf(id)} is ${lifecycle.departure}`)
+    if (suspension.has('diverged'))
+      throw new RefusedError('transferee-not-ready', `The state of node ${peers.nameOf(id)} has diverged`)
     if (writes.snapshots.length > 0 || (writes.age ?? 0) >= electionTimeoutMs)
       throw new RefusedError('transferee-not-ready', `Node ${peers.nameOf(id)} is waiting for its storage`)
     // If the same command stalls every member, the members would otherwise pass leadership around.
@@ -147,16 +151,17 @@ export class Succession {
   }
 
   /**
-   * Starts a leadership transfer if this node leads but cannot apply entries. Such a leader soon appends no
-   * further proposals, yet its heartbeats prevent an election.
+   * Starts a leadership transfer if this node leads but cannot apply entries, or has diverged. Such a leader
+   * soon appends no further proposals, yet its heartbeats prevent an election.
    */
   onTimer(): void {
     const { id } = this.#options
-    const { tasks, core, writes, applier } = this.#parts
+    const { tasks, core, writes, applier, suspension } = this.#parts
     if (this.#isHandingOver || core.leader !== id) return
     if ((writes.age ?? 0) >= this.#maxStallMs) void tasks.spawn(this.#handOver('a write has stalled'))
     else if (applier.stalledMs >= this.#maxStallMs)
       void tasks.spawn(this.#handOver('the state machine has stalled'))
+    else if (suspension.has('diverged')) void tasks.spawn(this.#handOver('the state has diverged'))
     else if (this.#isReplaying)
       void tasks.spawn(this.#handOver('this node is still applying its log', () => this.#isReplaying))
   }

@@ -1,5 +1,6 @@
 import { describe, expect } from 'vitest'
-import { clusterTest, type Host, ListMachine } from '../../support/node-cluster.ts'
+import { concatChunks } from '../../../src/common/chunks.ts'
+import { clusterTest, type Host, ListMachine, type NodeCluster } from '../../support/node-cluster.ts'
 import { fill } from '../helpers.ts'
 
 class CheckedMachine extends ListMachine {
@@ -45,6 +46,103 @@ clusterTest('a failing checksum is only a warning', async (cluster) => {
   await cluster.sleep(200)
   await fill(leader, 2)
   expect(cluster.host(1).warnings).toEqual([expect.stringContaining('expected a string')])
+})
+
+describe('an outvoted member', () => {
+  const machine = () => new CheckedMachine()
+  const refusal = { code: 'ERR_REFUSED', reason: 'diverged', applied: 'no' }
+  const healths = (cluster: NodeCluster) => cluster.ids.map((id) => cluster.node(id).health())
+
+  /** Returns a machine whose snapshot omits the first item. */
+  const forgetful = () =>
+    Object.assign(new CheckedMachine(), {
+      snapshot(this: CheckedMachine) {
+        return Buffer.from(JSON.stringify(this.items.slice(1)))
+      },
+    })
+
+  clusterTest(
+    'refuses calls apart from a backup, until a comparison without commands agrees',
+    async (cluster) => {
+      const leader = await cluster.bootstrap(3, { machine, checksumIntervalMs: 1000 })
+      const node = cluster.node(3)
+      const { revision } = await node.propose('a')
+      cluster.host(3).machine.items[0] = 'corrupt'
+      await cluster.until(() => node.health() === 'diverged')
+
+      await expect(node.read(null)).rejects.toThrow('An edit of `checksum` needs a new `version`')
+      await expect(node.read(null, { consistency: 'local' })).rejects.toMatchObject(refusal)
+      await expect(node.propose('b')).rejects.toMatchObject(refusal)
+      await expect(node.barrier()).rejects.toMatchObject(refusal)
+      await expect(node.waitForApplied(revision)).rejects.toMatchObject(refusal)
+      expect((await concatChunks(node.backup())).length).toBeGreaterThan(0)
+
+      await cluster.sleep(3000)
+      const { members, failureTolerance } = leader.clusterStatus()
+      expect(members.map(({ health }) => health)).toEqual(['ready', 'ready', 'diverged'])
+      expect(failureTolerance).toBe(1)
+
+      cluster.host(3).machine.items[0] = 'a'
+      await cluster.until(() => node.health() === 'ready')
+      expect(await node.read(null)).toEqual(['a'])
+      await cluster.sleep(100)
+      const { lastIndex } = leader.status()
+      await cluster.sleep(5000)
+      expect(leader.status().lastIndex, 'the comparisons end').toBe(lastIndex)
+    },
+  )
+
+  clusterTest('hands over the leadership, does not take it again, and keeps its vote', async (cluster) => {
+    const first = await cluster.bootstrap(3, { machine, checksumIntervalMs: 1000 })
+    await cluster.join(4, 'learner')
+    await first.propose('a')
+    let signal: AbortSignal | undefined
+    first.whileLeader((leadership) => void (signal = leadership.signal))
+    cluster.host(1).machine.items[0] = 'corrupt'
+    await cluster.until(() => first.health() === 'diverged')
+    await cluster.node(2).propose('b')
+
+    const leader = await cluster.leader()
+    expect([leader.id === first.id, signal?.aborted]).toEqual([false, true])
+    await expect(leader.transferLeadership('n1')).rejects.toMatchObject({ reason: 'transferee-not-ready' })
+    await cluster.sleep(30_000)
+    expect(leader.members().find(({ name }) => name === 'n1')?.role).toBe('voter')
+    cluster.crash(leader === cluster.node(2) ? 3 : 2)
+    await leader.propose('c')
+  })
+
+  clusterTest('is found soon after it starts, in an idle cluster', async (cluster) => {
+    await cluster.bootstrap(3, { machine: forgetful })
+    await cluster.node(3).propose('a')
+    await cluster.node(3).snapshot()
+    await cluster.restart(3)
+    await cluster.sleep(2000)
+    expect(healths(cluster)).toEqual(['ready', 'ready', 'diverged'])
+  })
+
+  clusterTest('is found soon after it has joined from a snapshot, even as a learner', async (cluster) => {
+    const leader = await cluster.bootstrap(3, { machine: forgetful })
+    await leader.propose('a')
+    await leader.snapshot()
+    await cluster.join(4, 'learner')
+    await cluster.sleep(2000)
+    expect(healths(cluster)).toEqual(['ready', 'ready', 'ready', 'diverged'])
+  })
+
+  for (const [situation, states] of Object.entries({
+    'two voters differ': 'ab',
+    'three voters all differ': 'abc',
+  }))
+    clusterTest(`does not exist if ${situation}`, async (cluster) => {
+      const leader = await cluster.bootstrap(states.length, { machine, checksumIntervalMs: 100 })
+      await leader.propose('first')
+      await cluster.converged()
+      for (const id of cluster.ids) cluster.host(id).machine.items[0] = states[id - 1]
+      await leader.propose('second')
+      await cluster.sleep(1000)
+      expect(leader.metrics().stateMismatches).toBeGreaterThan(0)
+      expect(new Set(healths(cluster))).toEqual(new Set(['ready']))
+    })
 })
 
 describe('initial states', () => {

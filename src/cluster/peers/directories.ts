@@ -1,0 +1,60 @@
+/**
+ * Tracks the members whose data directory is gone. Their writes to open files still succeed, so the core
+ * commits entries that a restart would lose. The core's quorum is unchanged, because the operator needs
+ * elections, reads and membership changes to save the data.
+ */
+
+import { RefusedError } from '../../common/errors.ts'
+import { memberIds } from '../../core/conf-state.ts'
+import { jointVote } from '../../core/quorum/joint.ts'
+import type { NodeId } from '../../core/types.ts'
+import type { Config } from '../runtime/config.ts'
+import type { Applier } from '../state/applier.ts'
+import type { Peers } from './peers.ts'
+import type { Reports } from './reports.ts'
+
+type Options = Config<'id'>
+
+interface Parts {
+  readonly applier: Pick<Applier, 'membership'>
+  readonly peers: Pick<Peers, 'nameOf'>
+  readonly reports: Reports
+}
+
+export class Directories {
+  readonly #options: Options
+  readonly #parts: Parts
+  #isOwnLost = false
+
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+    parts.reports.provide('hasLostDirectory', () => this.#isOwnLost || undefined)
+  }
+
+  /** Records the state of this member's directory, and tells the other members of a change. */
+  record(isLost: boolean): void {
+    if (isLost === this.#isOwnLost) return
+    this.#isOwnLost = isLost
+    this.#parts.reports.refresh()
+  }
+
+  /** Returns the error for new commands, or `null` if the voters that have their directories are a majority. */
+  refusal(): RefusedError | null {
+    const { applier, peers } = this.#parts
+    const { confState } = applier.membership
+    const { voters: incoming, votersOutgoing: outgoing } = confState
+    if (!incoming.some(this.#isLost) && !outgoing.some(this.#isLost)) return null
+
+    const members = memberIds(confState)
+    const votes = new Map(members.map((id) => [id, !this.#isLost(id)]))
+    if (jointVote({ incoming, outgoing }, votes) === 'won') return null
+    const names = members.filter(this.#isLost).map((id) => peers.nameOf(id))
+    const problem = `Cannot store the command on a majority of the voters, because the directory or its lock file was deleted or moved on ${names.join(', ')}`
+    return new RefusedError('directory-lost', problem)
+  }
+
+  /** Does not build this member's own report, which would be too slow for every batch of commands. */
+  readonly #isLost = (id: NodeId): boolean =>
+    id === this.#options.id ? this.#isOwnLost : this.#parts.reports.latest(id)?.hasLostDirectory === true
+}

@@ -1,0 +1,60 @@
+/**
+ * Records why a running member must do no work for the application, although it still votes and replicates.
+ * See `split.ts` and `requests/checksums.ts` for the two reasons.
+ */
+
+import { type Cancellation, refusalError } from '../../common/waiters.ts'
+import type { Config } from '../runtime/config.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+
+type Reason = 'split' | 'diverged'
+type Cause = Cancellation & { readonly reason: Reason }
+type Options = Config<'tickMs'>
+
+interface Parts {
+  readonly tasks: Pick<Tasks, 'wake' | 'sleep'>
+}
+
+export class Suspension {
+  /** Called when the member is suspended for a new reason. */
+  readonly listeners: Set<(cause: Cancellation) => void> = new Set()
+  readonly #options: Options
+  readonly #parts: Parts
+  readonly #causes: Record<Reason, Cause | null> = { split: null, diverged: null }
+
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+  }
+
+  /** `null` unless the member is suspended. A split comes first, because it also ends the held locks. */
+  get cause(): Cause | null {
+    return this.#causes.split ?? this.#causes.diverged
+  }
+
+  has(reason: Reason): boolean {
+    return this.#causes[reason] !== null
+  }
+
+  begin(cause: Cause): void {
+    this.#causes[cause.reason] = cause
+    this.#parts.tasks.wake()
+    for (const listener of this.listeners) listener(cause)
+  }
+
+  end(reason: Reason): void {
+    this.#causes[reason] = null
+    this.#parts.tasks.wake()
+  }
+
+  /**
+   * Returns the rejection for a call of the application, or `null` if this member is not suspended. If the
+   * promise rejected at once, a caller's retry loop would run in microtasks only, and the member would never
+   * notice the end of the suspension.
+   */
+  refusal(): Promise<never> | null {
+    if (this.cause === null) return null
+    const error = refusalError('Cannot serve the request', this.cause)
+    return this.#parts.tasks.sleep(this.#options.tickMs).then(() => Promise.reject(error))
+  }
+}
