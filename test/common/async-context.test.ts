@@ -1,8 +1,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { RefusedError } from 'quorate-raft/cluster'
 import { locks } from 'quorate-raft/machines'
 import { startTestCluster } from 'quorate-raft/testing'
-import { afterAll, expect, onTestFinished, test } from 'vitest'
+import { afterAll, expect, onTestFinished, test, vi } from 'vitest'
 import { range } from '../cluster/helpers.ts'
+import { accessOf, start } from '../machines/cluster.ts'
 import { countRetained } from '../support/gc.ts'
 import { clusterTest, ListMachine } from '../support/node-cluster.ts'
 
@@ -85,4 +87,20 @@ test('locks do not keep the context of a finished request', async () => {
     })
   await Promise.all([request(), request()])
   expect(await countRetained(stores)).toBe(0)
+})
+
+clusterTest('the signal of a lock does not abort in the context of another request', async (cluster) => {
+  const client = (await start(cluster, { locks: locks() }))(2).locks
+  await client.request('a', () => {})
+  // The first claim is refused, so the first call receives the claim of the second call.
+  const propose = vi.spyOn(accessOf(cluster, 2).node, 'propose')
+  propose.mockRejectedValueOnce(new RefusedError('overloaded', 'Refused'))
+  const [first] = ['ann', 'bob'].map((tenant) => requests.run(tenant, () => client.acquire('a')))
+  const { signal } = await first!
+
+  propose.mockRejectedValue(new Error('The renewal fails'))
+  const seen = await new Promise((resolve) =>
+    signal.addEventListener('abort', () => resolve(requests.getStore())),
+  )
+  expect(seen).toBeUndefined()
 })

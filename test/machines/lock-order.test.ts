@@ -4,9 +4,9 @@ import fc from 'fast-check'
 import { RefusedError } from 'quorate-raft/cluster'
 import { type Lock, type LockMode, locks } from 'quorate-raft/machines'
 import { describe, expect, test } from 'vitest'
-import { outcomeOf } from '../cluster/helpers.ts'
+import { outcomeOf, range } from '../cluster/helpers.ts'
 import { NodeCluster } from '../support/node-cluster.ts'
-import { type Caller, startCallers } from './callers.ts'
+import { type Caller, type CallerKind, startCallers } from './callers.ts'
 import { accessOf, timeout } from './cluster.ts'
 import { ScriptedLocks } from './scripted-locks.ts'
 
@@ -25,9 +25,13 @@ const requestStep = fc.record({
   holdMs: fc.constantFrom(0, 20, 500),
 })
 
+const healthyStep = fc.oneof(
+  { weight: 3, arbitrary: requestStep },
+  fc.record({ type: fc.constant('wait'), ms: fc.constantFrom(1, 30, 130, 1100) }),
+)
+
 const step = fc.oneof(
-  { weight: 12, arbitrary: requestStep },
-  { weight: 4, arbitrary: fc.record({ type: fc.constant('wait'), ms: fc.constantFrom(1, 30, 130, 1100) }) },
+  { weight: 16, arbitrary: healthyStep },
   { weight: 2, arbitrary: fc.record({ type: fc.constant('refuse a command'), process: processIndex }) },
   fc.record({ type: fc.constant('cut'), process: processIndex, ms: fc.constantFrom(300, 3000, 12_000) }),
   fc.record({ type: fc.constant('lose the quorum'), ms: fc.constantFrom(3000, 12_000) }),
@@ -35,6 +39,9 @@ const step = fc.oneof(
 
 type ValueOf<Arbitrary> = Arbitrary extends fc.Arbitrary<infer Value> ? Value : never
 type RequestStep = ValueOf<typeof requestStep>
+
+/** The commands take these delays in turn, so they reach the leader in another order. */
+const delays = fc.array(fc.constantFrom(0, 0, 3, 10, 40), { minLength: 1, maxLength: 7 })
 
 function conflicts(a: { readonly mode: LockMode }, b: { readonly mode: LockMode }): boolean {
   return a.mode === 'exclusive' || b.mode === 'exclusive'
@@ -45,24 +52,30 @@ class Scenario {
   readonly violations: string[] = []
   /** The requests that have not settled. */
   unsettled = 0
+  /** The most log entries that the settled requests may have caused. */
+  maxEntries = 0
+  #faults = 0
   readonly #cluster: NodeCluster
   readonly #callers: readonly Caller<typeof machines>[]
   readonly #grants: { readonly call: number; readonly process: number; readonly lock: Lock }[] = []
   #nextCall = 0
   readonly #commandsToRefuse = new Map<number, number>()
 
-  constructor(cluster: NodeCluster, callers: readonly Caller<typeof machines>[]) {
+  constructor(cluster: NodeCluster, callers: readonly Caller<typeof machines>[], delaysMs: number[]) {
+    let commands = 0
     this.#cluster = cluster
     this.#callers = callers
 
     for (const host of cluster.ids) {
       const { node } = accessOf(cluster, host)
       const propose = node.propose.bind(node)
-      node.propose = (...call) => {
+      node.propose = async (...call) => {
+        const delayMs = delaysMs[commands++ % delaysMs.length]!
+        if (delayMs > 0) await cluster.sleep(delayMs)
         const count = this.#commandsToRefuse.get(host) ?? 0
         if (count === 0) return propose(...call)
         this.#commandsToRefuse.set(host, count - 1)
-        return Promise.reject(new RefusedError('overloaded', 'Refused'))
+        throw new RefusedError('overloaded', 'Refused')
       }
     }
   }
@@ -70,6 +83,7 @@ class Scenario {
   /** Only `wait` takes time, so the following steps happen during a fault. */
   async perform(next: ValueOf<typeof step>): Promise<void> {
     const cluster = this.#cluster
+    if (next.type === 'cut' || next.type === 'lose the quorum') this.#faults++
     switch (next.type) {
       case 'request':
         return void this.#request(next)
@@ -101,9 +115,14 @@ class Scenario {
       await this.#cluster.sleep(holdMs)
     }
 
+    const calledAt = this.#cluster.time.now
     this.unsettled++
     const outcome = await client.locks.request('a', { mode, ttlMs, ifAvailable, signal }, hold).catch(String)
     this.unsettled--
+
+    // A request joins the queue, claims its turn and is released. Each outage may make it do so again.
+    const renewals = Math.floor((this.#cluster.time.now - calledAt) / (ttlMs / 4))
+    this.maxEntries += 4 * (1 + this.#faults) + renewals
 
     const isGranted = this.#grants.some((grant) => grant.call === call)
     const isAborted = signal?.aborted === true && outcome === signal.reason
@@ -122,26 +141,82 @@ class Scenario {
   }
 }
 
-test.each(['leader', 'follower', 'client'] as const)(
-  'conflicting requests are granted one at a time, in the order of their calls, and all settle (%s)',
-  async (kind) => {
-    const steps = fc.array(step, { maxLength: 60, size: 'max' })
-    const property = fc.asyncProperty(steps, (list) =>
-      new NodeCluster().run(async (cluster) => {
-        const callers = await startCallers(cluster, kind)(machines)
-        const scenario = new Scenario(cluster, callers)
-        for (const next of list) await scenario.perform(next)
+function check(kind: CallerKind, steps: readonly ValueOf<typeof step>[], delaysMs: number[]): Promise<void> {
+  return new NodeCluster().run(async (cluster) => {
+    const callers = await startCallers(cluster, kind)(machines)
+    await callers[1].machines.locks.request('a', () => {})
+    const entries = () => Math.max(...cluster.ids.map((id) => cluster.node(id).status().lastIndex))
+    const entriesBefore = entries()
+    const scenario = new Scenario(cluster, callers, delaysMs)
+    for (const next of steps) await scenario.perform(next)
 
-        await cluster.until(() => scenario.unsettled === 0, 120_000)
-        expect(scenario.violations).toEqual([])
+    await cluster.until(() => scenario.unsettled === 0, 120_000)
+    expect(scenario.violations).toEqual([])
+    // Elections and the cluster's clock need a few entries of their own.
+    expect(entries() - entriesBefore).toBeLessThanOrEqual(scenario.maxEntries + 10)
 
-        // A claim that belonged to no call would be renewed, and would block the lock forever.
-        await callers[1].machines.locks.request('a', { signal: timeout(cluster, 60_000) }, () => {})
-      }),
+    // A claim that belonged to no call would be renewed, and would block the lock forever.
+    await callers[1].machines.locks.request('a', { signal: timeout(cluster, 60_000) }, () => {})
+  })
+}
+
+describe.each(['leader', 'follower', 'client'] as const)('on a network that reorders (%s)', (kind) => {
+  test('conflicting requests are granted one at a time, in the order of their calls, with few log entries', async () => {
+    const steps = fc.oneof(
+      { weight: 3, arbitrary: fc.array(step, { maxLength: 60, size: 'max' }) },
+      fc.array(healthyStep, { maxLength: 60, size: 'max' }),
     )
-    await fc.assert(property, { numRuns: 40 })
-  },
-)
+    await fc.assert(
+      fc.asyncProperty(steps, delays, (list, delaysMs) => check(kind, list, delaysMs)),
+      { numRuns: 40 },
+    )
+  })
+
+  test('so is a burst of readers and writers', async () => {
+    const request = {
+      type: 'request',
+      process: 0,
+      ttlMs: 10_000,
+      ifAvailable: false,
+      abortAfterMs: null,
+      holdMs: 0,
+    } as const
+    const [writer, reader] = [
+      { ...request, mode: 'exclusive' },
+      { ...request, mode: 'shared' },
+    ] as const
+    const burst = range(100).map((i) => (i % 4 === 0 ? writer : reader))
+    await check(kind, burst, [10, 0, 3, 0, 40])
+  })
+})
+
+test('a claim waits for the answers to earlier claims of another kind, unless it has ifAvailable', async () => {
+  const table = new ScriptedLocks()
+  const order = table.createOrder()
+  const options = { ttlMs: 10_000, wait: true, signal: undefined }
+  for (const mode of ['exclusive', 'exclusive', 'shared', 'shared', 'exclusive'] as const)
+    void order.acquire({ ...options, mode })
+  void order.acquire({ ...options, mode: 'shared', wait: false })
+  await table.run(100)
+  expect(table.commands.map((command) => Number(command.split(' ')[0]))).toEqual([0, 0, 0, 10, 10, 20])
+})
+
+test('the calls that wait to send a claim count towards the limit of a lock', async () => {
+  const table = new ScriptedLocks()
+  const order = table.createOrder()
+  const request = (i: number) =>
+    order.acquire({
+      mode: i % 2 === 0 ? 'exclusive' : 'shared',
+      ttlMs: 10_000,
+      wait: true,
+      signal: undefined,
+    })
+  for (const i of range(10_000)) void request(i)
+  table.onClaim = () => table.respond(null, 1000)
+  const outcome = request(0).catch((error: unknown) => error)
+  await table.run(200)
+  expect(await outcome).toMatchObject({ reason: 'too-many-waiters' })
+})
 
 test('a grant reaches its caller or is released, in whichever microtask the call is aborted', async () => {
   for (let microtasks = 0; microtasks < 20; microtasks++) {
@@ -163,7 +238,7 @@ test('a grant reaches its caller or is released, in whichever microtask the call
 })
 
 describe('calls that queue again, because a shared call has overtaken an exclusive call,', () => {
-  /** The claim `b` is granted at 10 ms, and the release of the waiting claim `c` takes 500 ms. */
+  /** The claim `a` has lost its place, so `b` is granted. The release of the claim `c` takes 500 ms. */
   function overtake() {
     const table = new ScriptedLocks()
     table.onClaim = (earlier) => table.respond(earlier === 1 ? 7 : null, earlier === 1 ? 10 : 5)
@@ -179,11 +254,22 @@ describe('calls that queue again, because a shared call has overtaken an exclusi
     const { table } = overtake()
     await table.run(1000)
     expect(table.commands.slice(3)).toEqual([
-      '10 release b high',
-      '10 release c normal',
-      '510 claim d normal',
-      '510 claim e normal',
+      '15 release b high',
+      '20 release c normal',
+      '520 claim d normal',
+      '525 claim e normal',
     ])
+  })
+
+  test('wait until the cluster has answered the overtaken call', async () => {
+    const table = new ScriptedLocks()
+    // The first renewal of `a` is delayed, and `b` is granted at its own first renewal.
+    table.onClaim = (earlier) => table.respond(earlier === 3 ? 7 : null, earlier === 2 ? 2000 : 5)
+    const order = table.createOrder()
+    for (const mode of ['exclusive', 'shared'] as const)
+      void order.acquire({ mode, ttlMs: 10_000, wait: true, signal: undefined })
+    await table.run(5000)
+    expect(table.commands.slice(4)).toEqual(['2515 release b high', '4505 claim c normal'])
   })
 
   test('reject at a stop without waiting for those releases', async () => {

@@ -247,7 +247,7 @@ describe('a forced release', () => {
   callerTest('with a token affects only that holder, even if it is repeated', async (cluster, start) => {
     const { on } = await startLocks(start)
     const { held, holders } = await queue(cluster, on, '1s 2s 3x')
-    const force = (i: number) => on(1).forceRelease('a', { token: held[i]?.token })
+    const force = (i: number) => on(1).forceRelease('a', { token: held[i]!.token })
     expect([await force(1), await holders()]).toEqual([1, [0]])
     expect([await force(0), await holders()]).toEqual([1, [2]])
     expect([await force(0), await holders()]).toEqual([0, [2]])
@@ -473,6 +473,7 @@ callerTest('bad input is refused before anything is proposed', async (cluster, s
     client.acquire('a', { mode: 'read' as never }),
     client.acquire('a', { steal: true } as never),
     client.forceRelease('a', { token: 0 }),
+    client.forceRelease('a', { token: undefined as never }),
     client.forceRelease('a', 5 as never),
   ]
   const args = [
