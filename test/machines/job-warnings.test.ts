@@ -1,3 +1,4 @@
+import { Cron } from 'croner'
 import { type Calendar, map, scheduler } from 'quorate-raft/machines'
 import { describe, expect } from 'vitest'
 import { wallEpoch } from '../../tools/sim/common/env/virtual-clock.ts'
@@ -117,4 +118,26 @@ describe.each(['member', 'client'] as const)('in a %s', (kind) => {
     expect(waiting).toEqual([expect.stringContaining('has not stored the initial values of jobs')])
     expect(waiting.join()).not.toContain('migrat')
   })
+})
+
+clusterTest('a change of utcOffset is logged with the old and the new next slot', async (cluster) => {
+  const on = await start(cluster, machines)
+  const crons = [0, 60].map((utcOffset) => new Cron('0 9 * * *', { utcOffset }))
+  for (const [i, cron] of crons.entries()) {
+    on(i + 1).jobs.schedule('a', { cron }, () => {})
+    await cluster.sleep(3000)
+  }
+
+  const [previous, next] = crons.map((cron) => cron.nextRun(new Date(wallEpoch + 6000))!.toJSON())
+  const message = `has a new schedule: 0 9 * * *; its next slot was ${previous}, and is now ${next}`
+  for (const id of [1, 2]) expect(cluster.host(id).warnings).toEqual([expect.stringContaining(message)])
+})
+
+clusterTest('a Cron without a time zone is refused, and so is a slot in the past', async (cluster) => {
+  const { jobs } = (await start(cluster, machines))(1)
+  const schedule = (cron: Calendar) => () => jobs.schedule('a', { cron }, () => {})
+  for (const pattern of ['0 9 * * *', '2100-01-01T09:00:00'])
+    expect(schedule(new Cron(pattern))).toThrow(/to be a time zone/)
+  expect(schedule({ nextRun: () => new Date(0) })).toThrow(/1970-01-01T00:00:00.000Z.*version 11/s)
+  expect(schedule(Object.assign(once(5), { options: {} }))).not.toThrow()
 })
