@@ -54,3 +54,6 @@ export function isAddresses(value: unknown): value is Addresses {
     Object.entries(value).every(([id, address]) => isNodeId(Number(id)) && typeof address === 'string')
   )
 }
+
+/** Describes the names that {@link isMemberName} accepts. */
+export const validName = '1 to 128 letters, digits, ".", "_" or "-"'

@@ -31,8 +31,9 @@ import {
 } from '../../core/validate.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import type { ClusterTransport, MinimalClusterTransport } from '../../transport/cluster-transport.ts'
+import { readAddressLists } from './address-lists.ts'
 import { defaultLimits, type Internals, internalsOf, type Limits } from './internals.ts'
-import { defaultVoterCount, type InitialMember, isAddresses, isMemberName } from './members.ts'
+import { defaultVoterCount, type InitialMember, isAddresses, isMemberName, validName } from './members.ts'
 
 /** Limits how long a request waits. */
 export interface CallOptions {
@@ -376,7 +377,6 @@ export interface ResolvedNodeOptions extends Defined<
   readonly observe: Internals['observe']
 }
 
-const validName = '1 to 128 letters, digits, ".", "_" or "-"'
 const MIB = 1024 * 1024
 /** An upper bound for the size of a message besides its command. */
 const messageOverhead = 2048
@@ -561,21 +561,13 @@ function resolveId(input: AnyOptions): Placement {
 }
 
 function resolveName(name: string, input: AnyOptions): Placement {
-  const { members = {}, join = [], role = 'voter', transport } = input
+  const { role = 'voter', transport } = input
   if (!isMemberName(name)) throw new OptionsError('name', validName, name)
   for (const option of ['id', 'bootstrap'] as const)
     if (input[option] !== undefined) throw new OptionsError(option, 'omitted with `name`', input[option])
   if (!['voter', 'learner'].includes(role)) throw new OptionsError('role', '"voter" or "learner"', role)
 
-  const isPlainObject = isObject(members) && !(Symbol.iterator in members)
-  if (!isPlainObject || !Object.values(members).every((address) => typeof address === 'string'))
-    throw new OptionsError('members', 'an object that maps names to addresses', members)
-  if (!Object.keys(members).every(isMemberName))
-    throw new OptionsError('members', `an object whose keys have ${validName}`, members)
-  if (new Set(Object.values(members)).size < Object.keys(members).length)
-    throw new OptionsError('members', 'an object with a different address for each name', members)
-  if (!Array.isArray(join) || !join.every((address) => typeof address === 'string'))
-    throw new OptionsError('join', 'an array of addresses', join)
+  const { members, join } = readAddressLists(input)
   // An empty list may come from a missing environment variable or DNS record.
   for (const option of ['members', 'join'] as const) {
     if (input[option] !== undefined && Object.keys(input[option]).length === 0)

@@ -1,6 +1,7 @@
 import { MemNetwork, MemStorage, MemTransport } from 'quorate-raft'
 import { RaftNode } from 'quorate-raft/cluster'
 import { expect, test, vi } from 'vitest'
+import { readAddressLists } from '../../../src/cluster/api/address-lists.ts'
 import { toAsyncStorage } from '../../../src/cluster/api/options.ts'
 import { clusterTest, ListMachine } from '../../support/node-cluster.ts'
 
@@ -18,6 +19,8 @@ test.each<[string, object]>([
   ['id', { name: 'a' }],
   ['join', { join: ['b'] }],
   ['join', { id: undefined, name: 'a', join: 'b' }],
+  ['join[1]', { id: undefined, name: 'a', join: ['b', ' '] }],
+  ['members.b', { id: undefined, name: 'a', members: { a: 'x', b: undefined } }],
   ['members', { id: undefined, name: 'a', members: ['a', 'b'] }],
   ['members', { id: undefined, name: 'a', members: { a: 'x', b: 'x' } }],
   ['role', { id: undefined, name: 'a', role: 'learner' }],
@@ -105,3 +108,11 @@ for (const names of [
     const machine = () => Object.assign(new ListMachine(), methods)
     await expect(cluster.bootstrap(1, { machine })).rejects.toMatchObject({ option: 'stateMachine' })
   })
+
+test('the entries of `members` and `join` are trimmed before they are compared', () => {
+  expect(readAddressLists({ members: { a: ' x\r' }, join: ['y', ' z'] })).toEqual({
+    members: { a: 'x' },
+    join: ['y', 'z'],
+  })
+  expect(() => readAddressLists({ members: { a: 'x', b: ' x' } })).toThrow('a and b both have "x"')
+})
