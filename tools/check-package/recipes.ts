@@ -113,6 +113,8 @@ async function checkFailures(recipe: Recipe): Promise<void> {
 
   recipe.servers.start(1, 2)
   await exits(/SyntaxError/, { MEMBERS: '{' })
+  await exits(/Set MEMBERS/, { MEMBERS: '' })
+  await exits(/Set MEMBERS/, { MEMBERS: '', NAME: '', CLUSTER_SECRET: '', NODE_ENV: 'production' })
   for (const port of [ports.raft(0), ports.http(0)]) {
     await using _ = await occupy(port)
     await exits(/EADDRINUSE/)
