@@ -21,6 +21,7 @@ export function createHttpServer(replica: Replica): Server {
 
 async function route(replica: Replica, request: IncomingMessage): Promise<string | void> {
   const body = await readBody(request)
+  refuseWebPages(request)
   const [, path, encodedName = ''] = /^(\/\w+\/?)([^?]*)/.exec(request.url ?? '') ?? []
   const name = decodeURIComponent(encodedName)
 
@@ -49,6 +50,16 @@ async function route(replica: Replica, request: IncomingMessage): Promise<string
     default:
       throw new RequestError(404, 'No such route')
   }
+}
+
+/**
+ * The service has no authentication, and any web page can make a browser send requests to a loopback address.
+ * A request that writes then has an Origin header. After DNS rebinding, a read has the page's domain as its Host.
+ */
+function refuseWebPages({ headers: { origin, host = 'localhost' } }: IncomingMessage): void {
+  if (origin !== undefined) throw new RequestError(403, 'Requests from web pages are not allowed')
+  if (!/^(localhost|[\d.]+|\[[\da-f:.]+\])(:\d+)?$/i.test(host))
+    throw new RequestError(403, 'The Host header must be localhost or an IP address')
 }
 
 async function readBody(request: AsyncIterable<Buffer>): Promise<string> {
