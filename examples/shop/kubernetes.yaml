@@ -52,7 +52,7 @@ spec:
   # The first pod cannot become ready without the others.
   podManagementPolicy: Parallel
   # A client that starts knows only DNS names. After a faster update, its cache could have the former
-  # addresses of all pods.
+  # addresses of all pods. With `Parallel`, this setting needs Kubernetes 1.34 or later.
   minReadySeconds: 30
   selector:
     matchLabels: { app: shop }
