@@ -1,5 +1,7 @@
-import type { BatchObservableCallback, Meter, Observable } from '@opentelemetry/api'
+import type { Attributes, BatchObservableCallback, Meter, Observable } from '@opentelemetry/api'
 import type { Metrics } from 'quorate-raft/cluster'
+
+type Observe = (instrument: Observable, value: number, attributes?: Attributes) => void
 
 /**
  * Reports the metrics of a node through an OpenTelemetry meter. Each collection reads the current values.
@@ -11,8 +13,12 @@ import type { Metrics } from 'quorate-raft/cluster'
  * ```
  */
 export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): () => void {
-  const gauge = (name: string, unit: string, description: string): Observable =>
-    meter.createObservableGauge(`quorate.${name}`, { unit, description })
+  const gauges = new Map<Observable, string>()
+  const gauge = (name: string, unit: string, description: string): Observable => {
+    const instrument = meter.createObservableGauge(`quorate.${name}`, { unit, description })
+    gauges.set(instrument, name)
+    return instrument
+  }
   const counter = (name: string, unit: string, description: string): Observable =>
     meter.createObservableCounter(`quorate.${name}`, { unit, description })
 
@@ -56,30 +62,30 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
     duration: gauge(`${name}.duration`, 's', `Quantiles of the duration of recent ${name} operations`),
   }))
 
-  const callback: BatchObservableCallback = (result) => {
+  function report(observe: Observe): void {
     const metrics = node.metrics()
     for (const [name, instrument] of Object.entries(scalars))
-      result.observe(instrument, Number(metrics[name as keyof typeof scalars]))
+      observe(instrument, Number(metrics[name as keyof typeof scalars]))
     for (const { name, lagEntries, isActive } of metrics.followers) {
-      result.observe(lag, lagEntries, { follower: name })
-      result.observe(active, Number(isActive), { follower: name })
+      observe(lag, lagEntries, { follower: name })
+      observe(active, Number(isActive), { follower: name })
     }
     for (const machine of metrics.machines) {
-      result.observe(size, machine.dataBytes, { machine: machine.name })
-      result.observe(problem, Number(machine.problem !== null), { machine: machine.name })
+      observe(size, machine.dataBytes, { machine: machine.name })
+      observe(problem, Number(machine.problem !== null), { machine: machine.name })
     }
     for (const job of metrics.jobs) {
       const attributes = { machine: job.machine, name: job.name }
-      result.observe(completed, job.completed, attributes)
-      result.observe(failed, job.failed, attributes)
-      result.observe(failing, Number(job.problem !== null), attributes)
+      observe(completed, job.completed, attributes)
+      observe(failed, job.failed, attributes)
+      observe(failing, Number(job.problem !== null), attributes)
     }
     for (const { name, count, time, duration } of latencies) {
       const latency = metrics[name]
-      result.observe(count, latency.count)
-      result.observe(time, latency.sumMs / 1000)
-      result.observe(duration, latency.p50Ms / 1000, { quantile: 0.5 })
-      result.observe(duration, latency.p99Ms / 1000, { quantile: 0.99 })
+      observe(count, latency.count)
+      observe(time, latency.sumMs / 1000)
+      observe(duration, latency.p50Ms / 1000, { quantile: 0.5 })
+      observe(duration, latency.p99Ms / 1000, { quantile: 0.99 })
     }
   }
 
@@ -94,6 +100,40 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
     failing,
     ...latencies.flatMap(({ count, time, duration }) => [count, time, duration]),
   ]
+  return observeSeries(meter, instruments, gauges, report)
+}
+
+/**
+ * Calls `report` at each collection, until the returned function is called.
+ *
+ * With cumulative temporality, the SDK repeats the last value of a series that is no longer observed, and has
+ * no way to delete a series. A gauge's series that `report` stops observing therefore gets the last value NaN.
+ */
+function observeSeries(
+  meter: Meter,
+  instruments: Observable[],
+  gauges: ReadonlyMap<Observable, string>,
+  report: (observe: Observe) => void,
+): () => void {
+  let previous = new Map<string, [Observable, Attributes]>()
+  let isStopped = false
+
+  const callback: BatchObservableCallback = (result) => {
+    const current: typeof previous = new Map()
+    const observe: Observe = (instrument, value, attributes = {}) => {
+      result.observe(instrument, value, attributes)
+      const name = gauges.get(instrument)
+      if (name !== undefined) current.set(JSON.stringify([name, attributes]), [instrument, attributes])
+    }
+    // The SDK is iterating over its callbacks, so remove this one afterwards.
+    if (isStopped) queueMicrotask(() => meter.removeBatchObservableCallback(callback, instruments))
+    else report(observe)
+
+    for (const [key, [gauge, attributes]] of previous)
+      if (!current.has(key)) result.observe(gauge, Number.NaN, attributes)
+    previous = current
+  }
+
   meter.addBatchObservableCallback(callback, instruments)
-  return () => meter.removeBatchObservableCallback(callback, instruments)
+  return () => void (isStopped = true)
 }

@@ -1,4 +1,7 @@
 import { DataPointType, MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics'
+import type { Metrics } from 'quorate-raft/cluster'
+import { map } from 'quorate-raft/machines'
+import { startTestCluster } from 'quorate-raft/testing'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { observeRaftMetrics } from '../opentelemetry.ts'
 import { startCluster } from './cluster.ts'
@@ -8,8 +11,7 @@ class Reader extends MetricReader {
   protected onShutdown = () => Promise.resolve()
 }
 
-test('reports the current metrics of a node at each collection', async () => {
-  const node = await startCluster()
+function observe(node: { metrics(): Metrics }) {
   const reader = new Reader()
   const provider = new MeterProvider({ readers: [reader] })
   onTestFinished(() => provider.shutdown())
@@ -20,6 +22,12 @@ test('reports the current metrics of a node at each collection', async () => {
     const all = resourceMetrics.scopeMetrics.flatMap(({ metrics }) => metrics)
     return Object.fromEntries(all.map((metric) => [metric.descriptor.name, metric]))
   }
+  return { stop, collect }
+}
+
+test('reports the current metrics of a node at each collection', async () => {
+  const node = await startCluster()
+  const { stop, collect } = observe(node)
 
   await collect()
   await node.propose(null)
@@ -53,6 +61,31 @@ test('reports the current metrics of a node at each collection', async () => {
 
   stop()
   sampled.mockClear()
-  await collect()
+  expect(await collect()).toMatchObject({
+    'quorate.is_leader': { dataPoints: [{ value: Number.NaN }] },
+    'quorate.commit.count': { dataPoints: [{ value: commit.count }] },
+  })
   expect(sampled).not.toHaveBeenCalled()
+})
+
+test('exports no value for the followers of a former leader, until it leads again', async () => {
+  const cluster = await startTestCluster({ seed: 1, machines: { data: map() } })
+  onTestFinished(() => cluster.stop())
+  const leader = await cluster.leader()
+  const { collect } = observe(leader)
+  const active = async () =>
+    (await collect())['quorate.follower.active']!.dataPoints.map(({ value }) => value)
+
+  cluster.network.isolate(cluster.nodes.find((node) => node !== leader)!.name)
+  await cluster.advance(5000)
+  expect(new Set(await active())).toEqual(new Set([0, 1]))
+
+  await leader.transferLeadership()
+  cluster.network.heal()
+  await cluster.advance(5000)
+  expect([await active(), await active()].flat()).toEqual(Array(4).fill(Number.NaN))
+
+  await (await cluster.leader()).transferLeadership(leader.name)
+  await cluster.advance(5000)
+  expect(await active()).toEqual([1, 1])
 })
