@@ -1,3 +1,7 @@
+import { constants, existsSync } from 'node:fs'
+import { type FileHandle, open, readdir, readFile, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { crc32 } from 'node:zlib'
 import { ClassicLevel } from 'classic-level'
 import {
   type AsyncStorage,
@@ -24,11 +28,47 @@ function stateOf(log: MemStorage) {
   return { compacted, hardState: log.hardState(), configuration: log.confState() }
 }
 
-type State = ReturnType<typeof stateOf>
+/** The value of the key `state`. A database from an earlier version of this file lacks the last two fields. */
+type State = ReturnType<typeof stateOf> & { writeCount?: number; checksum?: number }
 
-/** An `AsyncStorage` on LevelDB. */
+/** A checksum of all keys and values of a database, which is updated with each operation. */
+class Checksum {
+  readonly #byKey = new Map<string, number>()
+  #sum = 0
+
+  update(operation: Operation): void {
+    const { key } = operation
+    this.#sum ^= this.#byKey.get(key) ?? 0
+    if (operation.type === 'del') this.#byKey.delete(key)
+    else this.#byKey.set(key, crc32(key, crc32(operation.value)))
+    this.#sum ^= this.#byKey.get(key) ?? 0
+  }
+
+  /** Also covers `state`, which is stored together with the result. */
+  with(state: State): number {
+    return crc32(JSON.stringify(state), this.#sum >>> 0)
+  }
+}
+
+/** Returns whether LevelDB's log ends like a whole write, whose last bytes are those of the state. */
+async function endsWithWholeWrite(directory: string): Promise<boolean> {
+  const names = existsSync(directory) ? await readdir(directory) : []
+  const name = names.toSorted().findLast((each) => each.endsWith('.log'))
+  return name !== undefined && /"checksum":\d+}$/.test(await readFile(join(directory, name), 'latin1'))
+}
+
+/**
+ * An `AsyncStorage` on LevelDB.
+ *
+ * LevelDB skips damaged records of its log and does not verify its tables, and classic-level has no option to
+ * change that. Each write therefore stores a checksum of the whole database. If the latest writes are lost,
+ * the rest has a valid checksum, so the file `write-count` also records how many writes have completed.
+ */
 export class LevelStorage implements AsyncStorage {
   readonly #database: Database
+  readonly #countFile: FileHandle
+  readonly #checksum = new Checksum()
+  #writeCount = 0
   /** Serves the reads, which must be synchronous. It gets each write first, and so rejects an invalid one. */
   readonly #log = new MemStorage()
   /** The range of entries that the database has once the pending writes have completed. */
@@ -36,16 +76,29 @@ export class LevelStorage implements AsyncStorage {
   /** Orders the writes, which LevelDB would run in parallel. After a failure, it rejects all later ones. */
   #lastWrite = Promise.resolve()
 
-  private constructor(database: Database) {
+  private constructor(database: Database, countFile: FileHandle) {
     this.#database = database
+    this.#countFile = countFile
   }
 
-  /** Opens or creates the database. LevelDB locks the directory, and syncs the writes that it recovers. */
+  /**
+   * Opens or creates the database. LevelDB locks the directory, and syncs the writes that it recovers.
+   * @throws an error with the code `LEVEL_CORRUPTION` if the database is damaged, also at every later call
+   */
   static async open(directory: string): Promise<LevelStorage> {
-    const storage = new LevelStorage(new ClassicLevel(directory, { valueEncoding: 'view' }))
-    await storage.#database.open()
-    await storage.#load()
-    return storage
+    const wasWhole = await endsWithWholeWrite(directory) // Opening the database deletes that log.
+    const database: Database = new ClassicLevel(directory, { valueEncoding: 'view' })
+    await database.open()
+    let countFile: FileHandle | undefined
+    try {
+      countFile = await open(join(directory, 'write-count'), constants.O_RDWR | constants.O_CREAT)
+      const storage = new LevelStorage(database, countFile)
+      await storage.#load(wasWhole)
+      return storage
+    } catch (error) {
+      await Promise.all([database.close(), countFile?.close()])
+      throw error
+    }
   }
 
   readonly hardState = this.#log.hardState.bind(this.#log)
@@ -89,7 +142,7 @@ export class LevelStorage implements AsyncStorage {
     try {
       await this.#lastWrite
     } finally {
-      await this.#database.close()
+      await Promise.all([this.#database.close(), this.#countFile.close()])
     }
   }
 
@@ -100,20 +153,38 @@ export class LevelStorage implements AsyncStorage {
     for (let index = first; index <= last && index < this.firstIndex(); index++) remove(index)
     for (let index = this.lastIndex() + 1; index <= last; index++) remove(index)
     this.#stored = { first: this.firstIndex(), last: this.lastIndex() }
-    operations.push(put('state', Buffer.from(JSON.stringify(stateOf(this.#log)))))
+
+    for (const operation of operations) this.#checksum.update(operation)
+    const state = { ...stateOf(this.#log), writeCount: ++this.#writeCount }
+    const checksum = this.#checksum.with(state)
+    operations.push(put('state', Buffer.from(JSON.stringify({ ...state, checksum }))))
 
     // Every write is synced, whatever its `mustSync`. LevelDB syncs only its current log file, so a later
     // sync might not cover this write.
-    this.#lastWrite = this.#lastWrite.then(() => this.#database.batch(operations, { sync: true }))
+    this.#lastWrite = this.#lastWrite.then(async () => {
+      await this.#database.batch(operations, { sync: true })
+      await this.#storeCount(state.writeCount)
+    })
     return this.#lastWrite
   }
 
-  async #load(): Promise<void> {
-    const [state, snapshotBytes, metadata] = await this.#database.getMany(['state', 'snapshot', 'metadata'])
-    if (state === undefined) return
-    const { compacted, hardState, configuration } = JSON.parse(new TextDecoder().decode(state)) as State
+  /** Overwrites the count in place. It lies within one sector, so a power loss cannot tear it. */
+  async #storeCount(count: number): Promise<void> {
+    await this.#countFile.write(String(count).padStart(16, '0'), 0)
+    await this.#countFile.datasync()
+  }
+
+  async #load(wasWhole: boolean): Promise<void> {
+    const records = new Map(await this.#database.iterator().all())
+    const state = await this.#verify(records, wasWhole)
+    this.#writeCount = state?.writeCount ?? 0
+    await this.#storeCount(this.#writeCount)
+    if (state === null) return
+
+    const { compacted, hardState, configuration } = state
+    const [snapshotBytes, metadata] = [records.get('snapshot'), records.get('metadata')]
     const snapshot = snapshotBytes === undefined ? null : decodeSnapshot(snapshotBytes)
-    const values = await this.#database.values({ gte: keyOf(0), lte: keyOf(Number.MAX_SAFE_INTEGER) }).all()
+    const values = [...records].filter(([key]) => key.startsWith('entry/')).map(([, value]) => value)
 
     // The log may start before its snapshot. A placeholder sets that start, and `createSnapshot` replaces it.
     const start = snapshot !== null && compacted.index > 0 ? { ...snapshot, ...compacted } : null
@@ -124,5 +195,36 @@ export class LevelStorage implements AsyncStorage {
       this.#log.saveConfState(configuration.confState, configuration.index)
     if (metadata !== undefined) this.#log.saveMetadata(metadata)
     this.#stored = { first: this.firstIndex(), last: this.lastIndex() }
+  }
+
+  /** Returns the state, or `null` if the database is new. Throws if `records` are not what was written. */
+  async #verify(records: ReadonlyMap<string, Uint8Array>, wasWhole: boolean): Promise<State | null> {
+    const directory = this.#database.location
+    // LevelDB deletes a damaged log once it has read it, so later starts need a record of the damage.
+    const marker = join(directory, 'damaged')
+    const fail = async (cause: string): Promise<never> => {
+      await writeFile(marker, '', { flush: true })
+      const message = `Cannot open ${directory}: the database is damaged, because ${cause}`
+      throw Object.assign(new Error(message), { code: 'LEVEL_CORRUPTION' })
+    }
+    if (existsSync(marker)) await fail('an earlier start has found damage')
+
+    const stateBytes = records.get('state')
+    const stored = stateBytes && (JSON.parse(new TextDecoder().decode(stateBytes)) as State)
+    const countText = await this.#countFile.readFile('utf8')
+    const lostWrites = Number(countText) - (stored?.writeCount ?? 0)
+    const hasBadRecord = (await readFile(join(directory, 'LOG'), 'utf8')).includes('; Corruption: ')
+    if (hasBadRecord && countText === '') await fail('its log has a bad record')
+    // A log that ends within its last write counts as torn. A torn write may also leave a bad record, but
+    // such a write has not been counted.
+    const mayBeCutShort = !wasWhole && !hasBadRecord
+    if (!(lostWrites <= (mayBeCutShort ? 1 : 0))) await fail('completed writes are missing')
+
+    if (stored === undefined) return records.size === 0 ? null : fail('its state is missing')
+    for (const [key, value] of records) if (key !== 'state') this.#checksum.update(put(key, value))
+    const { checksum, ...state } = stored
+    const hasChecksum = checksum !== undefined || state.writeCount !== undefined
+    if (hasChecksum && checksum !== this.#checksum.with(state)) await fail('its checksum does not match')
+    return state
   }
 }

@@ -1,3 +1,13 @@
+import {
+  appendFileSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
+import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import { storageSuite } from 'quorate-raft/testing'
@@ -58,4 +68,118 @@ test('deletes compacted entries from the database', async () => {
   const keys = await database.keys().all()
   await database.close()
   expect(keys).toEqual(['entry/0000000000000008', 'entry/0000000000000009', 'snapshot', 'state'])
+})
+
+function fileOf(directory: string, extension: string): string {
+  return join(
+    directory,
+    readdirSync(directory).find((name) => name.endsWith(extension))!,
+  )
+}
+
+/** Writes `count` entries of 1 kB one by one, and closes the storage. LevelDB's log has blocks of 32 KiB. */
+async function createDatabase(count: number) {
+  const storage = await open()
+  const log = fileOf(storage.directory, '.log')
+  let lastWriteAt = 0
+  for (let index = 1; index <= count; index++) {
+    lastWriteAt = statSync(log).size
+    const data = Buffer.from(`entry ${index}.`.padEnd(1000))
+    await write(storage, { entries: [{ ...entriesOf([1], index)[0]!, data }] })
+  }
+  await storage.close()
+  return { directory: storage.directory, log, lastWriteAt }
+}
+
+function damage(file: string, text: string): void {
+  const bytes = readFileSync(file)
+  expect(bytes.includes(text)).toBe(true)
+  bytes[bytes.indexOf(text)]! ^= 1
+  writeFileSync(file, bytes)
+}
+
+async function expectDamaged(directory: string): Promise<void> {
+  for (let start = 0; start < 3; start++)
+    await expect(open(directory)).rejects.toMatchObject({ code: 'LEVEL_CORRUPTION' })
+}
+
+/** Removes what an earlier version of the example did not write. */
+async function removeChecks(directory: string): Promise<void> {
+  rmSync(join(directory, 'write-count'))
+  const database = new ClassicLevel<string, object>(directory, { valueEncoding: 'json' })
+  await database.put('state', {
+    ...(await database.get('state')),
+    writeCount: undefined,
+    checksum: undefined,
+  })
+  await database.close()
+}
+
+test.each([
+  ['the first block', 'entry 2.'],
+  ['the last block', 'entry 35.'],
+  ['the last write', 'entry 40.'],
+])('fails every start after damage in %s of the log', async (_, text) => {
+  const { directory, log } = await createDatabase(40)
+  damage(log, text)
+  await expectDamaged(directory)
+})
+
+test('does not take a damaged length of the last write for a torn write', async () => {
+  const { directory, log, lastWriteAt } = await createDatabase(3)
+  const bytes = readFileSync(log)
+  bytes[lastWriteAt + 5]! += 1
+  writeFileSync(log, bytes)
+  await expectDamaged(directory)
+})
+
+test('fails every start after damage in a table', async () => {
+  const { directory } = await createDatabase(1)
+  await (await open(directory)).close() // Converts the log to a table.
+  damage(fileOf(directory, '.ldb'), ' 1.')
+  await expectDamaged(directory)
+})
+
+test('fails every start after the loss of the log', async () => {
+  const { directory, log } = await createDatabase(3)
+  rmSync(log)
+  await expectDamaged(directory)
+})
+
+test.each<[string, number, (log: string, lastWriteAt: number) => void]>([
+  ['ends in its header', 2, (log, at) => truncateSync(log, at + 3)],
+  ['ends in its data', 2, (log, at) => truncateSync(log, at + 500)],
+  ['has left zeros', 3, (log) => appendFileSync(log, Buffer.alloc(100))],
+  ['has left a bad record', 3, (log) => appendFileSync(log, Buffer.from([1, 2, 3, 4, 2, 0, 1, 0, 0]))],
+])('opens and continues after a torn write that %s', async (_, lastIndex, tear) => {
+  const { directory, log, lastWriteAt } = await createDatabase(3)
+  tear(log, lastWriteAt)
+  for (const index of [lastIndex, lastIndex + 1]) {
+    const storage = await open(directory)
+    expect(storage.lastIndex()).toBe(index)
+    await write(storage, { entries: entriesOf([1], index + 1) })
+    await storage.close()
+  }
+})
+
+test('opens a database without a checksum, and protects it from its next write on', async () => {
+  const { directory } = await createDatabase(3)
+  await removeChecks(directory)
+  const storage = await open(directory)
+  expect(storage.lastIndex()).toBe(3)
+  await write(storage, {})
+  await storage.close()
+  await (await open(directory)).close()
+
+  const database = new ClassicLevel(directory)
+  await database.del('entry/0000000000000003')
+  await database.close()
+  await expectDamaged(directory)
+})
+
+test('fails every start after damage in the log of a database without a checksum', async () => {
+  const { directory } = await createDatabase(3)
+  await removeChecks(directory)
+  damage(fileOf(directory, '.log'), 'hardState')
+  await expectDamaged(directory)
 })
