@@ -10,20 +10,37 @@ import { SqliteStateMachine } from './sqlite-state-machine.ts'
 const { NAME = 'a', PORT = '3101', DIRECTORY = '.data/sqlite/a', MEMBERS } = process.env
 
 async function main(): Promise<void> {
-  mkdirSync(DIRECTORY, { recursive: true })
+  if (!MEMBERS) throw new Error('Set MEMBERS. Without it, each process would form a cluster of its own')
+  mkdirSync(DIRECTORY, { recursive: true, mode: 0o700 })
   const stateMachine = new SqliteStateMachine(join(DIRECTORY, 'bank.db'), bank)
   const logController = new LogController({ disableRequestLogging: true })
   const app = Fastify({ logger: { base: null }, logController, forceCloseConnections: true })
   const node = await openNode({
     name: NAME,
     directory: DIRECTORY,
-    members: MEMBERS === undefined ? undefined : (JSON.parse(MEMBERS) as Record<string, string>),
+    members: JSON.parse(MEMBERS) as Record<string, string>,
     stateMachine,
     logger: app.log,
     onStopped: () => stateMachine.close(),
     // Fast failover for a demo. Keep the defaults in production.
     heartbeatIntervalMs: 50,
     electionTimeoutMs: 150,
+  })
+
+  // Any web page can make a browser post to a loopback address.
+  app.addHook('onRequest', ({ headers }, reply, done) => {
+    if (headers.origin === undefined) done()
+    else reply.code(403).send({ reason: 'forbidden', message: 'Requests from web pages are not allowed' })
+  })
+  // JSON.parse rounds an integer above 2^53, so such integers are strings in both directions.
+  app.setReplySerializer((payload) =>
+    JSON.stringify(payload, (_, value: unknown) => (typeof value === 'bigint' ? String(value) : value)),
+  )
+  app.addHook('preHandler', ({ body }, reply, done) => {
+    const isRounded = (value: unknown) =>
+      typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER
+    if (!Object.values(body ?? {}).some(isRounded)) done()
+    else reply.code(400).send({ reason: 'invalid-request', message: 'Send a number above 2^53 as a string' })
   })
 
   type Params = Record<string, unknown>

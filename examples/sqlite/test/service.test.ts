@@ -63,6 +63,8 @@ test('applies each transfer once while every member is killed in turn', async ()
     body: { reason: 'SQLITE_CONSTRAINT_CHECK' },
   })
   expect(await transfer('x'.repeat(300), 1)).toMatchObject({ status: 400 })
+  expect(await transfer('rounded', 2 ** 60)).toMatchObject({ status: 400 })
+  expect(await service.request('/commands/open', {}, { origin: 'null' })).toMatchObject({ status: 403 })
   expect(await service.request('/queries/transfers')).toMatchObject({
     body: { reason: 'INVALID_PARAMETERS' },
   })
