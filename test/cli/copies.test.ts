@@ -33,7 +33,9 @@ async function withOldCopy() {
 test('a clone answers status, gives a backup, changes nothing, and is to be stopped', async () => {
   const { members, original, copy } = await withOldCopy()
   const address = await freeAddress()
-  const clone = await (await Member.create('c', { listen: address })).open({ directory: copy })
+  const clone = await (
+    await Member.create('c', { listen: address, join: [members[0].address] })
+  ).open({ directory: copy })
   await untilStatus(address, `Next: Stop that process. The original is running at ${members[2].address}.`)
   expect(await run(address, 'backup', join(temporaryDirectory(), 'b'), '--local')).toMatchObject({ code: 0 })
   expect(await run(address, 'member', 'remove', 'b', '--yes')).toMatchObject({ code: 1 })
@@ -45,7 +47,7 @@ test('a clone answers status, gives a backup, changes nothing, and is to be stop
 test('a clone of a member that is down gives way to the original', async () => {
   const { members, original, copy } = await withOldCopy()
   await original.stop()
-  const member = await Member.create('c')
+  const member = await Member.create('c', { join: [members[0].address] })
   const clone = await member.open({ directory: copy })
   await untilStatus(member.address, 'Stop it. If the original directory exists, start c on that.')
   await clone.stop()

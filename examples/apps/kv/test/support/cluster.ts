@@ -98,6 +98,7 @@ export class TestCluster {
   readonly #directory = mkdtempSync(join(tmpdir(), 'quorate-kv-test-'))
   readonly #voters: readonly number[]
   readonly #ports: readonly number[]
+  #soleVoterArgs: readonly string[] = []
   readonly #processes = new Map<number, TestProcess>()
 
   private constructor(voters: number, ports: readonly number[]) {
@@ -161,6 +162,13 @@ export class TestCluster {
   async startAll(...extraArgs: string[]): Promise<void> {
     for (const id of this.#voters) this.startNode(id, ...extraArgs)
     for (const id of this.#voters) await this.ready(id)
+
+    // A sole voter accepts the spare nodes only after a restart with one of them in --join.
+    const hasSpares = this.#ports.length > 2 * this.#voters.length
+    if (this.#voters.length > 1 || !hasSpares || this.#soleVoterArgs.length > 0) return
+    await this.process(1).kill('SIGTERM')
+    this.#soleVoterArgs = [`--join=${this.raftAddress(2)}`]
+    await this.startAll(...extraArgs)
   }
 
   startNode(id: number, ...extraArgs: string[]): TestProcess {
@@ -186,6 +194,7 @@ export class TestCluster {
       this.#voters.includes(id)
         ? this.membersArg(this.#voters)
         : `--join=${this.#voters.map((voter) => this.raftAddress(voter)).join(',')}`,
+      ...(id === 1 ? this.#soleVoterArgs : []),
       `--transport=${this.transport}`,
       `--listen=${this.#listenAddress(id)}`,
       `--http=${this.httpAddress(id)}`,
