@@ -1,0 +1,75 @@
+import { MemNetwork, MemTransport } from 'quorate-raft'
+import { locks } from 'quorate-raft/machines'
+import { openNode, restoreBackup } from 'quorate-raft/node'
+import { expect, test } from 'vitest'
+import { systemClock } from '../../src/common/clock.ts'
+import { ListMachine } from '../support/node-cluster.ts'
+import { temporaryDirectory } from '../support/temporary.ts'
+
+const machines = { locks: locks() }
+const clockAt = (offsetMs: () => number) => ({ ...systemClock, wallTime: () => Date.now() + offsetMs() })
+const alone = () => ({ name: 'a', directory: temporaryDirectory(), logger: false }) as const
+
+test('tokens increase from a cluster to a new one, and then to a restored one', async () => {
+  const tokens: number[] = []
+  const restored = alone()
+  for (const member of [alone(), alone(), restored]) {
+    await using node = await openNode({ ...member, machines })
+    for (const _ of [1, 2]) await node.machines.locks.request('lock', ({ token }) => tokens.push(token))
+    if (tokens.length === 4)
+      await restoreBackup({ name: 'a', directory: restored.directory, backup: node.backup() })
+  }
+  expect(new Set(tokens).size).toBe(6)
+  expect(tokens).toEqual(tokens.toSorted((a, b) => a - b))
+})
+
+test('the first revision is replayed from the log, and the index does not skip', async () => {
+  const member = alone()
+  const before = Date.now()
+  await using first = await openNode({ ...member, stateMachine: new ListMachine() })
+  const { revision } = await first.propose('a')
+  expect(revision).toBeGreaterThan(before * 1000)
+  expect(revision).toBeLessThanOrEqual(Date.now() * 1000 + 1)
+  expect(first.status().applied).toBeLessThan(10)
+  await first.stop()
+
+  await using second = await openNode({ ...member, stateMachine: new ListMachine() })
+  expect(await second.propose('b')).toMatchObject({ result: 2, revision: revision + 1 })
+})
+
+test('a cluster that starts with a later version skips before it activates that version', async () => {
+  const stateMachine = Object.assign(new ListMachine(), { version: 3 })
+  await using node = await openNode({ ...alone(), stateMachine })
+  expect((await node.propose('a')).revision).toBeGreaterThan(1e15)
+})
+
+test('a leader with a wrong clock starts from the time of the majority', async () => {
+  const network = new MemNetwork()
+  const open = (name: string, offsetMs = 0) =>
+    openNode({
+      ...alone(),
+      name,
+      members: { a: 'a', b: 'b', c: 'c' },
+      transport: new MemTransport(network, { address: name }),
+      clock: clockAt(() => offsetMs),
+      stateMachine: new ListMachine(),
+    })
+  await using a = await open('a', 86_400_000)
+  await using b = await open('b')
+  await using _ = await open('c')
+  await a.barrier()
+  await a.transferLeadership('a')
+  expect(Math.abs((await b.propose('a')).revision / 1000 - Date.now())).toBeLessThan(60_000)
+})
+
+test('a new cluster refuses commands while its time is beyond the year 2200', async () => {
+  let offsetMs = 1e13
+  await using node = await openNode({
+    ...alone(),
+    clock: clockAt(() => offsetMs),
+    stateMachine: new ListMachine(),
+  })
+  await expect(node.propose('a')).rejects.toMatchObject({ reason: 'wrong-clock', applied: 'no' })
+  offsetMs = 0
+  expect((await node.propose('a')).revision).toBeLessThanOrEqual(Date.now() * 1000 + 1)
+})
