@@ -39,7 +39,8 @@ export type Revision = number
  */
 export interface ApplyContext extends ClusterTime, VersionContext {
   /**
-   * Identifies the command or migration. Use it as a unique id or a fencing token. The first revision is 1.
+   * Identifies the command or migration. Use it as a unique id or a fencing token. The revisions of a new
+   * cluster start from the time in microseconds with `openNode`, and otherwise from 1.
    */
   readonly revision: Revision
   /** The term of the leader that appended the command. */

@@ -32,8 +32,9 @@ export type Consistency =
 export interface ProposeOptions extends CallOptions {
   /**
    * Deduplicates retries from any node or process: a repeated command returns the first result. 1 to 256
-   * characters. The cluster remembers a key for 24 hours, but at most the latest 100,000 keys and 32 MiB of
-   * results.
+   * characters. The cluster keeps a key for at least two minutes, and for 24 hours while it has room. Beyond
+   * 500,000 keys in two minutes, it refuses new keys with `overloaded`. A result of more than 64 bytes may be
+   * dropped before its key, and a retry then fails with `ResultOutdatedError`.
    */
   readonly idempotencyKey?: string | undefined
   /**
