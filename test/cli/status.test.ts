@@ -3,10 +3,12 @@
 import { expect, test } from 'vitest'
 import type { Reached, Survey } from '../../src/cli/client.ts'
 import { diagnose } from '../../src/cli/diagnosis.ts'
-import { fromFailure } from '../../src/cli/errors.ts'
+import { fromFailure, toCommandError } from '../../src/cli/errors.ts'
 import { formatStatus } from '../../src/cli/status.ts'
 import type { MemberStatus } from '../../src/cluster/operations/cluster-status.ts'
 import type { Health } from '../../src/common/health.ts'
+import { handshakeError } from '../../src/transport/tcp/errors.ts'
+import { sameReleaseFix } from '../../src/transport/tcp/handshake.ts'
 
 const voter: MemberStatus = {
   id: 1,
@@ -234,4 +236,9 @@ test.each([
   const b = leading('b', { voters: 'abc', term: 5, confIndex: 50 })
   expect(diagnose({ views: [a, b], failures: [] }, []).verdict === 'split').toBe(isSplit)
   expect(diagnose({ views: [b, a], failures: [] }, []).verdict === 'split').toBe(isSplit)
+})
+
+test('a member of another release is not blamed on the credentials', () => {
+  const { message } = toCommandError(handshakeError('It rejected the handshake', sameReleaseFix))
+  expect(message).toBe(`It rejected the handshake. ${sameReleaseFix}`)
 })
