@@ -56,6 +56,8 @@ export class MemberConnection {
   /** Called for each status of a member that is not ready, before the connection has opened. */
   onWaiting: ((problem: Error) => void) | null = null
   onSplit: () => void = () => {}
+  /** Called for each status of a member that is ready. */
+  onReady: () => void = () => {}
   onEvents: (text: string) => void = () => {}
   onProgress: (text: string) => void = () => {}
   readonly #clock: Clock
@@ -141,5 +143,6 @@ export class MemberConnection {
     // The client stays with a split member and passes on its refusals, because the others are split too.
     if (health === 'ready' || health === 'split') this.#lastReadyAt = this.statusAt
     else if (health !== 'electing' || this.statusAt - this.#lastReadyAt >= electionGraceMs) throw problem()
+    if (health === 'ready' && this.error === null) this.onReady()
   }
 }

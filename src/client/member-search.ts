@@ -83,6 +83,7 @@ export class MemberSearch {
   readonly #connections = new Set<MemberConnection>()
   /** Each function ends one wait early, so that no timer keeps the process running after the search. */
   readonly #waits = new Set<() => void>()
+  #destination: string | undefined
   #isOver = false
 
   constructor(options: SearchOptions, previous: MemberConnection | null, endpoints: readonly string[]) {
@@ -92,7 +93,9 @@ export class MemberSearch {
     this.problem = previous?.error ?? null
   }
 
-  async run(delayMs: number): Promise<void> {
+  /** @param destination - the candidate to dial first */
+  async run(delayMs: number, destination?: string): Promise<void> {
+    this.#destination = destination
     if (delayMs > 0) await this.#wait(delayMs)
     const resolved = deferred()
     void this.#resolveRepeatedly(resolved.resolve)
@@ -152,7 +155,7 @@ export class MemberSearch {
     return [...new Set(this.#candidates)]
       .map((address) => ({
         address,
-        priority: priorities[this.#originOf(address)],
+        priority: address === this.#destination ? -1 : priorities[this.#originOf(address)],
         tieBreaker: address === this.#previous?.address ? Infinity : this.#options.random(),
       }))
       .sort((a, b) => a.priority - b.priority || a.tieBreaker - b.tieBreaker)

@@ -31,11 +31,21 @@ interface Registration {
   since: CallTime | undefined
 }
 
+/** A member searches its history for each watcher that resumes, which must not stall the leader. */
+const maxMovedWatchers = 100
+
 export class Subscription {
   readonly #registrations = new Map<Subscriber, Registration>()
   readonly #byId = new Map<number, Subscriber>()
   #connection: MemberConnection | null = null
   #unacknowledgedLength = 0
+
+  /** Whether all watchers can continue on another member, and at little cost. */
+  get canMove(): boolean {
+    const registrations = this.#registrations
+    if (registrations.size > maxMovedWatchers) return false
+    return [...registrations.values()].every(({ after }) => after !== undefined)
+  }
 
   /** @param after - with `undefined`, the subscriber starts from the applied state of the member */
   add(subscriber: Subscriber, after: string | undefined, since?: CallTime): void {

@@ -28,7 +28,10 @@ import { EventPublisher } from './event-publisher.ts'
 
 export interface ServingMember {
   readonly machines: MachineAccess
-  readonly node: Pick<RaftNode<never, unknown>, 'name' | 'health' | 'members' | 'status' | 'sessions'>
+  readonly node: Pick<
+    RaftNode<never, unknown>,
+    'name' | 'leader' | 'health' | 'members' | 'status' | 'sessions'
+  >
   readonly config: Pick<StartedNode['config'], 'clock' | 'log' | 'maxCommandBytes' | 'limits'>
   /** The set to which each connection belongs while the connection is open. */
   readonly clients?: Set<object>
@@ -288,14 +291,18 @@ export class ClientConnection implements ChannelListener {
   }
 
   #status(): MemberStatus {
-    const { machines, node, config } = this.#member
+    const { machines, node, config, clients } = this.#member
+    const members = node.members()
+    const leader = members.find(({ name }) => name === node.leader && name !== node.name)
     return {
       name: node.name,
       clusterId: node.status().clusterId,
       health: node.health(),
       time: machines.node.time(),
-      addresses: node.members().flatMap(({ address }) => address ?? []),
+      addresses: members.flatMap(({ address }) => address ?? []),
       sources: this.#member.sources?.() ?? [],
+      leaderAddress: leader?.address ?? null,
+      clients: clients?.size ?? 0,
       maxRequestLength: this.#maxRequestLength,
       sessionWindow: config.limits.maxResultsPerSession,
       migration: findMigration(machines.instances),

@@ -8,13 +8,17 @@ import { ClientNetwork, type Server } from '../../tools/sim/node/machines/client
 import { accessOf } from '../machines/cluster.ts'
 import type { NodeCluster } from '../support/node-cluster.ts'
 
+const clientsOf = new WeakMap<object, Set<object>>()
+
 export function serverOf(cluster: NodeCluster, id: number, version = 1): Server {
   const node = cluster.node(id) as unknown as MachineNode<Machines>
   const { clock, logs } = cluster.host(id)
   const log = (level: 'info' | 'warn' | 'error', message: string, fields = {}): boolean =>
     logs.push({ level, message, fields }) > 0
   const config = { clock, log, version, maxCommandBytes: 2 ** 20, limits: defaultLimits }
-  return { clock, member: { machines: accessOf(cluster, id), node, config } }
+  const clients = clientsOf.get(node) ?? new Set()
+  clientsOf.set(node, clients)
+  return { clock, member: { machines: accessOf(cluster, id), node, config, clients } }
 }
 
 /** Connects a client to the first of `ids`. It can reach the others afterwards. */

@@ -19,6 +19,7 @@ import type { MemberProcess, ServingProcess, SimulatedMember } from './simulated
 /** Situations that a large batch of runs must reach. */
 export const clientCoverage: readonly string[] = [
   'client continued on another member',
+  'client moved to the leader',
   'client repeated a command whose response was lost',
   'retry skipped by its session without its key',
   'run finished during a stop',
@@ -69,7 +70,9 @@ export async function serveClients<M extends WithMarks>(
   const commands = cluster()
   const isFirst = !serversOf.has(commands)
   const servers = serversOf.get(commands) ?? new Map<string, Server>()
-  serversOf.set(commands, servers.set(serving.node.name, { member: serving, clock }))
+  const { name } = serving.node
+  const address = serving.node.members().find((member) => member.name === name)?.address ?? name
+  serversOf.set(commands, servers.set(address, { member: serving, clock }))
   const restart = async (clientRng: Rng): Promise<void> => {
     while (world.faults.isActive) await runClient(machines, code, world, clientRng, commands)
   }
@@ -106,6 +109,7 @@ async function runClient<M extends WithMarks>(
   }
   const log: Log = (_, message) => {
     world.log(() => `client: ${message}`)
+    if (message.includes('is moving to')) world.cover('client moved to the leader')
     return true
   }
   const options = {
@@ -145,6 +149,11 @@ async function runClient<M extends WithMarks>(
     )
   if (faults.isActive)
     for (const task of [code(member, process), mark(member, world), mark(member, world)]) run(task)
+  // A burst of commands makes the client move to the leader, while the other tasks check its guarantees.
+  if (faults.isActive && rng.below(2) === 0) {
+    const burst = Array.from({ length: 24 }, () => client.machines.marks.mark(world.nextCommandId++))
+    void Promise.allSettled(burst)
+  }
 
   for (let previous = client.member; faults.isActive && time.now < endsAt; await world.sleep(50)) {
     if (rng.below(200) === 0) clock.pause(rng.pick([100, 1500, 3000]))
