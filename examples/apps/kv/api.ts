@@ -48,6 +48,7 @@ export interface Counters {
 /** Upper bounds of the latency buckets in seconds, from 0.1 ms to about 11 s in steps of 25%. */
 export const latencyBounds = Array.from({ length: 53 }, (_, i) => Number((0.0001 * 1.25 ** i).toPrecision(3)))
 
+export const maxKeyBytes = 1024
 export const maxPageKeys = 1000
 
 /** Response to `GET /kv?prefix=`. */
@@ -65,6 +66,17 @@ export interface Membership {
     /** HTTP address, or `null` until the member has announced it. */
     readonly http: string | null
   })[]
+}
+
+/** Response to `GET /overview`, which describes the state of one node. */
+export interface Overview extends Membership {
+  /** The state includes at least the entries up to this index. */
+  readonly applied: number
+  /** The number of keys in the whole store. */
+  readonly keys: number
+  /** In key order. `base64` is the start of the value, and `length` is its full size in bytes. */
+  readonly items: readonly (Required<KeyPage['items'][number]> & { readonly length: number })[]
+  readonly more: boolean
 }
 
 /** Response to `GET /faults` and `PATCH /faults`, which exist only with `--faults`. */

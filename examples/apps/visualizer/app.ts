@@ -83,7 +83,8 @@ export class App {
     const { source: current, player } = this
     const source =
       current.kind === 'simulated' && !current.isAtEnd(player.t) ? current.rewind(player.t) : current
-    const reason = source.act(action)
+    // A live cluster reports a failure later.
+    const reason = source.act(action, (text) => this.refuse({ control, text }))
     if (reason !== null) {
       this.refuse({ control, text: `Refused: ${formatReason(reason)}`, action })
       return false

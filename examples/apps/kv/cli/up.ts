@@ -10,6 +10,8 @@ import type { Command } from 'commander'
 import { integerArg } from '../../../arguments.ts'
 import { type Address, formatAddress } from '../address.ts'
 import { fetchStatus } from '../client.ts'
+import { readToken } from '../token.ts'
+import { startDashboard } from './dashboard-process.ts'
 import {
   httpAddress,
   type LocalClusterOptions,
@@ -32,7 +34,6 @@ import { requestShutdown, shutdownRequested, shutdownSignal } from './program.ts
 import { StartupOutput } from './startup-output.ts'
 import { quoteArgument } from './text.ts'
 
-const visualizerUrl = 'http://127.0.0.1:7117/'
 const pollIntervalMs = 200
 const statusTimeoutMs = 2000
 
@@ -49,7 +50,7 @@ interface NodeProcess {
 export function addUpCommand(program: Command): void {
   program
     .command('up')
-    .description('run a local cluster, one process per node, until Ctrl-C')
+    .description('run a local cluster, one process per node, and its dashboard, until Ctrl-C')
     .option('--nodes <count>', 'number of nodes', integerArg(1, 9), 5)
     .addOption(basePortOption(defaultBasePort))
     .option('--data <directory>', 'data directory (default: a new temporary directory)')
@@ -69,9 +70,12 @@ async function up(options: UpOptions, command: Command): Promise<void> {
   console.log(
     `Starting ${nodes} ${nodes === 1 ? 'node' : 'nodes'} in ${directory}. Ctrl-C stops the cluster and keeps the data.`,
   )
-  console.log(`Live view: npm run visualizer, then ${visualizerUrl}#live=${endpoints.join(',')}`)
   if (port !== defaultBasePort) console.log(`Pass --endpoints ${endpoints.join(',')} to other commands.`)
 
+  const dashboard =
+    readToken() === undefined
+      ? startDashboard(port, endpoints)
+      : Promise.resolve('There is no dashboard, because it cannot send the API token.')
   const output = new StartupOutput()
   const processes = nodeIds(nodes).map((id) => startNode({ ...options, directory }, id, output))
   const exited = Promise.all(processes.map(waitForExit)).finally(requestShutdown)
@@ -79,13 +83,15 @@ async function up(options: UpOptions, command: Command): Promise<void> {
   const isReady = await waitUntilReady(processes, output)
   if (isReady) {
     const { tokenFile } = command.optsWithGlobals<{ tokenFile?: string }>()
-    console.log(`The cluster is ready at http://${endpoints[0]}/. Try these commands in another terminal:`)
+    console.log(`The cluster is ready. Its HTTP API is at http://${endpoints[0]}/.`)
+    console.log('Try these commands in another terminal:')
     for (const line of clientCommands(options, tokenFile)) console.log(`  ${line}`)
 
     // Repeat all arguments, because options such as `--nodes` must stay the same.
     const args = [...process.argv.slice(2), ...(options.data === undefined ? ['--data', directory] : [])]
     console.log('To resume the cluster with its data after Ctrl-C, run:')
     console.log(`  npm run kv -- ${args.map(quoteArgument).join(' ')}`)
+    console.log(await dashboard)
   }
 
   const exitCodes = await exited
@@ -134,7 +140,6 @@ function clientCommands({ nodes, port }: UpOptions, tokenFile: string | undefine
   ]
 }
 
-/** Quotes an argument for the user's shell, if necessary. */
 function startNode(options: LocalClusterOptions, id: number, output: StartupOutput): NodeProcess {
   const name = nodeName(id)
   const args = [...process.execArgv, process.argv[1] as string, ...startArgs(options, id)]

@@ -18,6 +18,7 @@ import { clusterRoutes } from './routes/cluster.ts'
 import { eventRoutes } from './routes/events.ts'
 import { addFaultRoutes } from './routes/faults.ts'
 import { keyRoutes } from './routes/keys.ts'
+import { overviewRoutes } from './routes/overview.ts'
 import { addRouteList } from './routes/route-list.ts'
 import { statusRoutes } from './routes/status.ts'
 import type { Service } from './service.ts'
@@ -100,6 +101,7 @@ export async function startHttpServer(
     })
     await scope.register(keyRoutes, { node, metrics })
     await scope.register(clusterRoutes, { service })
+    await scope.register(overviewRoutes, { service })
   })
 
   await app.ready()

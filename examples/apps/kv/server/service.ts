@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterTransport } from 'quorate-raft/cluster'
 import { openNode, type OpenNodeOptions } from 'quorate-raft/node'
+import type { Membership } from '../api.ts'
 import { FaultInjector } from './faults/injector.ts'
 import { createMachines, type KvNode, maxCommandBytes } from './store.ts'
 
@@ -65,10 +66,16 @@ export async function announce({ node }: Service, http: string): Promise<void> {
   }
 }
 
-/** Returns the HTTP address of a member, or `null` until the member has announced it. */
-export async function announcedAddress({ node }: Service, name: string): Promise<string | null> {
-  const address = node.machines.addresses.with(localRead).get(qualifiedName(node, name))
-  return (await address.catch(() => null)) ?? null
+/** Returns the members that this node knows, with the HTTP addresses that they have announced. */
+export function listMembers({ node }: Service): Promise<Membership['members']> {
+  const addresses = node.machines.addresses.with(localRead)
+  return Promise.all(
+    node.members().map(async (member) => ({
+      ...member,
+      leader: member.name === node.leader,
+      http: (await addresses.get(qualifiedName(node, member.name)).catch(() => null)) ?? null,
+    })),
+  )
 }
 
 /** Returns the size of this node's store, or zeros while the node cannot read it, as during a restore. */

@@ -13,7 +13,6 @@ import {
 } from 'quorate-raft/machines'
 import { type Range, readRange } from './range.ts'
 
-export const maxKeyBytes = 1024
 export const maxValueBytes = 1024 * 1024
 /** Fits a key, a new value and an expected value, each in base64 or JSON. */
 export const maxCommandBytes = 3 * maxValueBytes

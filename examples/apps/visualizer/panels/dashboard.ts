@@ -27,7 +27,7 @@ export class Dashboard {
 function tiles(frame: Frame): HTMLElement[] {
   const { view, source, t } = frame
   const { elections } = source.trace.series
-  const recentElections = elections.filter((at) => at <= t && at > t - minuteMicros).length
+  const recentElections = [...elections.values()].filter((at) => at <= t && at > t - minuteMicros).length
   const leader = leaderOf(view)
   const tile = (name: string, value: string, className = ''): HTMLElement =>
     h('div', { class: `tile ${className}` }, h('span', {}, name), h('b', {}, value))
@@ -85,7 +85,7 @@ function replication({ view }: Frame): HTMLElement[] {
         segment('matches', match),
         segment('commit', node.commit),
       ),
-      h('small', {}, node.isUp ? text : `down, ${text}`),
+      h('small', {}, node.isUp ? text : node.status === null ? 'not connected' : `down, ${text}`),
     )
   })
 

@@ -32,11 +32,27 @@ const help = {
     'Space plays or pauses, and the period goes to the next event. In a lesson, the arrow keys change the step.',
 }
 
-export function helpDialog(): void {
+const liveHelp = {
+  ...help,
+  Store:
+    'The inspector lists the keys that the selected node reports. A search also selects the values below every node. A value that is not UTF-8 is shown in hexadecimal.',
+  Timeline:
+    '★ marks a new leader, ✕ a failure and ↑ a connection to a node. Drag to rewind. Pausing and rewinding change only the picture, not the cluster.',
+  Keyboard: 'Space plays or pauses the picture, and the period goes to the next event.',
+}
+
+export function helpDialog({ source }: App): void {
+  const [introduction, sections] =
+    source.kind === 'live'
+      ? [
+          'This page shows a running cluster, with its real network and disks. Submit writes to its store.',
+          liveHelp,
+        ]
+      : ['Each node runs the quorate library in this page, on a simulated network and disk.', help]
   dialog(
     'Help',
-    h('p', {}, 'Each node runs the quorate library in this page, on a simulated network and disk.'),
-    ...Object.entries(help).flatMap(([name, text]) => [h('h3', {}, name), h('p', {}, text)]),
+    h('p', {}, introduction),
+    ...Object.entries(sections).flatMap(([name, text]) => [h('h3', {}, name), h('p', {}, text)]),
   )
 }
 

@@ -36,7 +36,12 @@ export class Header implements Panel {
         h('button', { class: 'plain', onclick: lessonsDialog }, 'Lessons'),
         h('a', { href: freePlayLink, class: 'in-lesson' }, 'Free play'),
         docsLink({ id: 'docs' }, 'Docs'),
-        h('span', { class: 'in-play' }, this.#share, iconButton('help', 'Help', helpDialog)),
+        h(
+          'span',
+          { class: 'in-play' },
+          this.#share,
+          iconButton('help', 'Help', () => helpDialog(app)),
+        ),
         iconButton('theme', 'Toggle dark mode', switchTheme),
       ),
     )

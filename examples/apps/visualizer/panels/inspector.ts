@@ -9,6 +9,7 @@ import { valuesOf } from '../trace/state-machine.ts'
 import { type ClusterView, leaderOf, nodeOf, type NodeView } from '../trace/view.ts'
 import { h, render } from './dom.ts'
 import { actionsOf } from './node-actions.ts'
+import { StoreBrowser } from './store-browser.ts'
 
 type Rows = readonly (readonly string[])[]
 
@@ -19,10 +20,13 @@ export class Inspector {
   readonly #heading = h('h2', {})
   readonly #actions = h('div', { class: 'actions' })
   readonly #details = h('div', {})
-  readonly element = h('div', {}, this.#heading, this.#actions, this.#details)
+  readonly #store: StoreBrowser
+  readonly element: HTMLElement
 
   constructor(app: App) {
     this.#app = app
+    this.#store = new StoreBrowser(app)
+    this.element = h('div', {}, this.#heading, this.#actions, this.#store.element, this.#details)
   }
 
   draw(frame: Frame): void {
@@ -32,6 +36,7 @@ export class Inspector {
       node === undefined ? ['No nodes yet', ''] : [`Node ${nodeName(node.id)}`, nodeStateOf(node, view)]
     render(this.#heading, [title, state], () => [title, h('small', {}, state)])
     this.#drawActions(node, frame)
+    this.#store.draw(node, frame)
     const sections = node === undefined ? {} : sectionsOf(node, view)
     render(this.#details, [JSON.stringify(sections)], () =>
       Object.entries(sections).flatMap(([name, rows]) =>

@@ -1,6 +1,23 @@
 /** The requests that live mode sends to a node of examples/apps/kv. */
 
-import type { Faults, Membership } from '../../kv/api.ts'
+import { type Faults, maxKeyBytes, type Overview } from '../../kv/api.ts'
+import type { StoreQuery } from '../trace/store.ts'
+import { isOverview } from './validate-line.ts'
+
+const readTimeoutMs = 5000
+
+type WriteOutcome =
+  | { readonly status: 'done' }
+  | { readonly status: 'lost' | 'unknown'; readonly reason: string }
+
+/** Returns why a key cannot be sent, or `null`. In these cases the node's response would not tell. */
+export function findKeyProblem(key: string): string | null {
+  // A browser resolves these path segments, even if they are percent-encoded.
+  if (key === '.' || key === '..') return `a browser cannot send the key "${key}"; write it with kv put`
+  // The response to a very long URL has no CORS headers, so the page could not read it.
+  const { length } = new TextEncoder().encode(key)
+  return length > maxKeyBytes ? `the key has ${length} bytes, and the limit is ${maxKeyBytes}` : null
+}
 
 export class LiveApi {
   readonly #origin: string
@@ -11,22 +28,23 @@ export class LiveApi {
     this.#origin = `http://${host}`
   }
 
-  /** Returns the members, or none if the node cannot list them now. */
-  async members(): Promise<Membership['members']> {
-    const body = await this.#request<Partial<Membership>>('/members').catch(() => null)
-    return body?.members ?? []
+  /** Returns a page of the node's store and the members that it knows, or `null` if it cannot tell now. */
+  async overview(query: StoreQuery): Promise<Overview | null> {
+    const path = `/overview?${new URLSearchParams({ ...query }).toString()}`
+    const body = await this.#request(path, { signal: AbortSignal.timeout(readTimeoutMs) }).catch(() => null)
+    return isOverview(body) ? body : null
   }
 
-  /** Writes a key, and returns whether the write has taken effect. */
-  async put(key: string, value: string): Promise<'done' | 'lost' | 'unknown'> {
+  /** Writes a key, and returns whether the write has taken effect, or else why not. */
+  async put(key: string, value: string): Promise<WriteOutcome> {
     try {
       const url = `${this.#origin}/kv/${encodeURIComponent(key)}`
       const response = await fetch(url, { method: 'PUT', body: value })
-      if (response.ok) return 'done'
-      const { applied } = (await response.json()) as { applied?: string }
-      return applied === 'no' ? 'lost' : 'unknown'
+      if (response.ok) return { status: 'done' }
+      const { error, applied } = (await response.json()) as { error: string; applied?: string }
+      return { status: response.status < 500 || applied === 'no' ? 'lost' : 'unknown', reason: error }
     } catch {
-      return 'unknown'
+      return { status: 'unknown', reason: 'The node did not respond' }
     }
   }
 

@@ -3,9 +3,12 @@
 import type { Entry, PeerMessage, Status, TraceEvent } from 'quorate-raft'
 import type { Faults } from '../../kv/api.ts'
 import type { FeedJson, FeedLine, FeedState } from '../../kv/feed/format.ts'
-import { type Effect, registerSlot, type Slot } from '../trace/log.ts'
+import { registerSlot } from '../trace/log.ts'
 import { nodeName, setNodeName } from '../trace/names.ts'
 import type { TraceRecord } from '../trace/record.ts'
+import { escapeControls, formatBytes, fromBase64, shorten } from '../trace/text.ts'
+
+const maxLabelLength = 60
 
 export interface LiveSink {
   /** Appends a record with the current time. */
@@ -88,6 +91,7 @@ export class LiveNode {
       const applied = status?.applied ?? 0
       this.#sink.emit({
         type: 'started',
+        isLive: true,
         node,
         applied,
         recovery: 'intact',
@@ -320,8 +324,8 @@ function decodeEntry(json: FeedJson<Entry>): Entry {
   const bytes = json.data === null ? null : fromBase64(json.data.base64)
   const entry: Entry = { type: 'EntryNormal', index: json.index, term: json.term, data: bytes }
   if (bytes !== null && bytes.length > 0) {
-    const command = describeEntry(bytes) ?? { text: `${json.data?.length ?? 0} bytes` }
-    registerSlot(entry, { index: json.index, term: json.term, kind: 'command', ...command })
+    const text = labelEntry(bytes, json.data?.length ?? 0)
+    registerSlot(entry, { index: json.index, term: json.term, kind: 'command', text })
   }
   return entry
 }
@@ -335,65 +339,20 @@ function registerNames(contextBase64: string): void {
   for (const [, id, name = ''] of names.matchAll(/"(\d+)":"([^"]+)"/g)) setNodeName(Number(id), name)
 }
 
-/**
- * Describes the commands of examples/apps/kv in an entry (docs/reference/wire-format.md), up to the first one
- * that has a session or a key, or that the feed has cut off. Returns `null` if there is none.
- */
-function describeEntry(data: Uint8Array): Pick<Slot, 'text' | 'writes'> | null {
-  // The entry starts with 12 bytes of time.
-  let offset = 12
-  const readVarint = (): number => {
-    const byte = data[offset++] ?? 0
-    return byte < 0x80 ? byte : byte - 0x80 + 0x80 * readVarint()
-  }
-  const count = data[offset++] ?? 0
-  const commands = []
-  while (offset < data.length) {
-    // Fields 0 and 1 are the proposer's tag. Field 2 is the kind `evaluated`, whose nine values follow it.
-    // Field 12 is the kind `command`, and field 13 is the length of the effect.
-    const fields = Array.from({ length: 14 }, readVarint)
-    const length = fields[13] ?? 0
-    const command =
-      fields[2] === 0x13 && fields[12] === 0
-        ? describeEffect(data.subarray(offset, (offset += length)))
-        : null
-    if (command === null) break
-    commands.push(command)
-  }
-  if (commands[0] === undefined) return null
-  const text = count === 1 ? commands[0].text : `${count} commands`
-  return { text, writes: commands.flatMap(({ writes }) => writes) }
-}
-
-/** A written row of the store, with the start of its value unless it is deleted. */
-const rowPattern = /\["state\.items",("(?:[^"\\]|\\.)*"),(?:null|"\{\\"base64\\":\\"([\w+/]{0,32}))/g
+/** A row that an entry writes. A deletion has no value, and a value that the feed has cut off has no end. */
+const rowPattern = /\["state\.items",("(?:[^"\\]|\\.)*"),(?:null|"\{\\"base64\\":\\"((?:[\w+/=]{4})*)(\\")?)/g
 
 /**
- * An effect is JSON that lists the written rows. It is matched as text, because the feed may have cut it off.
+ * Labels an entry of examples/apps/kv with the first row that it writes (docs/reference/wire-format.md), or
+ * else with its size. The rows are JSON, which is matched as text because the feed may have cut it off.
  */
-function describeEffect(bytes: Uint8Array): { text: string; writes: Effect[] } {
-  const json = new TextDecoder().decode(bytes)
-  const writes = Array.from(json.matchAll(rowPattern), ([, quotedKey = '', base64]): Effect => {
-    const key = printableText(new TextEncoder().encode(JSON.parse(quotedKey) as string))
-    if (base64 === undefined) return { key, value: null }
-    // A single character of base64 is not a whole byte.
-    return { key, value: printableText(fromBase64(base64.length % 4 === 1 ? base64.slice(0, -1) : base64)) }
-  })
-  const [first] = writes
-  if (first === undefined) {
-    return {
-      text: json.startsWith('[[') ? 'rejected' : json.includes('["addresses",') ? 'address' : 'no change',
-      writes,
-    }
-  }
-  const text = first.value === null ? `del ${first.key}` : `${first.key}=${first.value}`
-  return { text: writes.length > 1 ? `${text} …` : text, writes }
-}
-
-function printableText(bytes: Uint8Array): string {
-  return new TextDecoder().decode(bytes.subarray(0, 24)).replaceAll(/[^\p{L}\p{N}\p{P}\p{S} ]/gu, '·')
-}
-
-function fromBase64(base64: string): Uint8Array {
-  return Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0))
+function labelEntry(bytes: Uint8Array, length: number): string {
+  const text = new TextDecoder().decode(bytes)
+  const [first, second] = text.matchAll(rowPattern)
+  if (first === undefined) return text.includes('["addresses",') ? 'address' : `${length} bytes`
+  const [, quotedKey = '', base64, end] = first
+  const key = escapeControls(JSON.parse(quotedKey) as string)
+  const row =
+    base64 === undefined ? `del ${key}` : `${key}=${formatBytes(fromBase64(base64), end === undefined)}`
+  return shorten(second !== undefined || bytes.length < length ? `${row} …` : row, maxLabelLength)
 }

@@ -3,19 +3,22 @@
  */
 
 import type { Action } from '../../../../tools/sim/core/index.ts'
-import type { Faults } from '../../kv/api.ts'
-import { parseFeedLine } from '../../kv/feed/format.ts'
+import type { Faults, Membership, Overview } from '../../kv/api.ts'
+import { type FeedLine, parseFeedLine } from '../../kv/feed/format.ts'
 import { clearNodeNames, nodeName, setNodeName } from '../trace/names.ts'
+import type { StoreQuery } from '../trace/store.ts'
+import { formatCount } from '../trace/text.ts'
 import { Trace } from '../trace/trace.ts'
 import { leaderOf } from '../trace/view.ts'
-import { LiveApi } from './live-api.ts'
+import { findKeyProblem, LiveApi } from './live-api.ts'
 import { LiveNode, type LiveSink, type Untimed } from './live-node.ts'
+import { StoreReader, toStoreView } from './live-store.ts'
 import { MessageTracker, type Receiver } from './message-tracker.ts'
 import type { Badge, Source } from './source.ts'
 import { isValidLine } from './validate-line.ts'
 
 /** Reconnection backoff. */
-const [minRetryMs, maxRetryMs] = [400, 5000]
+const [minRetryMs, maxRetryMs] = [400, 2000]
 /** The trace is reset at this size, to bound memory. */
 const maxRecords = 150_000
 /** A healthy node reports heartbeats or vote requests much more often than this. */
@@ -32,9 +35,23 @@ const faultsByAction = {
   resume: { paused: false },
 } as const
 
+/** The lines after which a node's store or its list of members may be different. */
+const changeLines = new Set<FeedLine['type']>([
+  'hello',
+  'state',
+  'applied',
+  'snapshotInstalled',
+  'membershipChanged',
+])
+
 interface Feed {
   readonly host: string
+  /** Whether the host is in the page's address. The others are the addresses that members have announced. */
+  readonly isListed: boolean
   readonly api: LiveApi
+  readonly reader: StoreReader
+  /** The cluster that the node has last reported, if any. */
+  clusterId: string | null
   /** `null` if the node runs without `--faults`, and `undefined` until it has responded. */
   faults: Faults | null | undefined
   socket: WebSocket | null
@@ -51,19 +68,25 @@ function mayAcceptFaults({ disconnectedAt, faults }: Feed): boolean {
   return disconnectedAt === null && faults !== null
 }
 
+const noMembers = { applied: 0, members: [] }
+
 export class LiveSource implements Source {
   readonly kind = 'live'
   readonly isFinished = false
   trace = new Trace()
   readonly #startMs = performance.now()
-  readonly #feeds: readonly Feed[]
+  #feeds: readonly Feed[] = []
+  #clusterId: string | null = null
+  /** The members according to the node that has applied the most entries. */
+  #membership: Pick<Overview, 'applied' | 'members'> = noMembers
+  #query: StoreQuery = { prefix: '', after: '' }
   readonly #onNotice: (text: string) => void
   readonly #messages: MessageTracker
   #lastRequestId = 0
   #isClosed = false
   #hasWarnedAboutVersion = false
 
-  /** @param hosts - One `host:port` per node. */
+  /** @param hosts - The `host:port` of some nodes. The other members are found through them. */
   constructor(hosts: readonly string[], onNotice: (text: string) => void) {
     this.#onNotice = onNotice
     this.#messages = new MessageTracker({
@@ -81,22 +104,7 @@ export class LiveSource implements Source {
       },
     })
 
-    this.#feeds = hosts.map((host) => ({
-      host,
-      api: new LiveApi(host),
-      faults: undefined,
-      socket: null,
-      node: null,
-      disconnectedAt: 0,
-      lastLineAt: 0,
-      retryMs: minRetryMs,
-      timer: null,
-    }))
-
-    for (const feed of this.#feeds) {
-      this.#connect(feed)
-      void this.#pollFaults(feed)
-    }
+    for (const host of hosts) this.#addFeed(host, true)
   }
 
   /** The faults of the connected nodes that run with `--faults`, or `null` until a node has responded. */
@@ -110,8 +118,21 @@ export class LiveSource implements Source {
     await Promise.all(this.#feeds.filter(mayAcceptFaults).map((feed) => this.#syncFaults(feed, changes)))
   }
 
-  /** Starts an action on the cluster. Returns the reason if that is impossible, or `null`. */
-  act(action: Action): string | null {
+  /** The keys that are read from every node. */
+  get query(): StoreQuery {
+    return this.#query
+  }
+
+  search(query: StoreQuery): void {
+    this.#query = query
+    for (const { reader } of this.#feeds) reader.refresh()
+  }
+
+  /**
+   * Starts an action on the cluster. Returns the reason if that is impossible, or `null`.
+   * @param onFailure - Receives the reason if a write fails later.
+   */
+  act(action: Action, onFailure: (text: string) => void): string | null {
     const { kind } = action
     if (kind === 'delay') {
       void this.injectAll({ delayMs: action.delay / 1000 })
@@ -119,12 +140,14 @@ export class LiveSource implements Source {
     }
     if (kind !== 'submit' && kind !== 'crash' && kind !== 'restart' && kind !== 'pause' && kind !== 'resume')
       return 'this action is available only in a simulation'
+    const keyProblem = kind === 'submit' ? findKeyProblem(action.key) : null
+    if (keyProblem !== null) return keyProblem
     const id = action.node === 'leader' ? leaderOf(this.trace.view(this.endTime))?.id : action.node
     if (id === undefined) return 'there is no leader'
     const feed = this.#feedOf(id)
     if (feed === undefined) return `this page has no connection to ${nodeName(id)}`
     if (feed.disconnectedAt !== null) return `${nodeName(id)} is not connected; start its process`
-    if (kind === 'submit') void this.#submit(feed, id, action.key, action.value)
+    if (kind === 'submit') void this.#submit(feed, id, action.key, action.value, onFailure)
     else if (mayAcceptFaults(feed)) void this.#syncFaults(feed, faultsByAction[kind])
     else return `${nodeName(id)} runs without --faults`
     return null
@@ -140,15 +163,14 @@ export class LiveSource implements Source {
   }
 
   badge(): Badge {
-    const silent = this.#feeds.flatMap((feed) => {
+    const feeds = this.#feeds.filter((feed) => this.#isExpected(feed))
+    const silent = feeds.flatMap((feed) => {
       const at = this.#silentSince(feed)
       return at === null ? [] : [{ ...feed, at }]
     })
-    const feedCount = this.#feeds.length
-    if (silent.length === 0)
-      return { text: `live, ${feedCount} ${feedCount === 1 ? 'node' : 'nodes'}`, state: 'live' }
+    if (silent.length === 0) return { text: `live, ${formatCount(feeds.length, 'node')}`, state: 'live' }
     const silentSeconds = Math.round((this.endTime - Math.max(...silent.map(({ at }) => at))) / 1_000_000)
-    if (silent.length === feedCount)
+    if (silent.length === feeds.length)
       return { text: `stale for ${silentSeconds} s, reconnecting`, state: 'stale' }
     const names = silent.map(({ node, host }) => (node === null ? host : nodeName(node.id))).join(', ')
     return { text: `live, ${names} silent for ${silentSeconds} s`, state: 'stale' }
@@ -168,10 +190,71 @@ export class LiveSource implements Source {
   close(): void {
     this.#isClosed = true
     clearNodeNames()
-    for (const { socket, timer } of this.#feeds) {
-      if (timer !== null) clearTimeout(timer)
-      socket?.close()
+    for (const feed of this.#feeds) this.#removeFeed(feed)
+  }
+
+  #addFeed(host: string, isListed: boolean): void {
+    const feed: Feed = {
+      host,
+      isListed,
+      api: new LiveApi(host),
+      reader: new StoreReader(() => this.#readStore(feed)),
+      clusterId: null,
+      faults: undefined,
+      socket: null,
+      node: null,
+      disconnectedAt: this.endTime,
+      lastLineAt: 0,
+      retryMs: minRetryMs,
+      timer: null,
     }
+    this.#feeds = [...this.#feeds, feed]
+    this.#connect(feed)
+    void this.#pollFaults(feed)
+  }
+
+  #removeFeed(feed: Feed): void {
+    this.#feeds = this.#feeds.filter((other) => other !== feed)
+    if (feed.timer !== null) clearTimeout(feed.timer)
+    feed.node = null
+    feed.socket?.close()
+  }
+
+  /** Returns whether the feed leads to a member that has no other feed. All do until the members are known. */
+  #isExpected(feed: Feed): boolean {
+    const { members } = this.#membership
+    const leadsTo = ({ id, http }: Membership['members'][number]): boolean => {
+      const known = this.#feedOf(id)
+      return known === undefined ? http === feed.host : known === feed
+    }
+    return members.length === 0 || members.some(leadsTo)
+  }
+
+  /** Follows the members, including those that have joined or moved since the page was opened. */
+  #followMembers({ applied, members }: Overview): void {
+    if (applied < this.#membership.applied) return
+    this.#membership = { applied, members }
+    for (const feed of this.#feeds) {
+      const isAnnounced = members.some(({ http }) => http === feed.host)
+      if (!feed.isListed && !isAnnounced && feed.disconnectedAt !== null) this.#removeFeed(feed)
+    }
+    for (const { id, name, http } of members) {
+      setNodeName(id, name)
+      const isConnected = this.#feedOf(id)?.disconnectedAt === null
+      if (http !== null && !isConnected && !this.#feeds.some(({ host }) => host === http))
+        this.#addFeed(http, false)
+    }
+  }
+
+  /** Returns `false` if the node is connected but has not responded. */
+  async #readStore(feed: Feed): Promise<boolean> {
+    const [{ node }, query] = [feed, this.#query]
+    if (node === null || feed.disconnectedAt !== null) return true
+    const overview = await feed.api.overview(query)
+    if (feed.node !== node || feed.disconnectedAt !== null) return true
+    this.#emit({ type: 'stored', node: node.id, store: overview && toStoreView(overview, query) })
+    if (overview !== null) this.#followMembers(overview)
+    return overview !== null
   }
 
   #feedOf(id: number | undefined): Feed | undefined {
@@ -185,15 +268,26 @@ export class LiveSource implements Source {
     return feed.faults?.paused ? 'paused' : 'observed'
   }
 
-  async #submit({ api }: Feed, node: number, key: string, value: string): Promise<void> {
+  async #submit(
+    { api }: Feed,
+    node: number,
+    key: string,
+    value: string,
+    onFailure: (text: string) => void,
+  ): Promise<void> {
     const id = ++this.#lastRequestId
     // The node can append the entry within a millisecond, so the request is drawn at the node at once.
     this.#emit({ type: 'requested', id, node, key, value, arrival: 0 })
-    this.#emit({ type: 'responded', id, node, status: await api.put(key, value), value: null })
+    const outcome = await api.put(key, value)
+    this.#emit({ type: 'responded', id, node, value: null, ...outcome })
+    if (outcome.status !== 'done' && !this.#isClosed)
+      onFailure(
+        `${outcome.status === 'lost' ? 'Rejected' : 'The write may still take effect'}: ${outcome.reason}`,
+      )
   }
 
   async #pollFaults(feed: Feed): Promise<void> {
-    while (!this.#isClosed) {
+    while (this.#feeds.includes(feed)) {
       if (mayAcceptFaults(feed)) await this.#syncFaults(feed)
       await new Promise((resolve) => setTimeout(resolve, faultPollMs))
     }
@@ -204,22 +298,14 @@ export class LiveSource implements Source {
     try {
       const faults = await feed.api.faults(changes)
       if (feed.disconnectedAt !== null || JSON.stringify(faults) === JSON.stringify(feed.faults)) return
-      // A failed or paused node is silent, and does not list the members.
-      if (feed.faults?.failed || feed.faults?.paused) {
-        feed.lastLineAt = this.endTime
-        void this.#loadNames(feed)
-      }
+      // A failed or paused node is silent.
+      if (feed.faults?.failed || feed.faults?.paused) feed.lastLineAt = this.endTime
       feed.faults = faults
       feed.node?.setFaults(faults)
     } catch (error) {
       if (changes !== undefined)
         this.#onNotice(`Cannot change the faults of ${feed.host}: ${(error as Error).message}`)
     }
-  }
-
-  async #loadNames({ api }: Feed): Promise<void> {
-    const members = await api.members()
-    if (!this.#isClosed) for (const { id, name } of members) setNodeName(id, name)
   }
 
   #connect(feed: Feed): void {
@@ -245,7 +331,7 @@ export class LiveSource implements Source {
   }
 
   #handleClose(feed: Feed): void {
-    if (this.#isClosed) return
+    if (!this.#feeds.includes(feed)) return
     if (feed.disconnectedAt === null) {
       feed.disconnectedAt = this.endTime
       feed.faults = undefined
@@ -260,17 +346,16 @@ export class LiveSource implements Source {
   #handleLine(feed: Feed, text: string): void {
     const parsed = parseFeedLine(text)
     if (parsed.kind === 'line') {
-      feed.disconnectedAt = null
-      feed.lastLineAt = this.endTime
-      feed.retryMs = minRetryMs
       const { line } = parsed
       // Show a malformed line as raw text.
       if (!isValidLine(line)) return this.#emitRaw(line.node, text)
-      // A member that has lost its disk returns with a new ID, and the trace would keep showing the old one.
-      if (feed.node !== null && feed.node.id !== line.node) return this.#resetTrace()
+      if (!this.#admit(feed, line)) return
+      feed.disconnectedAt = null
+      feed.lastLineAt = this.endTime
+      feed.retryMs = minRetryMs
       feed.node ??= new LiveNode(line.node, this.#sink())
       if (line.type === 'state' || (line.type === 'hello' && line.resumed)) void this.#syncFaults(feed)
-      if (line.type === 'state') void this.#loadNames(feed)
+      if (changeLines.has(line.type)) feed.reader.refresh()
       try {
         feed.node.handleLine(line)
       } catch {
@@ -290,6 +375,40 @@ export class LiveSource implements Source {
       feed.node?.id ?? null,
       parsed.kind === 'invalid' ? `${feed.host}: ${parsed.reason}: ${text}` : text,
     )
+  }
+
+  /** Returns whether the line belongs in the current trace. Otherwise the feed reconnects. */
+  #admit(feed: Feed, line: FeedLine): boolean {
+    const { node } = feed
+    const twin = this.#feeds.find((other) => other !== feed && other.node?.id === line.node)
+    // One node can have two addresses, such as `localhost` and `127.0.0.1`, or can move to another.
+    if (twin?.disconnectedAt === null) return this.#reject(feed)
+    if (twin !== undefined) twin.node = null
+
+    if (line.type === 'state') feed.clusterId = line.status?.clusterId ?? null
+    else if (line.type === 'hello' && !line.resumed) feed.clusterId = null
+    this.#clusterId ??= feed.clusterId
+    if (feed.clusterId !== null && feed.clusterId !== this.#clusterId) {
+      // A new cluster replaces the current one once that has left the addresses that the user has listed.
+      const hasCurrent = ({ isListed, disconnectedAt, clusterId }: Feed): boolean =>
+        isListed && disconnectedAt === null && clusterId === this.#clusterId
+      if (!feed.isListed || this.#feeds.some(hasCurrent)) return this.#reject(feed)
+      this.#clusterId = feed.clusterId
+      this.#membership = noMembers
+      clearNodeNames()
+      for (const other of this.#feeds) if (!other.isListed) this.#removeFeed(other)
+    } else if (node === null || node.id === line.node) return true
+
+    // The trace would keep showing the old cluster, or the old ID of a member that has lost its disk.
+    this.#resetTrace()
+    return false
+  }
+
+  #reject(feed: Feed): false {
+    feed.node?.disconnected()
+    feed.node = null
+    feed.socket?.close()
+    return false
   }
 
   #emitRaw(node: number | null, text: string): void {

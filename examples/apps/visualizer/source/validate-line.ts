@@ -1,5 +1,6 @@
-/** Validates feed lines, so that malformed network input cannot break rendering. */
+/** Validates feed lines and responses, so that malformed network input cannot break rendering. */
 
+import type { Overview } from '../../kv/api.ts'
 import type { FeedLine } from '../../kv/feed/format.ts'
 
 /**
@@ -74,6 +75,18 @@ export function isValidLine(line: FeedLine): boolean {
     return false
   if (line.type !== 'messageSent' && line.type !== 'messageReceived') return true
   return matches(line.message, messageShapes[line.message.type] ?? {})
+}
+
+const overview: Shape = {
+  applied: 0,
+  keys: 0,
+  items: [{ key: '', version: 0, length: 0, base64: '' }],
+  more: true,
+  members: [{ id: 0, name: '', http: ['', null] }],
+}
+
+export function isOverview(body: unknown): body is Overview {
+  return matches(body, overview)
 }
 
 function matches(value: unknown, shape: Shape): boolean {

@@ -3,6 +3,7 @@
 import type { Frame } from '../app.ts'
 import { byId, h, render, s } from '../panels/dom.ts'
 import { byLastChange, formatOutcome, formatRequest, positionOf, type RequestView } from '../trace/client.ts'
+import { shorten } from '../trace/text.ts'
 import { curveAround, labelStop, type Layout, pathOf, type Point, translate } from './geometry.ts'
 import type { LabelSpace } from './label-space.ts'
 import { Pill, pillSize } from './pill.ts'
@@ -55,8 +56,8 @@ export class ClientLayer {
     const curve = curveAround(origin, target, others, scale, space.bounds)
     this.paths.append(s('path', { class: 'request-path', d: pathOf(curve) }))
 
-    const text = (request.response === null ? formatRequest(request) : formatOutcome(request)).slice(
-      0,
+    const text = shorten(
+      request.response === null ? formatRequest(request) : formatOutcome(request),
       maxLabelLength,
     )
     const labelScale = Math.max(1, scale)

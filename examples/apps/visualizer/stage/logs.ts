@@ -1,5 +1,6 @@
 /** Draws the logs as a table: one row per node, aligned by index. */
 
+import type { Frame } from '../app.ts'
 import { byId, h, render } from '../panels/dom.ts'
 import { type Slot, slotAt } from '../trace/log.ts'
 import { nodeName } from '../trace/names.ts'
@@ -9,7 +10,8 @@ import type { Scope } from './scope.ts'
 /** The number of indexes that the user can scroll back through. */
 const maxColumns = 40
 
-export function drawLogs(view: ClusterView, scope: Scope): void {
+export function drawLogs({ view, scope, source }: Frame): void {
+  const isLive = source.kind === 'live'
   const element = byId('logs')
   const leader = leaderOf(view)?.id
   const inputs = view.nodes.flatMap(({ id, log, commit, durable, isUp }) => [
@@ -29,7 +31,7 @@ export function drawLogs(view: ClusterView, scope: Scope): void {
         h('th', { scope: 'col', style: `--change-length: ${changeLength(view, index)}` }, String(index)),
       ),
     )
-    const rows = view.nodes.map((node) => renderRow(node, indexes, node.id === leader))
+    const rows = view.nodes.map((node) => renderRow(node, indexes, node.id === leader, isLive))
     const style = `--columns: ${indexes.length}; --rows: ${rows.length}`
     return [h('table', { style }, h('thead', {}, head), h('tbody', {}, ...rows))]
   })
@@ -53,7 +55,12 @@ function changeLength({ nodes }: ClusterView, index: number): number {
   return Math.max(0, ...slots.map((slot) => (slot?.kind === 'change' ? slot.text.length : 0)))
 }
 
-function renderRow(node: NodeView, indexes: readonly number[], isLeader: boolean): HTMLElement {
+function renderRow(
+  node: NodeView,
+  indexes: readonly number[],
+  isLeader: boolean,
+  isLive: boolean,
+): HTMLElement {
   const { id, log, isUp, commit } = node
   const note = !isUp ? 'down' : isLeader ? 'leader' : commit < node.formerCommit ? 'restarted' : ''
   const compacted = indexes.filter((index) => index <= log.base).length
@@ -67,16 +74,24 @@ function renderRow(node: NodeView, indexes: readonly number[], isLeader: boolean
   })
   if (compacted > 0) {
     cells.unshift(
-      h('td', { colspan: compacted, class: log.base === commit ? 'commit' : null }, renderSnapshot(node)),
+      h(
+        'td',
+        { colspan: compacted, class: log.base === commit ? 'commit' : null },
+        renderSnapshot(node, isLive),
+      ),
     )
   }
   return h('tr', { class: note }, h('th', { scope: 'row' }, nodeName(id), h('small', {}, note)), ...cells)
 }
 
-function renderSnapshot({ id, log }: NodeView): HTMLElement {
+function renderSnapshot({ id, log }: NodeView, isLive: boolean): HTMLElement {
   // A simulated cluster starts from a snapshot at index 1, which contains only the configuration.
-  const [text, tip] =
-    log.base === 1
+  const [text, tip] = isLive
+    ? [
+        'earlier',
+        `The page has no entries up to index ${log.base}. The node has them in its log or its snapshot.`,
+      ]
+    : log.base === 1
       ? ['members', 'The initial list of members.']
       : ['snapshot', `A snapshot of the state machine replaces the entries up to index ${log.base}.`]
   const props = { class: 'entry snapshot', 'data-subject': `entry ${id} ${log.base}`, 'data-tip': tip }

@@ -2,8 +2,7 @@
 
 import { render, s, setText, setAttr } from '../panels/dom.ts'
 import { nodeName } from '../trace/names.ts'
-import { formatState, type State } from '../trace/state-machine.ts'
-import { ballotOf, type ClusterView, isStale, leaderOf, type NodeView } from '../trace/view.ts'
+import { ballotOf, type ClusterView, formatValues, isStale, leaderOf, type NodeView } from '../trace/view.ts'
 import { type Box, boxAround, type Point, radius, type Size, translate } from './geometry.ts'
 import type { LabelSpace } from './label-space.ts'
 import { charWidth, Pill, pillSize } from './pill.ts'
@@ -46,7 +45,7 @@ export function nodeStateOf(node: NodeView, view: ClusterView): NodeState {
 /** Describes a node for screen readers. A node has no tooltip, which would cover its neighbors. */
 function describeNode(node: NodeView, view: ClusterView): string {
   const value = node.isUp
-    ? `, ${isStale(node, view) ? 'stale ' : ''}state: ${formatState(node.state, 60)}`
+    ? `, ${isStale(node, view) ? 'stale ' : ''}state: ${formatValues(node, 60) ?? 'no data'}`
     : ''
   return `term ${node.status?.term ?? 0}, log ends at ${node.log.last}, committed ${node.commit}${value}`
 }
@@ -139,13 +138,13 @@ export class NodeGlyph {
   /** Draws the ballot and the value. On a crowded stage, omits one that would cover another node's text. */
   drawLabels(node: NodeView, view: ClusterView, { parts }: Scope, space: LabelSpace): void {
     const stale = isStale(node, view)
-    const hasValue = parts.has('values') && node.isUp && node.state !== null
+    const hasValue = parts.has('values') && node.isUp
     this.#value.element.classList.toggle('stale', stale)
 
     let y = radius + 19
     for (const [pill, text] of [
       [this.#ballot, parts.has('votes') ? ballotOf(node) : null],
-      [this.#value, hasValue ? this.#formatValue(node.state, stale) : null],
+      [this.#value, hasValue ? this.#formatValue(node, stale) : null],
     ] as const) {
       const hasRoom = text !== null && space.claim(this.#boxAt(y, pillSize(text, this.#textScale)))
       pill.draw(hasRoom ? text : null, y, this.#textScale)
@@ -153,10 +152,10 @@ export class NodeGlyph {
     }
   }
 
-  #formatValue(state: State, stale: boolean): string {
+  #formatValue(node: NodeView, stale: boolean): string | null {
     const maxLength = Math.floor((valueWidth / this.#textScale - 10) / charWidth)
-    const text = formatState(state, maxLength - 1)
-    return stale && text.length + 6 <= maxLength ? `${text} (old)` : text
+    const text = formatValues(node, maxLength - 1)
+    return stale && text !== null && text.length + 6 <= maxLength ? `${text} (old)` : text
   }
 
   /** Converts an area that is centered `y` below the node's center to the coordinates of the stage. */

@@ -62,7 +62,7 @@ export class Stage {
     if (this.#move === null && inputs.every((input, index) => input === this.#lastInputs[index])) return
 
     setAttr(document.body, 'data-parts', [...scope.parts].join(' '))
-    drawLogs(view, scope)
+    drawLogs(frame)
     if (scope !== this.#lastInputs[0]) this.#measure()
     this.#lastInputs = inputs
 

@@ -103,8 +103,8 @@ test('sends faults to a connected node that has not yet reported its faults', ()
   const data = '{"v":1,"type":"hello","node":1,"incarnation":"a","resumed":false,"at":1,"time":1}'
   socket.dispatchEvent(new MessageEvent('message', { data }))
 
-  expect(source.act({ kind: 'crash', node: 1 })).toBeNull()
-  expect(source.act({ kind: 'delay', delay: 5000 })).toBeNull()
+  expect(source.act({ kind: 'crash', node: 1 }, () => {})).toBeNull()
+  expect(source.act({ kind: 'delay', delay: 5000 }, () => {})).toBeNull()
   expect(faults.mock.calls).toEqual([[{ failed: true }], [{ delayMs: 5 }]])
 })
 
@@ -117,6 +117,6 @@ test.each([
   onTestFinished(() => fetch.mockRestore())
   const action = parseCommand('submit', text)
   if (action?.kind !== 'submit') throw new Error('the command was refused')
-  expect(await new LiveApi('node').put(action.key, action.value)).toBe('done')
+  expect(await new LiveApi('node').put(action.key, action.value)).toEqual({ status: 'done' })
   expect(fetch).toHaveBeenCalledWith(`http://node${path}`, { method: 'PUT', body })
 })

@@ -109,19 +109,11 @@ describe('values', () => {
       term: 1,
       kind: 'command' as const,
       text: '',
-      writes: [write],
+      write,
     }))
     return applyEntries(null, createLog(0, slots), 0, slots.length)
   }
   const put = (key: string, value = '1'): Effect => ({ key, value })
-
-  test('omit deleted keys', () => {
-    const deletions = [
-      { key: 'b', value: null },
-      { key: 'a1', value: null },
-    ]
-    expect(formatState(stateOf(put('a1'), put('b'), put('c'), ...deletions, put('a2')), 20)).toBe('a2=1 c=1')
-  })
 
   test('are shortened to the newest keys', () => {
     expect(formatState(stateOf(put('a'), put('c'), put('b')), 8)).toBe('b=1 c=1 …')

@@ -55,9 +55,11 @@ const recordFormatters: RecordFormatters = {
     notable(
       'node',
       record.node,
-      record.at === 0
-        ? `${nodeName(record.node)} starts for the first time`
-        : `${nodeName(record.node)} restarts with the log on its disk. It has to learn again from the leader how much of it is committed.`,
+      record.isLive
+        ? `The page has connected to ${nodeName(record.node)}`
+        : record.at === 0
+          ? `${nodeName(record.node)} starts for the first time`
+          : `${nodeName(record.node)} restarts with the log on its disk. It has to learn again from the leader how much of it is committed.`,
     ),
   stopped: (record) => notable('node', record.node, `${nodeName(record.node)} is down`),
   sent: ({ node, message }) =>
@@ -109,13 +111,14 @@ const recordFormatters: RecordFormatters = {
   },
   requested: (record) =>
     notable('action', record.node, `The client asks ${nodeName(record.node)} to ${formatRequest(record)}`),
-  responded: ({ node, status }) =>
-    notable('action', node, `The request to ${nodeName(node)} ${outcomes[status]}`),
+  responded: ({ node, status, reason }) =>
+    notable('action', node, `The request to ${nodeName(node)} ${formatResponse(status, reason)}`),
   failed: (record) => notable('other', null, `✗ ${record.invariant}: ${record.message}`),
   raw: ({ node, text }) => notable('other', node, text),
   arrived: () => null,
   received: () => null,
   status: () => null,
+  stored: () => null,
 }
 
 /** Describes a record. Returns `null` for records that only update the view. */
@@ -128,6 +131,12 @@ const outcomes = {
   lost: 'has failed and can be retried',
   unknown: 'may or may not take effect',
 } as const
+
+/** A request that a live node has rejected may be invalid, in which case a retry would not help. */
+function formatResponse(status: keyof typeof outcomes, reason: string | undefined): string {
+  if (reason === undefined) return outcomes[status]
+  return `${status === 'lost' ? 'was rejected' : outcomes[status]}: ${reason}`
+}
 
 type EventFormatters = {
   readonly [Type in TraceEvent['type']]: (event: Extract<TraceEvent, { readonly type: Type }>) => Description

@@ -14,14 +14,13 @@ export interface Slot {
   readonly kind: 'command' | 'empty' | 'change'
   /** A short label. */
   readonly text: string
-  readonly writes?: readonly Effect[]
+  readonly write?: Effect
 }
 
-/** The effect of a command on the state machine. */
+/** The effect of a simulated command on the state machine. */
 export interface Effect {
   readonly key: string
-  /** `null` deletes the key. */
-  readonly value: string | null
+  readonly value: string
 }
 
 export interface LogView {
@@ -100,7 +99,7 @@ function makeSlot(entry: Entry): Slot {
   if (entry.data === null || entry.data.length === 0) return { index, term, kind: 'empty', text: 'no-op' }
   const write = readWrite(entry.data)
   if (write === null) return { index, term, kind: 'command', text: `${entry.data.length} bytes` }
-  return { index, term, kind: 'command', text: `${write.key}=${write.value}`, writes: [write] }
+  return { index, term, kind: 'command', text: `${write.key}=${write.value}`, write }
 }
 
 const changeWords = {

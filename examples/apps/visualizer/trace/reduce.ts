@@ -51,6 +51,8 @@ function applyRecord(view: ClusterView, record: TraceRecord): ClusterView {
       return withNode(view, record.node, (node) => ({ ...node, durable: record.lastIndex }))
     case 'applied':
       return withNewestState(onApplied(view, record), record.node)
+    case 'stored':
+      return withNode(view, record.node, (node) => ({ ...node, store: record.store }))
     case 'configured':
       return { ...view, config: record.confState }
     case 'snapshotted':
@@ -93,6 +95,7 @@ function newNode(id: number): NodeView {
     formerCommit: 0,
     applied: 0,
     state: null,
+    store: null,
     snapshot: 0,
     inbox: [],
     truncatedFrom: 0,

@@ -1,6 +1,7 @@
-/** The contents of a node's state machine, as the list of the writes that it has applied. */
+/** The contents of a simulated node's state machine, as the list of the writes that it has applied. */
 
 import { type Effect, type LogView, slotAt } from './log.ts'
+import { formatPairs } from './text.ts'
 
 /** An applied write. It links to the previous one, so successive states share their history. */
 export interface Write extends Effect {
@@ -19,8 +20,10 @@ export function versionOf(state: State): number {
 /** Applies the writes among the entries after index `after`, up to index `last`. */
 export function applyEntries(state: State, log: LogView, after: number, last: number): State {
   let next = state
-  for (let index = Math.max(after, log.base) + 1; index <= Math.min(last, log.last); index++)
-    for (const write of slotAt(log, index)?.writes ?? []) next = { ...write, index, previous: next }
+  for (let index = Math.max(after, log.base) + 1; index <= Math.min(last, log.last); index++) {
+    const write = slotAt(log, index)?.write
+    if (write !== undefined) next = { ...write, index, previous: next }
+  }
   return next
 }
 
@@ -33,7 +36,7 @@ export function stateAt(state: State, index: number): State {
 
 const valueCache = new WeakMap<Write, readonly Write[]>()
 
-/** Returns the last write of each key that has a value, newest first. */
+/** Returns the last write of each key, newest first. */
 export function valuesOf(state: State): readonly Write[] {
   if (state === null) return []
   let values = valueCache.get(state)
@@ -41,7 +44,7 @@ export function valuesOf(state: State): readonly Write[] {
     const latest = new Map<string, Write>()
     for (let write: State = state; write !== null; write = write.previous)
       if (!latest.has(write.key)) latest.set(write.key, write)
-    values = [...latest.values()].filter(({ value }) => value !== null)
+    values = [...latest.values()]
     valueCache.set(state, values)
   }
   return values
@@ -50,15 +53,5 @@ export function valuesOf(state: State): readonly Write[] {
 /** Formats the most recently written keys that fit in `maxLength` characters, such as `x=1 y=2 …`. */
 export function formatState(state: State, maxLength: number): string {
   const values = valuesOf(state)
-  if (values.length === 0) return 'no data'
-  const shown: string[] = []
-  for (const { key, value } of values) {
-    const pair = `${key}=${value}`
-    if ([...shown, pair].join(' ').length > maxLength) {
-      if (shown.length === 0) return `${pair.slice(0, maxLength - 1)}…`
-      break
-    }
-    shown.push(pair)
-  }
-  return `${shown.sort().join(' ')}${shown.length < values.length ? ' …' : ''}`
+  return values.length === 0 ? 'no data' : formatPairs(values, maxLength)
 }

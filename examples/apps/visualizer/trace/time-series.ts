@@ -23,8 +23,8 @@ export class TimeSeries {
   readonly marks: Mark[] = []
   readonly terms: Sample[] = []
   readonly commits: Sample[] = []
-  /** The start times of elections. */
-  readonly elections: number[] = []
+  /** The start times of elections by term. A term has one election, whatever its number of candidates (§5.1). */
+  readonly elections = new Map<number, number>()
   /** Messages sent, by bucket. */
   readonly messages: number[] = []
 
@@ -40,7 +40,8 @@ export class TimeSeries {
   }
 
   #addTraceEvent({ at, event }: Extract<TraceRecord, { type: 'traced' }>): void {
-    if (event.type === 'electionStarted') this.elections.push(at)
+    if (event.type === 'electionStarted' && !event.preVote && !this.elections.has(event.term))
+      this.elections.set(event.term, at)
     else if (event.type === 'leaderElected') this.marks.push({ at, kind: 'leader' })
     else if (event.type === 'committed') pushIfHigher(this.commits, at, event.to)
     pushIfHigher(this.terms, at, event.term)

@@ -4,7 +4,8 @@ import type { ConfState, PeerMessage, Status } from 'quorate-raft'
 import type { RequestView } from './client.ts'
 import { type LogView, slotAt } from './log.ts'
 import { nodeName } from './names.ts'
-import { type State, versionOf } from './state-machine.ts'
+import { formatState, type State, versionOf } from './state-machine.ts'
+import { formatStore, storesDiffer, type StoreView } from './store.ts'
 
 /** A message that is in flight or queued at its receiver. */
 export interface FlightView {
@@ -44,7 +45,10 @@ export interface NodeView {
    */
   readonly formerCommit: number
   readonly applied: number
+  /** The state machine of a simulated node. */
   readonly state: State
+  /** The store of a live node, once it has reported it. */
+  readonly store: StoreView | null
   /** The index of its newest snapshot. */
   readonly snapshot: number
   /** Messages that have arrived but have not been processed. */
@@ -103,8 +107,17 @@ export function nodeOf(view: ClusterView, id: number): NodeView | undefined {
 }
 
 /** Returns whether another node has applied a write that this node has not. */
-export function isStale(node: NodeView, view: ClusterView): boolean {
-  return versionOf(node.state) < versionOf(view.state)
+export function isStale({ state, store, applied }: NodeView, view: ClusterView): boolean {
+  if (store === null) return versionOf(state) < versionOf(view.state)
+  return view.nodes.some(
+    ({ store: other }) => other !== null && other.applied > applied && storesDiffer(store, other),
+  )
+}
+
+/** Formats a node's values in about `maxLength` characters. Returns `null` if there is nothing to show. */
+export function formatValues({ state, store }: NodeView, maxLength: number): string | null {
+  if (store !== null) return formatStore(store, maxLength)
+  return state === null ? null : formatState(state, maxLength)
 }
 
 /** Returns whether the node knows, or knew before a restart, that its entry at `index` is committed. */

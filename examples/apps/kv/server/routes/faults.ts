@@ -10,13 +10,14 @@ const body = strictObject({
   delayMs: { type: 'integer', minimum: 0, maximum: maxDelayMs },
 })
 
-/**
- * Registers `/faults`. While the node is failed or paused, all other routes except `/events` respond with 503.
- */
+/** The routes with which the dashboard observes and controls a node. */
+const dashboardRoutes = ['/faults', '/events', '/overview']
+
+/** Registers `/faults`. While the node is failed or paused, only the dashboard's routes work. */
 export function addFaultRoutes(app: FastifyInstance, injector: FaultInjector): void {
   app.addHook('onRequest', ({ routeOptions: { url } }, _reply, done) => {
     const fault = (['failed', 'paused'] as const).find((name) => injector.faults[name])
-    if (fault === undefined || url === '/faults' || url === '/events') return done()
+    if (fault === undefined || dashboardRoutes.includes(url ?? '')) return done()
     throw new HttpError(503, 'ERR_FAULT_INJECTED', `This node is ${fault} by fault injection`, {
       fix: `Send PATCH /faults with {"${fault}": false}`,
       applied: 'no',

@@ -1,10 +1,10 @@
 import type { FastifyPluginCallback, FastifyReply } from 'fastify'
 import { CommandRejectedError, type Consistency } from 'quorate-raft/cluster'
 import type { MachineCallOptions } from 'quorate-raft/machines'
-import { type KeyPage, maxPageKeys } from '../../api.ts'
+import { type KeyPage, maxKeyBytes, maxPageKeys } from '../../api.ts'
 import { HttpError } from '../errors.ts'
 import type { Metrics } from '../metrics.ts'
-import { type Condition, type KvNode, maxKeyBytes, maxValueBytes, type Rejection } from '../store.ts'
+import { type Condition, type KvNode, maxValueBytes, type Rejection } from '../store.ts'
 import {
   consistency,
   digits,

@@ -5,7 +5,6 @@ import packageJson from '../../../../../package.json' with { type: 'json' }
 import { freeBasePort } from '../../../../../test/support/ports.ts'
 import { TestProcess } from '../../../../../test/support/processes.ts'
 import { temporaryDirectory } from '../../../../../test/support/temporary.ts'
-import { pageAddress } from '../../../visualizer/url.ts'
 import { fetchStatus } from '../../client.ts'
 import { bundle, eventually, expectExit, run, stubServer, TestCluster } from '../support/cluster.ts'
 import { nodeStatus } from '../support/node-status.ts'
@@ -125,9 +124,9 @@ describe('up', () => {
     const port = await freeBasePort(3)
     const up = startUp(port)
     const endpoints = `127.0.0.1:${port},127.0.0.1:${port + 1}`
-    await prints(up, `The cluster is ready at http://127.0.0.1:${port}/`)
+    await prints(up, 'The cluster is ready')
     expect((await run('put', 'a', '1', '--endpoints', endpoints)).code).toBe(0)
-    expect(up.output).toContain(`${pageAddress}#live=${endpoints}`)
+    expect(up.output).toContain('There is no dashboard, because a bundled build does not include it.')
     expect(up.output).toContain(`Pass --endpoints ${endpoints} `)
     expect(await up.kill(signal)).toBe(exitCode)
     for (const id of [1, 2]) {

@@ -98,7 +98,7 @@ describe('Host and Origin', () => {
     { origin: 'http://203.0.113.1' },
     { origin: 'null' },
   ])('rejects %j on every route', async (headers) => {
-    for (const path of ['/kv/secret', '/status', '/members', '/metrics', '/events'])
+    for (const path of ['/kv/secret', '/status', '/members', '/overview', '/metrics', '/events'])
       expect((await request('GET', path, undefined, headers)).status, path).toBe(403)
     expect((await request('PUT', '/kv/secret', 'x', headers)).status).toBe(403)
     expect((await request('POST', '/snapshot', undefined, headers)).status).toBe(403)

@@ -195,6 +195,22 @@ test.each<[name: string, args: RequestArgs, status: number, code: string | undef
   expect(await digest()).toBe(before)
 })
 
+test('lists a page of shortened values in /overview', async () => {
+  for (let i = 10; i < 22; i++) await request('PUT', `/kv/overview/${i}`, 'abc'.repeat(10 * i - 100))
+  await request('PUT', '/kv/overview/21', 'abc'.repeat(1000))
+  const { keys, applied } = (await request('GET', '/status')).json
+  const first = (await request('GET', '/overview?prefix=overview/')).json
+  expect(first).toMatchObject({ keys, applied, more: true, members: [{ name: 'n1' }] })
+  expect(first['items']).toHaveLength(10)
+  expect((await request('GET', '/overview?prefix=overview/&after=overview/19')).json).toMatchObject({
+    items: [
+      { key: 'overview/20', length: 300, base64: btoa('abc'.repeat(100)) },
+      { key: 'overview/21', length: 3000, base64: btoa('abc'.repeat(100)) },
+    ],
+    more: false,
+  })
+})
+
 test('reports requests in /status and /metrics', async () => {
   await request('PUT', '/kv/counted', 'x')
   const { json } = await request('GET', '/status')

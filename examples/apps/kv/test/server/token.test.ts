@@ -39,6 +39,7 @@ test.each([
     '/status',
     '/members',
     '/metrics',
+    '/overview',
     '/events',
     '/health/../status',
   ]) {

@@ -1,0 +1,76 @@
+/** The part of the inspector that lists and searches the keys of a live node. */
+
+import { maxKeyBytes } from '../../kv/api.ts'
+import type { App, Frame } from '../app.ts'
+import type { StoredItem, StoreQuery, StoreView } from '../trace/store.ts'
+import { escapeControls, formatCount } from '../trace/text.ts'
+import type { NodeView } from '../trace/view.ts'
+import { h, render, setText } from './dom.ts'
+
+export class StoreBrowser {
+  readonly #app: App
+  readonly #count = h('small', {})
+  readonly #search = h('input', {
+    type: 'search',
+    placeholder: 'Find a key by its prefix',
+    'aria-label': 'Find a key by its prefix',
+    maxlength: maxKeyBytes,
+    spellcheck: 'false',
+    autocomplete: 'off',
+    autocapitalize: 'off',
+    oninput: () => this.#show(''),
+  }) as HTMLInputElement
+  readonly #list = h('div', {})
+  readonly #first = h('button', { onclick: () => this.#show('') }, 'First keys')
+  readonly #next = h('button', { onclick: () => this.#show(this.#lastKey) }, 'Next keys')
+  readonly element = h(
+    'section',
+    { id: 'store' },
+    h('h3', {}, 'Store', this.#count),
+    this.#search,
+    this.#list,
+    this.#next,
+    this.#first,
+  )
+  #lastKey = ''
+
+  constructor(app: App) {
+    this.#app = app
+  }
+
+  draw(node: NodeView | undefined, { source }: Frame): void {
+    this.element.hidden = source.kind !== 'live' || node?.isUp !== true
+    if (source.kind !== 'live' || node === undefined) return
+
+    const { store } = node
+    if (this.#search.value !== source.query.prefix) this.#search.value = source.query.prefix
+    setText(this.#count, store === null ? '' : formatCount(store.keys, 'key'))
+    // Unchanged rows stay in place, so that the user can select their text while other keys change.
+    render(this.#list, [JSON.stringify([store?.query, store?.items])], () => [renderItems(store)])
+    this.#lastKey = store?.items.at(-1)?.key ?? ''
+    this.#next.hidden = store?.more !== true
+    this.#first.hidden = source.query.after === ''
+  }
+
+  #show(after: StoreQuery['after']): void {
+    const { source, player } = this.#app
+    if (source.kind !== 'live') return
+    source.search({ prefix: this.#search.value, after })
+    // The nodes respond only in the present.
+    player.isPlaying = true
+  }
+}
+
+function renderItems(store: StoreView | null): HTMLElement {
+  if (store === null) return h('p', {}, 'This node has not reported its store.')
+  if (store.items.length > 0) return h('table', {}, ...store.items.map(renderItem))
+  const { prefix, after } = store.query
+  if (after !== '') return h('p', {}, 'There are no further keys.')
+  return h('p', {}, prefix === '' ? 'The store is empty.' : 'No key has this prefix.')
+}
+
+function renderItem({ key, value, fullLength }: StoredItem): HTMLElement {
+  const note =
+    fullLength === null ? null : h('small', {}, `shortened from ${formatCount(fullLength, 'byte')}`)
+  return h('tr', {}, h('th', { scope: 'row' }, escapeControls(key)), h('td', {}, value, note))
+}
