@@ -44,7 +44,7 @@ const writeSchema = {
   headers: {
     type: 'object',
     properties: {
-      'if-match': { type: 'string', pattern: '^([*]|"[0-9]{1,15}")$' },
+      'if-match': { type: 'string', pattern: '^([*]|"[0-9]{1,16}")$' },
       'if-none-match': { const: '*' },
       // `byte` is the OpenAPI name for base64.
       'if-value': { type: 'string', format: 'byte' },
