@@ -70,7 +70,43 @@ test('preserves an invalid date, a large byte array and values from another real
 const textOf = (value: unknown): string => Buffer.from(codec.encode(value)).toString()
 const decode = (encoded: string): unknown => codec.decode(Buffer.from(encoded))
 
-// Logs and snapshots contain these texts, so a new version of devalue must write and read the same ones.
+// Logs and snapshots contain these texts.
+test.each<[string, unknown]>([
+  ['![[1,1],"NaN"]', NaN],
+  [
+    '![[2,0,1,1,1,1,1,1],[null,"Infinity","-Infinity","-0",null]]',
+    [undefined, Infinity, -Infinity, -0, null],
+  ],
+  ['![[3,2],{"a":"x","c":"-1"}]', { a: 'x', c: -1n }],
+  ['![[2,3,1,3],[1,null]]', [new Date(1), new Date(NaN)]],
+  ['![[1,4,3,5],[["k",[true]]]]', new Map([['k', new Set([true])]])],
+  ['![[1,6],{"a":1}]', Object.assign(Object.create(null), { a: 1 })],
+  ['![[1,7],"AgM="]', Uint8Array.of(1, 2, 3, 4).subarray(1, 3)],
+  ['![[1,8],"YQ=="]', Buffer.from('a')],
+  ['![[2,0],{"__proto__":null}]', { ['__proto__']: undefined }],
+])('the format is stable: %s', (encoded, value) => {
+  expect(textOf(value)).toBe(encoded)
+  expect(decode(encoded)).toStrictEqual(value)
+})
+
+const container = (text: string, ...rest: number[]) =>
+  Uint8Array.of(0xff, text.length, ...Buffer.from(text), ...rest)
+
+test('a long byte array is attached as it is, and is decoded into its own buffer', () => {
+  const bytes = Uint8Array.from({ length: 256 }, (_, i) => i)
+  const encoded = codec.encode(bytes)
+  expect(encoded).toEqual(container('![[1,7],null]', 0x80, 2, ...bytes))
+  expect((codec.decode(encoded) as Uint8Array).buffer.byteLength).toBe(256)
+})
+
+test.each([
+  ['too few attachments', container('![[2,7,1,7],[null,null]]', 1, 0)],
+  ['too many attachments', container('1', ...new Uint8Array(100))],
+])('does not decode a container with %s', (problem, encoded) => {
+  expect(() => codec.decode(encoded)).toThrow(problem)
+})
+
+// The data of 1.0.0-rc.1 contains these texts, so a new version of devalue must read them too.
 test.each<[string, unknown]>([
   ['~-3', NaN],
   ['~[[-1,-3,-4,-5,-6,1],null]', [undefined, NaN, Infinity, -Infinity, -0, null]],
@@ -81,8 +117,7 @@ test.each<[string, unknown]>([
   ['~[["Buffer",1],["Uint8Array",2],["ArrayBuffer","YQ=="]]', Buffer.from('a')],
   ['~[["null","a",1],1]', Object.assign(Object.create(null), { a: 1 })],
   ['~[["Entries",1],[2,4],["Map",3,-1],"__proto__",false]', { ['__proto__']: undefined }],
-])('the format is stable: %s', (encoded, value) => {
-  expect(textOf(value)).toBe(encoded)
+])('reads the earlier form %s', (encoded, value) => {
   expect(decode(encoded)).toStrictEqual(value)
 })
 
@@ -100,6 +135,12 @@ test.each([
   ['__proto__', '~[{"__proto__":1},{}]'],
   ['too long a BigInt', `~[["BigInt","${'9'.repeat(2000)}"]]`],
   ['too many levels', chain(601)],
+  ['too many levels', `![[],${'['.repeat(201)}${']'.repeat(201)}]`],
+  ['too long a BigInt', `![[1,2],"${'9'.repeat(2000)}"]`],
+  ['an invalid mark', '![[1,99],1]'],
+  ['an invalid mark', '![[1,5],{"length":4000000000}]'],
+  ['too few attachments', '![[1,7],4000000000]'],
+  ['an unused mark', '![[2,0],null]'],
   ['too many levels', '['.repeat(201) + ']'.repeat(201)],
 ])('does not decode a text with %s (%#)', (problem, encoded) => {
   expect(() => decode(encoded)).toThrow(problem)

@@ -5,6 +5,7 @@
  */
 
 import type { Clock } from '../../common/clock.ts'
+import type { Encoded } from '../../common/encoded.ts'
 import type { ApplyContext } from '../../common/state-machine.ts'
 import type { VersionRange } from '../../common/version-range.ts'
 import type { Term } from '../../core/types.ts'
@@ -19,11 +20,11 @@ export interface HasEffects {
 }
 
 /**
- * The result of a command, or the reason, message and details of its rejection, as text of the default codec.
- * Only the proposer decodes the text, so a value that cannot be decoded fails one call instead of stopping
+ * The result of a command, or the reason, message and details of its rejection, in the encoding of the default
+ * codec. Only the proposer decodes it, so a value that cannot be decoded fails one call instead of stopping
  * every replica.
  */
-export type ResultText = string | readonly [rejection: string]
+export type ResultText = Encoded | readonly [rejection: string]
 
 export interface EffectResult {
   readonly text: ResultText

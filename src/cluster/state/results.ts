@@ -4,7 +4,8 @@
  */
 
 import { ByteReader, decodeText, encodeText, putVarint } from '../../codec/bytes.ts'
-import { jsonCodec, textToBytes } from '../../common/codecs.ts'
+import { jsonCodec } from '../../common/codecs.ts'
+import { toBytes } from '../../common/encoded.ts'
 import { CommandRejectedError, ResultCodecError, ResultOutdatedError } from '../../common/errors.ts'
 import type { Codec, Revision } from '../../common/state-machine.ts'
 import type { VersionRange } from '../../common/version-range.ts'
@@ -46,9 +47,9 @@ export function encodeValue(value: unknown, codec: Codec<unknown>): EncodedResul
 }
 
 export function fromEffect({ text, version }: EffectResult): EncodedResult {
-  return typeof text === 'string'
-    ? { kind: 'value', bytes: textToBytes(text), version }
-    : { kind: 'rejection', bytes: textToBytes(text[0]) }
+  return typeof text === 'string' || isBytes(text)
+    ? { kind: 'value', bytes: toBytes(text), version }
+    : { kind: 'rejection', bytes: toBytes(text[0]) }
 }
 
 export function encodeRejection({ reason, message, details }: CommandRejectedError): EncodedResult {

@@ -3,6 +3,7 @@
  * application's code.
  */
 
+import { parseValue, stringifyValue } from '../../common/codecs.ts'
 import { argumentError, OptionsError } from '../../core/errors.ts'
 import type { Store } from './store.ts'
 import { BufferedTable, type TableRange } from './table.ts'
@@ -62,7 +63,8 @@ export function readRows(store: Store, table: string, { limit = 0, ...bounds }: 
   let length = 0
   for (const key of new BufferedTable(table, stored).keys(bounds)) {
     if (rows.length === limit || length >= maxPageLength) return { rows, more: true }
-    const text = stored.get(key) as string
+    const row = stored.get(key) ?? ''
+    const text = typeof row === 'string' ? row : stringifyValue(parseValue(row))
     rows.push({ key, text: text.slice(0, maxPageLength), isTruncated: text.length > maxPageLength })
     length += key.length + text.length
   }

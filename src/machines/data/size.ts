@@ -1,19 +1,25 @@
 /**
- * Estimates the memory of rows and events on a 64-bit V8. An estimate depends only on the text, so all
+ * Estimates the memory of rows and events on a 64-bit V8. An estimate depends only on the encoding, so all
  * replicas agree.
  */
+
+import type { Encoded } from '../../common/encoded.ts'
 
 /**
  * Two string headers with their padding, and a share of the B+ tree. The measured value is 75 to 90 bytes.
  */
 const rowOverhead = 96
 
+/** A Uint8Array, its ArrayBuffer and the record of its allocation. */
+const bytesOverhead = 256
+
 /** One character outside Latin-1 makes V8 store every character of the string in two bytes. */
-export function textBytes(text: string): number {
+export function textBytes(text: Encoded): number {
+  if (typeof text !== 'string') return bytesOverhead + text.length
   return /[\u0100-\uffff]/.test(text) ? 2 * text.length : text.length
 }
 
-export function rowBytes(key: string, text: string | null): number {
+export function rowBytes(key: string, text: Encoded | null): number {
   return text === null ? 0 : rowOverhead + textBytes(key) + textBytes(text)
 }
 

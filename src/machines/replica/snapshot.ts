@@ -1,10 +1,11 @@
 /**
- * The snapshot of a set of machines: a sequence of records, each of which is a JSON array preceded by its
- * length as a uint32. The `rows`, `staged` and `events` records belong to the `machine` record before them.
+ * The snapshot of a set of machines: a sequence of records, each of which is a JSON array with its
+ * attachments, preceded by their length as a uint32. The `rows`, `staged` and `events` records belong to the
+ * `machine` record before them.
  */
 
-import { decodeText, encodeText } from '../../codec/bytes.ts'
 import { ChunkReader, type Chunks, encodeUint32 } from '../../common/chunks.ts'
+import { attach, detach, fromReference, type Reference, toBytes, toReference } from '../../common/encoded.ts'
 import type { TimeSlice } from '../../common/time-slice.ts'
 import { describeValue, unsupportedFormatError } from '../../core/errors.ts'
 import { type MachineRows, Store } from '../data/store.ts'
@@ -27,7 +28,7 @@ type SnapshotRecord =
   | readonly ['format', format: number]
   | readonly ['required', version: number]
   | readonly ['machine', name: string, lastEvent: number]
-  | readonly ['rows' | 'staged', table: string, rows: [key: string, text: string][]]
+  | readonly ['rows' | 'staged', table: string, rows: [key: string, row: Reference][]]
   | readonly ['events', events: StoredEvent[]]
   | readonly ['end']
 
@@ -37,30 +38,39 @@ const recordBytes = 64 * 1024
 const itemBytes = 32
 
 export async function* writeSnapshot(stored: StoredMachines, slice: TimeSlice): AsyncGenerator<Uint8Array> {
-  for (const record of recordsOf(stored)) {
-    const bytes = encodeText(JSON.stringify(record))
+  // Each record adds its attachments to this array when it is created.
+  const attachments: Uint8Array[] = []
+  for (const record of recordsOf(stored, attachments)) {
+    const bytes = toBytes(attach(JSON.stringify(record), attachments.splice(0)))
     yield encodeUint32(bytes.length)
     yield bytes
     while (slice.isOver()) await slice.next()
   }
 }
 
-function* recordsOf({ machines, requiredVersion }: StoredMachines): Generator<SnapshotRecord> {
+function* recordsOf(
+  { machines, requiredVersion }: StoredMachines,
+  attachments: Uint8Array[],
+): Generator<SnapshotRecord> {
   yield ['format', format]
   if (requiredVersion !== null) yield ['required', requiredVersion]
   for (const [name, { store, staged, events, lastEvent }] of machines) {
     yield ['machine', name, lastEvent]
-    yield* rowsOf('rows', store)
-    if (staged !== null) yield* rowsOf('staged', staged)
+    yield* rowsOf('rows', store, attachments)
+    if (staged !== null) yield* rowsOf('staged', staged, attachments)
     for (const batch of batches(events, ({ key, data }) => key.length + data.length)) yield ['events', batch]
   }
   yield ['end']
 }
 
-function* rowsOf(type: 'rows' | 'staged', store: Store): Generator<SnapshotRecord> {
+function* rowsOf(
+  type: 'rows' | 'staged',
+  store: Store,
+  attachments: Uint8Array[],
+): Generator<SnapshotRecord> {
   for (const table of store.tables)
     for (const rows of batches(store.rows(table).entries(), ([key, text]) => key.length + text.length))
-      yield [type, table, rows]
+      yield [type, table, rows.map(([key, row]) => [key, toReference(row, attachments)])]
 }
 
 function* batches<T>(items: Iterable<T>, sizeOf: (item: T) => number): Generator<T[]> {
@@ -90,7 +100,8 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<St
     const bytes = length === null ? null : await reader.read(length)
     if (bytes === null) throw new RangeError('the snapshot is truncated, or was not written by `machines`')
 
-    const record = JSON.parse(decodeText(bytes)) as SnapshotRecord
+    const [text, attachments] = detach(bytes)
+    const record = JSON.parse(text) as SnapshotRecord
     if (isFirst && record[0] !== 'format') throw new RangeError('the snapshot was not written by `machines`')
     if (record[0] === 'format') assertFormat('snapshot', record[1])
     if (record[0] === 'end') return { machines, requiredVersion }
@@ -104,7 +115,7 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<St
     } else if (machine !== undefined && (record[0] === 'rows' || record[0] === 'staged')) {
       const [type, table, rows] = record
       const store = type === 'rows' ? machine.store : (machine.staged ??= new Store())
-      store.apply(rows.map(([key, text]) => [table, key, text]))
+      store.apply(rows.map(([key, row]) => [table, key, fromReference(row, attachments)]))
     } else if (machine !== undefined && record[0] === 'events') {
       machine.events.push(...record[1])
     } else if (!isFirst) {

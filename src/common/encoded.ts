@@ -1,0 +1,85 @@
+/**
+ * Encoded values, and the container in which they travel (docs/reference/wire-format.md). A large value is
+ * bytes, which are copied without escaping or conversion. A small value is a string, which takes less memory.
+ */
+
+import { ByteReader, decodeText, encodeText, putVarint } from '../codec/bytes.ts'
+import { varintSize } from '../core/entry-size.ts'
+import { createAllocator } from '../core/slab.ts'
+
+/** A text, the UTF-8 of a text, or a container of a text and its attachments. The bytes never change. */
+export type Encoded = string | Uint8Array
+
+/** Stands for an encoded value in JSON: the text itself, or the index of an attachment. */
+export type Reference = string | number
+
+/** The first byte of a container. It never occurs in UTF-8. */
+const containerMark = 0xff
+
+const allocate = /* @__PURE__ */ createAllocator()
+const textEncoder = /* @__PURE__ */ new TextEncoder()
+
+export function toBytes(encoded: Encoded): Uint8Array {
+  if (typeof encoded !== 'string') return encoded
+  // Tries the slab first, because `encodeText` allocates a buffer each time. Only ASCII text fits.
+  const bytes = allocate(encoded.length)
+  return textEncoder.encodeInto(encoded, bytes).read === encoded.length ? bytes : encodeText(encoded)
+}
+
+export function isContainer(bytes: Uint8Array): boolean {
+  return bytes[0] === containerMark
+}
+
+export function isSameEncoding(a: Encoded | undefined, b: Encoded | undefined): boolean {
+  if (typeof a !== 'object' || typeof b !== 'object') return a === b
+  let i = 0
+  while (i < a.length && a[i] === b[i]) i++
+  return i === a.length && i === b.length
+}
+
+/** Adds a value to `attachments` if the value is bytes. */
+export function toReference(encoded: Encoded, attachments: Uint8Array[]): Reference {
+  return typeof encoded === 'string' ? encoded : attachments.push(encoded) - 1
+}
+
+/** Copies an attachment, because a view would keep the whole container in memory. */
+export function fromReference(reference: Reference, attachments: readonly Uint8Array[]): Encoded {
+  return typeof reference === 'string' ? reference : (attachments[reference] as Uint8Array).slice()
+}
+
+/** Returns a container, or the text itself if there are no attachments. */
+export function attach(text: string, attachments: readonly Uint8Array[]): Encoded {
+  if (attachments.length === 0) return text
+  const parts = [toBytes(text), ...attachments]
+  const bytes = allocate(parts.reduce((sum, { length }) => sum + varintSize(length) + length, 1))
+  bytes[0] = containerMark
+  let offset = 1
+  for (const part of parts) {
+    offset = putVarint(bytes, offset, part.length)
+    bytes.set(part, offset)
+    offset += part.length
+  }
+  return bytes
+}
+
+/**
+ * Reverses {@link attach}. The attachments are views of the input.
+ * @throws if the input is malformed
+ */
+export function detach(encoded: Encoded): [text: string, attachments: Uint8Array[]] {
+  if (typeof encoded === 'string') return [encoded, []]
+  if (!isContainer(encoded)) return [decodeText(encoded), []]
+  const reader = new ByteReader(encoded.subarray(1), RangeError)
+  const text = reader.text()
+  const attachments: Uint8Array[] = []
+  while (!reader.isAtEnd) {
+    attachments.push(reader.bytes())
+    // Without this limit, each byte of the input could cost an object.
+    if (attachments.length > encoded.length / 8) refuse('too many attachments')
+  }
+  return [text, attachments]
+}
+
+export function refuse(problem: string): never {
+  throw new RangeError(`the encoded value has ${problem}`)
+}

@@ -1,0 +1,127 @@
+/**
+ * Typed JSON represents the values that JSON lacks, at nearly the speed of JSON. It is a pair of a list of
+ * marks and a JSON value. The values in the latter are counted depth-first, each container before its items.
+ * A mark is two numbers: the distance from the previous marked value, and the type that the value stands for.
+ */
+
+import { isBytes, isObject } from '../core/validate.ts'
+import { refuse } from './encoded.ts'
+import { maxBigIntLength, toBuffer, valueLimits } from './plain-data.ts'
+
+/** Logs and snapshots contain the indexes, so the order must not change. */
+const types = ['undefined', 'number', 'bigint', 'Date', 'Map', 'Set', 'bare', 'Uint8Array', 'Buffer'] as const
+type Type = (typeof types)[number]
+
+/** A shorter byte array is written in base64, so that a small value remains a string. */
+const minAttachmentBytes = 256
+
+/**
+ * @param root - the copy that `PlainData` has made, which this function changes
+ * @param attachments - receives the long byte arrays. If it is `null`, they are written in base64
+ */
+export function toTypedJson(root: unknown, attachments: Uint8Array[] | null): unknown {
+  const marks: number[] = []
+  let distance = 0
+
+  function mark<T>(type: Type, json: T): T {
+    marks.push(distance, types.indexOf(type))
+    distance = 0
+    return json
+  }
+
+  function convert(value: unknown): unknown {
+    distance++
+    if (value === undefined) return mark('undefined', null)
+    if (typeof value === 'bigint') return mark('bigint', String(value))
+    if (Object.is(value, -0)) return mark('number', '-0')
+    if (typeof value === 'number' && !Number.isFinite(value)) return mark('number', String(value))
+    if (!isObject(value)) return value
+    const prototype: unknown = Object.getPrototypeOf(value)
+    if (prototype === Object.prototype || Array.isArray(value)) return replaceItems(value, convert)
+    if (prototype === null) return replaceItems(mark('bare', value), convert)
+    if (value instanceof Map) return replaceItems(mark('Map', [...value]), convert)
+    if (value instanceof Set) return replaceItems(mark('Set', [...value]), convert)
+    // JSON writes the time of an invalid date as `null`.
+    if (!isBytes(value)) return mark('Date', (value as object as Date).getTime())
+    const isAttached = attachments !== null && value.length >= minAttachmentBytes
+    if (isAttached) attachments.push(value)
+    return mark(
+      prototype === Uint8Array.prototype ? 'Uint8Array' : 'Buffer',
+      isAttached ? null : toBase64(value),
+    )
+  }
+
+  return [marks, convert(root)]
+}
+
+/**
+ * Each attachment is used at most once, so the size of the result is proportional to the size of the input.
+ * @throws if the input is malformed
+ */
+export function fromTypedJson(
+  [marks, root]: [number[], unknown],
+  attachments: readonly Uint8Array[],
+): unknown {
+  const unused = attachments.values()
+  let nextMark = 0
+  let distance = 0
+  let depth = 0
+
+  function convert(json: unknown): unknown {
+    const isMarked = ++distance === marks[nextMark]
+    const type = isMarked ? types[marks[nextMark + 1] as number] : null
+    if (isMarked) {
+      nextMark += 2
+      distance = 0
+    }
+    if (isObject(json)) {
+      if (depth++ === valueLimits.any.depth) refuse('too many levels')
+      replaceItems(json, convert)
+      depth--
+    }
+    return type === null ? json : revive(type, json, unused)
+  }
+
+  const value = convert(root)
+  return nextMark === marks.length ? value : refuse('an unused mark')
+}
+
+function revive(
+  type: Type | undefined,
+  json: unknown,
+  attachments: Iterator<Uint8Array, undefined>,
+): unknown {
+  if (type === 'Date' && (typeof json === 'number' || json === null)) return new Date(json ?? NaN)
+  if (type === 'undefined') return undefined
+  if (type === 'number' && typeof json === 'string') return Number(json)
+  if (type === 'bigint' && typeof json === 'string')
+    return json.length > maxBigIntLength ? refuse('too long a BigInt') : BigInt(json)
+  if (type === 'Map' && Array.isArray(json)) return new Map(json as [unknown, unknown][])
+  if (type === 'Set' && Array.isArray(json)) return new Set(json)
+  if (type === 'bare' && isObject(json) && !Array.isArray(json)) return Object.setPrototypeOf(json, null)
+  if (type !== 'Uint8Array' && type !== 'Buffer') return refuse('an invalid mark')
+  const bytes = typeof json === 'string' ? fromBase64(json) : attachments.next().value?.slice()
+  if (bytes === undefined) return refuse('too few attachments')
+  return type === 'Buffer' ? toBuffer(bytes) : bytes
+}
+
+function replaceItems(container: object, convert: (item: unknown) => unknown): object {
+  const properties = container as Record<string, unknown>
+  if (Array.isArray(container))
+    for (let i = 0; i < container.length; i++) container[i] = convert(container[i])
+  else for (const key of Object.keys(container)) properties[key] = convert(properties[key])
+  return container
+}
+
+function toBase64(bytes: Uint8Array): string {
+  let text = ''
+  // The number of arguments of a call is limited.
+  for (let i = 0; i < bytes.length; i += 4096)
+    text += Reflect.apply(String.fromCharCode, null, bytes.subarray(i, i + 4096)) as string
+  return btoa(text)
+}
+
+function fromBase64(base64: string): Uint8Array {
+  const text = atob(base64)
+  return new Uint8Array(text.length).map((_, i) => text.charCodeAt(i))
+}
