@@ -110,7 +110,7 @@ clusterTest('timers, locks, jobs and commands that add nothing work above the qu
 clusterTest('a follower only warns of its own quota, also after a replay or a restore', async (cluster) => {
   const machines = { notes: notes() }
   const on = await start(cluster, machines, { maxDataBytes })
-  await on(1).notes.put('a', 7700)
+  await on(1).notes.put('a', 7445)
   const restart = async () => (await cluster.restart(3, running(machines, { maxDataBytes: 1000 }))).barrier()
   await restart()
   expect(cluster.ids.map((id) => warningsOn(cluster, id))).toEqual([0, 0, 1])
