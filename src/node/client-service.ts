@@ -218,7 +218,15 @@ export class ClientConnection implements ChannelListener {
         this.#checkCall(request, call)
         return machines.call('queries', call, { signal, timeoutMs, consistency }, { failsIfMigrating: true })
       case 'command': {
-        const details = { requestId, caller: this.#checkCall(request, call), failsIfMigrating: true }
+        const { condition } = request
+        if (condition !== undefined && typeof condition !== 'string')
+          throw argumentError('Expected a string as the condition of a command', '', condition)
+        const details = {
+          requestId,
+          condition,
+          caller: this.#checkCall(request, call),
+          failsIfMigrating: true,
+        }
         return machines.call('commands', call, { signal, timeoutMs, priority, idempotencyKey }, details)
       }
       case 'open':

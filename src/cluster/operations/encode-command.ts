@@ -1,5 +1,6 @@
 /** Encodes a command, and refuses a command that would harm the cluster once it is in the log. */
 
+import { encodeText } from '../../codec/bytes.ts'
 import { isBuiltIn } from '../../common/codecs.ts'
 import { CommandRejectedError } from '../../common/errors.ts'
 import { argumentError, describeCause, unexpectedArgumentError } from '../../core/errors.ts'
@@ -7,12 +8,14 @@ import { isBytes } from '../../core/validate.ts'
 import type { Config } from '../runtime/config.ts'
 
 /**
+ * @param condition - counts toward the size, because it is sent to the leader with the command
  * @throws UsageError if the command is `undefined`, is too large, or does not survive the codec
  * @throws CommandRejectedError if the codec rejects the command
  */
 export function encodeCommand(
   { codecs, maxCommandBytes }: Config<'codecs' | 'maxCommandBytes'>,
   command: unknown,
+  condition?: string,
 ): Uint8Array {
   // A state machine that throws on a missing command would stop every node, again after each restart.
   if (command === undefined)
@@ -22,9 +25,10 @@ export function encodeCommand(
   const advice = 'Check the command and the codec'
   const bytes: unknown = codec.encode(command)
   if (!isBytes(bytes)) throw unexpectedArgumentError('codecs.command.encode()', 'a Uint8Array', advice, bytes)
-  if (bytes.length > maxCommandBytes) {
-    const problem = `The encoded command has ${bytes.length} bytes, and the limit is ${maxCommandBytes}`
-    throw argumentError(problem, 'Split the command, or raise `maxCommandBytes`', bytes.length)
+  const size = bytes.length + (condition === undefined ? 0 : encodeText(condition).length)
+  if (size > maxCommandBytes) {
+    const problem = `The encoded command has ${size} bytes, and the limit is ${maxCommandBytes}`
+    throw argumentError(problem, 'Split the command, or raise `maxCommandBytes`', size)
   }
 
   // Many codecs validate only in `decode`, as a schema parser does. Once such a command is committed, no node

@@ -62,6 +62,8 @@ export interface CallDetails {
    * idempotency key must have the same bytes even if the retry comes from another release.
    */
   readonly caller?: VersionRange
+  /** See `CommandOperation.condition`. */
+  readonly condition?: string | undefined
   /** Refuses the call with `migrating` instead of waiting for the migration. */
   readonly failsIfMigrating?: boolean
   /** For the commands of timers and migrations, which a split member does not refuse. */
@@ -101,9 +103,10 @@ export function createCalls(node: StartedNode): NodeCalls {
         type: 'command',
         requestId,
         idempotencyKey: options.idempotencyKey ?? null,
-        command: encodeCommand(config, command),
+        command: encodeCommand(config, command, details.condition),
         version: versionOf(config, command),
         caller: details.caller,
+        condition: details.condition,
       } as const
       return proposals.propose(operation, context)
     } catch (error) {

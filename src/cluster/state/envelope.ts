@@ -39,6 +39,11 @@ export interface CommandOperation {
   readonly version?: number
   /** The versions that the caller understands. Set on a machine's command that the leader has yet to run. */
   readonly caller?: VersionRange | undefined
+  /**
+   * Text that only the state machine understands, and that decides whether the leader runs the command. It is
+   * not part of `command`, because a retry with an idempotency key may have another condition.
+   */
+  readonly condition?: string | undefined
   /** Set if the leader has run the command. `command` is then its effect. */
   readonly evaluation?: Evaluation | undefined
 }
@@ -109,6 +114,8 @@ const kinds = {
   skipTo: 24,
   revertVersion: 25,
   startRevisions: 26,
+  /** Precedes the kind of a command that has a `condition`. */
+  conditional: 27,
 } as const
 
 /**
@@ -214,9 +221,10 @@ export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): 
         .view()
         .slice()
     case 'command': {
-      const { requestId: id, idempotencyKey, command, version = 1, caller, evaluation } = operation
+      const { requestId: id, idempotencyKey, command, version = 1, caller, condition, evaluation } = operation
       if (evaluation !== undefined) writeEvaluation(evaluation)
       if (caller !== undefined) header.byte(kinds.called).uvarint(caller.minVersion).uvarint(caller.version)
+      if (condition !== undefined) header.byte(kinds.conditional).text(condition)
       if (version > 1) header.byte(kinds.versioned).uvarint(version)
       if (idempotencyKey === null) header.byte(id === null ? kinds.command : kinds.sessionCommand)
       else header.byte(id === null ? kinds.keyedCommand : kinds.keyedSessionCommand).text(idempotencyKey)
@@ -323,6 +331,7 @@ function readOperation(reader: ByteReader): Operation {
   let version = 1
   let evaluation: Evaluation | undefined
   let caller: VersionRange | undefined
+  let condition: string | undefined
 
   if (kind === kinds.evaluated) {
     evaluation = readEvaluation(reader)
@@ -330,6 +339,10 @@ function readOperation(reader: ByteReader): Operation {
   }
   if (kind === kinds.called) {
     caller = { minVersion: reader.uvarint(), version: reader.uvarint() }
+    kind = reader.byte()
+  }
+  if (kind === kinds.conditional) {
+    condition = reader.text()
     kind = reader.byte()
   }
   if (kind === kinds.versioned) {
@@ -361,6 +374,7 @@ function readOperation(reader: ByteReader): Operation {
         command,
         version,
         caller,
+        condition,
         evaluation,
       }
     }
