@@ -8,7 +8,7 @@ import type { Clock } from '../common/clock.ts'
 import { parseValue } from '../common/codecs.ts'
 import { withoutBarrier, type Watched, type WatchOptions } from '../machines/api/watch.ts'
 import { convertEvent, type EventVersions } from '../machines/watch/conversion.ts'
-import type { CallTime } from '../machines/watch/history.ts'
+import { type CallTime, revisionAt } from '../machines/watch/history.ts'
 import { WatchStream } from '../machines/watch/watch-stream.ts'
 import { checkWatchOptions } from '../machines/watch/watchers.ts'
 import type { Calls } from './calls.ts'
@@ -37,7 +37,7 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
   readonly #definition: EventVersions
   readonly #subscriber: Subscriber
   readonly #failsIfStale: boolean
-  readonly #queue: PushedEvent[] = []
+  readonly #queue: [event: PushedEvent, isLast: boolean][] = []
   #queuedCharacters = 0
   #isPaused = false
   /** Ends the stream after the queued events. */
@@ -57,7 +57,7 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
       machine,
       request: { type: 'watch', ...versions },
       selection: { key, prefix },
-      onEvent: (event) => this.#enqueue(event),
+      onEvent: (event, isLast) => this.#enqueue(event, isLast),
       onError: (error) => {
         this.#failure = error
         this.notify()
@@ -94,14 +94,13 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
       const item = this.#queue.shift()
       if (item === undefined) await this.#wait()
       else {
-        const [position, data, version] = item
+        const [[position, data, version], isLast] = item
         this.#queuedCharacters -= position.length + data.length
         if (this.#isPaused && this.#queue.length === 0) this.#subscribe(position)
         try {
-          return {
-            done: false,
-            value: convertEvent(this.#definition, { event: parseValue(data), position, version }),
-          }
+          const revision = revisionAt(position)
+          const watched = { event: parseValue(data), position, revision, isLast, version }
+          return { done: false, value: convertEvent(this.#definition, watched) }
         } catch (error) {
           this.end(error)
         }
@@ -115,12 +114,12 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
     if (!this.ended.aborted) this.#source.subscription.add(this.#subscriber, after, since)
   }
 
-  #enqueue(event: PushedEvent): void {
+  #enqueue(event: PushedEvent, isLast: boolean): void {
     const [position, data] = event
     // The new event is not counted yet, because one large event is no sign of a slow consumer.
     this.#isPaused = this.#queuedCharacters > maxQueuedCharacters
     if (this.#isPaused) this.#source.subscription.delete(this.#subscriber)
-    this.#queue.push(event)
+    this.#queue.push([event, isLast])
     this.#queuedCharacters += position.length + data.length
     this.notify()
   }

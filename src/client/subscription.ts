@@ -18,7 +18,7 @@ export interface Subscriber {
   readonly machine: string
   readonly request: Request
   readonly selection: { readonly key: string | undefined; readonly prefix: string | undefined }
-  onEvent(event: PushedEvent): void
+  onEvent(event: PushedEvent, isLast: boolean): void
   onError(error: Error): void
 }
 
@@ -87,14 +87,14 @@ export class Subscription {
 
   #deliver(text: string): void {
     const { events, deliveries } = JSON.parse(text) as EventBatch
-    for (const [id, index] of deliveries) {
+    for (const [id, index, continues] of deliveries as [number, number, true?][]) {
       const subscriber = this.#byId.get(id)
       if (subscriber === undefined) continue
       const registration = this.#registrations.get(subscriber) as Registration
       const event = events[index] as PushedEvent
       registration.after = event[0]
       registration.since = undefined
-      subscriber.onEvent(event)
+      subscriber.onEvent(event, continues !== true)
     }
     this.#unacknowledgedLength += text.length
     if (this.#unacknowledgedLength < eventWindow / 4) return

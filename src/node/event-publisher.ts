@@ -133,7 +133,8 @@ export class EventPublisher {
           batch.events.push([history.positionOf(sequence), event.data, event.version])
           room -= itemLength + event.data.length
         }
-        batch.deliveries.push([id, indexes.get(event) as number])
+        const index = indexes.get(event) as number
+        batch.deliveries.push(cursor.isLast(event) ? [id, index] : ([id, index, true] as never))
         room -= itemLength
       }
       if (room <= 0 || this.#slice.isOver()) break

@@ -56,6 +56,8 @@ export async function callBuiltIns(connect: Connect, cluster: NodeCluster): Prom
   for (const name of ['a', 'b']) await first.machines.locks.acquire(name)
   await operator.machines.locks.list(undefined, '"b"')
 
+  await callMapAdditions(first.machines, cluster)
+
   await first.close({ timeoutMs: 0 })
   await operator.close()
 }
@@ -101,6 +103,18 @@ async function callMap({ values }: Caller, cluster: NodeCluster): Promise<void> 
   const watcher = values.watch({ failIfStale: true })
   await Promise.all([watcher.next(), cluster.sleep(100).then(() => values.delete('c'))])
   await watcher.return?.()
+}
+
+async function callMapAdditions({ values }: Caller, cluster: NodeCluster): Promise<void> {
+  await values.increment('count')
+  await values.increment('count', 2)
+  const expectedRevision = (await values.getEntry('count'))?.revision
+  await values.update([{ key: 'count', expectedRevision, delete: true }])
+  await values.update([{ key: 'count', expectedRevision }])
+
+  const registration = await values.register('worker', 1, { ttlMs: 2000 })
+  await cluster.sleep(700)
+  await registration.unregister()
 }
 
 async function callLocks(first: Caller, second: Caller, cluster: NodeCluster): Promise<void> {

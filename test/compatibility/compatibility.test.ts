@@ -206,6 +206,7 @@ describe.each(versions)('version %s', (version) => {
       { event: { type: 'expire', key: 'expiring' } },
     ])
     expect((await values.list()).entries).toEqual([['kept', 1]])
+    if (version === '1.0.0-rc.1') expect(await values.getEntry('kept')).toEqual({ value: 1, revision: 1 })
   })
 
   test('a backup of machines keeps their rows, locks and jobs', async () => {

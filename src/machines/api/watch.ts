@@ -34,6 +34,10 @@ export interface Watched<Event> {
   readonly event: Event
   /** An opaque string. Pass it as `after` to resume with the next event. */
   readonly position: string
+  /** The revision of the command that emitted the event. Timers that fire together may share a revision. */
+  readonly revision: number
+  /** Whether this is the last event with this `revision` that the stream selects. */
+  readonly isLast: boolean
   /**
    * The version of `event`: that of the latest migration which had completed when the event was emitted, or
    * 1, raised by each migration whose `events` have converted it. It is at least the `minVersion` of the

@@ -1,4 +1,4 @@
-/** Renews the lease of a lock or of a job's run, and notices when the lease may have ended. */
+/** Renews the lease of a lock, a job's run or registered keys, and notices when the lease may have ended. */
 
 import type { ClientContext } from '../api/client.ts'
 import { LockLostError } from '../api/errors.ts'
@@ -13,6 +13,11 @@ interface Lease {
   readonly ttlMs: number
   /** The monotonic time at which the command that granted the lease was sent. */
   readonly sentAt: number
+  /**
+   * With false, no other holder can receive the lease, so the renewals continue through any outage or split.
+   * @defaultValue true
+   */
+  readonly isExclusive?: boolean
 }
 
 /** Resolves with false if the cluster has ended the lease. */
@@ -39,7 +44,9 @@ export class Renewal {
     const unsubscribe = context.onStop((error) =>
       this.#lose('the node has stopped or has left the cluster', error),
     )
-    const unsubscribeSplit = context.onSplit(() => this.#lose('the cluster is split'))
+    const unsubscribeSplit = context.onSplit(() => {
+      if (lease.isExclusive !== false) this.#lose('the cluster is split')
+    })
     checkOnRead(this.signal, () => {
       if (context.clock.now() >= this.#expiresAt) this.#expire()
     })
@@ -70,7 +77,7 @@ export class Renewal {
   async #run(renew: Renew): Promise<void> {
     const context = this.#context
     const { clock } = context
-    const { name, ttlMs } = this.#lease
+    const { name, ttlMs, isExclusive = true } = this.#lease
     const { signal } = this
     let { sentAt } = this.#lease
     const send = (): Promise<boolean> => {
@@ -81,15 +88,20 @@ export class Renewal {
     let isHeld = true
     while (isHeld) {
       if (signal.aborted) return
-      this.#expiresAt = sentAt + trustedShare * ttlMs
-      this.#cancelTimer()
-      this.#cancelTimer = clock.setTimer(Math.max(0, this.#expiresAt - clock.now()), () => this.#expire())
+      if (isExclusive) this.#expireAt(sentAt + trustedShare * ttlMs)
 
       await sleep(context, sentAt + ttlMs / renewalsPerLease - clock.now(), this.#wake.signal)
       this.#wake = new AbortController()
       isHeld = await retry(context, `the renewal of ${name}`, signal, send)
     }
     this.#lose('the cluster has ended its lease')
+  }
+
+  #expireAt(time: number): void {
+    const { clock } = this.#context
+    this.#expiresAt = time
+    this.#cancelTimer()
+    this.#cancelTimer = clock.setTimer(Math.max(0, time - clock.now()), () => this.#expire())
   }
 
   #expire(): void {

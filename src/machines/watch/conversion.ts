@@ -33,7 +33,7 @@ export function convertEvent(machine: EventVersions, item: Watched<unknown>): Wa
     if (events !== 'unchanged') event = callConversion(events, event, next)
     version = next
   }
-  return { event, position: item.position, version }
+  return { ...item, event, version }
 }
 
 function callConversion(convert: (event: never) => unknown, event: unknown, version: number): unknown {

@@ -1,0 +1,206 @@
+/** The process's part of `register`: it renews the leases, and restores the keys that have expired. */
+
+import { detached } from '../../common/async-context.ts'
+import { settlesWithin } from '../../common/async.ts'
+import { CommandRejectedError, RefusedError } from '../../common/errors.ts'
+import { copyValue } from '../../common/plain-data.ts'
+import type { ClientContext, MachineCallOptions } from '../api/client.ts'
+import { leaseName, type RegistrationPage, registrationsPerPage } from './map-leases.ts'
+import { randomId } from './random-id.ts'
+import { Renewal } from './renewal.ts'
+import { checkOptions, leaseTime } from './schemas.ts'
+import { retryUntilStop } from './waiting.ts'
+
+/** Options of a map's `register`. */
+export interface RegisterOptions {
+  /**
+   * The key expires once the cluster has had a leader for this many milliseconds since the last renewal, from
+   * 100 ms to one day.
+   * @defaultValue 10,000
+   */
+  readonly ttlMs?: number | undefined
+}
+
+/** A key that lasts as long as this process. See `MapClient.register`. */
+export interface Registration extends AsyncDisposable {
+  /**
+   * Aborted when the registration ends: by `unregister`, by a stop, or by a takeover of the key. After a
+   * takeover, the reason is a `CommandRejectedError` (`taken-over`), and the abort follows the next renewal,
+   * which is due four times per `ttlMs`. An expiry does not end the registration.
+   */
+  readonly signal: AbortSignal
+  /**
+   * Deletes the key, unless it was taken over. If the cluster is unreachable, the promise resolves after
+   * `ttlMs`, and the deletion follows later. The method may be called again, and never rejects.
+   */
+  unregister(): Promise<void>
+}
+
+/** The commands and the query of a map that only this module calls. */
+export interface LeaseCalls {
+  /** Sets and registers the key. Returns false if the key was taken over, or exists despite `ifMissing`. */
+  register(key: string, value: unknown, lease: string, id: number, ifMissing: boolean): Promise<boolean>
+  /** Returns a number that changes with the lease's registrations, or `null` if the lease has ended. */
+  renew(lease: string): Promise<number | null>
+  unregister(lease: string, id: number): Promise<void>
+  registrations(lease: string, afterId?: number): Promise<RegistrationPage>
+}
+
+type Calls = LeaseCalls & { with(options: MachineCallOptions): LeaseCalls }
+
+interface Entry {
+  readonly id: number
+  readonly key: string
+  readonly value: unknown
+  readonly controller: AbortController
+  /** Resolves once the latest claim has settled. A release must not overtake that claim. */
+  claimed: Promise<unknown>
+}
+
+const maxConcurrentRestores = 250
+
+/** Returns the method `register` of one process. */
+export function createRegister(
+  calls: Calls,
+  context: ClientContext,
+): (key: string, value: unknown, options?: RegisterOptions) => Promise<Registration> {
+  const leases = new Map<number, SharedLease>()
+  return async (key, value, options = {}) => {
+    checkOptions(options, { ttlMs: leaseTime })
+    const { ttlMs = 10_000 } = options
+    const copy = copyValue(value)
+    if (context.isStopping()) throw stoppingError(context)
+    // The renewals outlive this call, and must not keep its async context.
+    const lease =
+      leases.get(ttlMs) ?? detached(() => new SharedLease(calls, context, ttlMs, () => leases.delete(ttlMs)))
+    leases.set(ttlMs, lease)
+    return lease.register(key, copy)
+  }
+}
+
+/** The registrations of one process with one `ttlMs`. The lease ends with the last of them. */
+class SharedLease {
+  readonly #calls: Calls
+  readonly #context: ClientContext
+  readonly #ttlMs: number
+  readonly #name: string
+  readonly #renewal: Renewal
+  readonly #entries = new Map<number, Entry>()
+  #nextId = 1
+  /** The result of the renewal that the latest complete `#reconcile` has followed. */
+  #reconciledAt: number | null = null
+  #isReconciling = false
+
+  constructor(calls: Calls, context: ClientContext, ttlMs: number, onEnd: () => void) {
+    this.#calls = calls
+    this.#context = context
+    this.#ttlMs = ttlMs
+    this.#name = leaseName(ttlMs, randomId(context))
+    const lease = { name: 'the registered keys', ttlMs, sentAt: context.clock.now(), isExclusive: false }
+    this.#renewal = new Renewal(context, lease, (signal) => this.#renew(signal))
+
+    const endAll = (reason: unknown): Promise<unknown> =>
+      Promise.all(Array.from(this.#entries.values(), (entry) => this.#end(entry, reason)))
+    const unsubscribe = context.beforeStop(() => endAll(stoppingError(context)))
+    const { signal } = this.#renewal
+    signal.addEventListener('abort', () => {
+      onEnd()
+      unsubscribe()
+      void endAll((signal.reason as Error).cause)
+    })
+  }
+
+  async register(key: string, value: unknown): Promise<Registration> {
+    const controller = new AbortController()
+    const entry = { id: this.#nextId++, key, value, controller, claimed: Promise.resolve() }
+    this.#entries.set(entry.id, entry)
+    try {
+      await this.#claim(entry, false)
+    } catch (error) {
+      // If the claim was applied after all, `#reconcile` or the end of the lease removes the key.
+      this.#forget(entry)
+      throw error
+    }
+    let ended: Promise<unknown> | undefined
+    const unregister = async (): Promise<void> => {
+      await settlesWithin(this.#context.clock, this.#ttlMs, (ended ??= this.#end(entry)))
+    }
+    return { signal: controller.signal, unregister, [Symbol.asyncDispose]: unregister }
+  }
+
+  async #claim(entry: Entry, ifMissing: boolean): Promise<void> {
+    const { key, value, id } = entry
+    if (!this.#entries.has(id)) return
+    const isHeld = this.#calls.register(key, value, this.#name, id, ifMissing)
+    entry.claimed = isHeld.catch(() => {})
+    if (!(await isHeld)) void this.#end(entry, takenOverError())
+  }
+
+  /** Ends a registration, and removes it from the cluster. A graceful stop waits for the removal. */
+  async #end(entry: Entry, reason?: unknown): Promise<void> {
+    if (!this.#forget(entry)) return
+    const context = this.#context
+    const release = (): Promise<void> => this.#calls.unregister(this.#name, entry.id)
+    const released = entry.claimed.then(() => retryUntilStop(context, 'unregister()', release))
+    const unsubscribe = context.beforeStop(() => released)
+    entry.controller.abort(reason)
+    await released
+    unsubscribe()
+  }
+
+  /** Returns false if the registration had already ended. */
+  #forget({ id }: Entry): boolean {
+    const wasActive = this.#entries.delete(id)
+    if (this.#entries.size === 0) this.#renewal.end()
+    return wasActive
+  }
+
+  async #renew(signal: AbortSignal): Promise<true> {
+    const changedAt = await this.#calls.with({ signal, priority: 'high' }).renew(this.#name)
+    if (this.#isReconciling || (changedAt !== null && changedAt === this.#reconciledAt)) return true
+
+    // Restoring many keys may take longer than the lease, so the renewals do not wait for it.
+    this.#isReconciling = true
+    void this.#reconcile(signal)
+      .then(() => (this.#reconciledAt = changedAt))
+      .catch((err: unknown) => {
+        if (!signal.aborted)
+          this.#context.log('warn', 'could not check or restore the registered keys; retrying', { err })
+      })
+      .finally(() => (this.#isReconciling = false))
+    return true
+  }
+
+  /** Compares the cluster's registrations of this lease with those of this process, and removes differences. */
+  async #reconcile(signal: AbortSignal): Promise<void> {
+    const calls = this.#calls.with({ signal })
+    const missing = new Map(this.#entries)
+    await Promise.all(Array.from(missing.values(), ({ claimed }) => claimed))
+
+    let page: RegistrationPage = []
+    do {
+      page = await calls.registrations(this.#name, page.at(-1)?.[0])
+      const releases: Promise<void>[] = []
+      for (const [id, isHeld] of page) {
+        missing.delete(id)
+        const entry = this.#entries.get(id)
+        if (entry === undefined) releases.push(calls.unregister(this.#name, id))
+        else if (!isHeld) void this.#end(entry, takenOverError())
+      }
+      await Promise.all(releases)
+    } while (page.length === registrationsPerPage)
+
+    const expired = [...missing.values()]
+    while (expired.length > 0)
+      await Promise.all(expired.splice(0, maxConcurrentRestores).map((entry) => this.#claim(entry, true)))
+  }
+}
+
+function stoppingError({ name }: ClientContext): Error {
+  return new RefusedError('stopped', `${name} is about to stop`)
+}
+
+function takenOverError(): Error {
+  const message = 'The registration has ended, because a later write, deletion or registration took its key'
+  return new CommandRejectedError('taken-over', { message })
+}

@@ -1,0 +1,211 @@
+import { map, type MapClient, type MapEvent } from 'quorate-raft/machines'
+import { expect } from 'vitest'
+import { connectTo } from '../client/cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
+import { callerTest } from './callers.ts'
+import { accessOf, running, start as startMembers, take } from './cluster.ts'
+
+const machines = { values: map<unknown>() }
+const takenOver = { code: 'ERR_COMMAND_REJECTED', reason: 'taken-over' }
+
+function changesOf(values: MapClient<unknown>): string[] {
+  const changes: string[] = []
+  const record = ({ event }: MapEvent<unknown>) => changes.push(`${event.type} ${event.key}`)
+  void (async () => {
+    for await (const item of values.watch()) record(item)
+  })()
+  return changes
+}
+
+/** Returns the tables with rows that belong to keys or leases. */
+function usedTables(cluster: NodeCluster): string[] {
+  const { tables } = accessOf(cluster, 1).find('values').store
+  return tables.filter((name) => name !== 'fields' && name !== 'meta')
+}
+
+callerTest('keeps a key without events, and leaves nothing after unregister', async (cluster, start) => {
+  const [caller, other] = await start(machines)
+  const { values } = other.machines
+  const changes = changesOf(values)
+  const registration = await caller.machines.values.register('a', 1, { ttlMs: 1000 })
+  const entry = await values.getEntry('a')
+  await cluster.sleep(5000)
+  expect([entry?.value, await values.getEntry('a')]).toEqual([1, entry])
+
+  await registration[Symbol.asyncDispose]()
+  expect([await values.get('a'), registration.signal.aborted]).toEqual([undefined, true])
+  await registration.unregister()
+  await cluster.sleep(2000)
+  expect([changes, usedTables(cluster), caller.warnings]).toEqual([['set a', 'delete a'], [], []])
+})
+
+callerTest('a stop deletes the keys at once', async (_, start) => {
+  const [caller, other] = await start(machines)
+  const { values } = caller.machines
+  const { signal } = await values.register('a', 1)
+  const pending = values.register('b', 1, { ttlMs: 60_000 })
+  await caller.stop()
+  await pending
+  expect((await other.machines.values.list()).entries).toEqual([])
+  expect(signal.reason).toMatchObject({ reason: 'stopped' })
+  await expect(values.register('c', 1)).rejects.toMatchObject({ reason: 'stopped' })
+})
+
+callerTest('the keys of a dead process expire after ttlMs', async (cluster, start, kind) => {
+  const [caller, other] = await start(machines)
+  const changes = changesOf(other.machines.values)
+  await Promise.all(['a', 'b'].map((key) => caller.machines.values.register(key, 1)))
+  caller.crash()
+  await cluster.sleep(9900)
+  expect(changes).toHaveLength(2)
+  await cluster.sleep(kind === 'leader' ? 3000 : 200)
+  expect(changes.slice(2).sort()).toEqual(['expire a', 'expire b'])
+})
+
+callerTest('registers again after it was cut off, but only a missing key', async (cluster, start) => {
+  const [caller, other] = await start(machines)
+  const { values } = other.machines
+  const value = { port: 1 }
+  const register = (key: string) => caller.machines.values.register(key, value, { ttlMs: 2000 })
+  const [missing, replaced, forgotten] = await Promise.all([register('a'), register('b'), register('c')])
+  value.port = 2
+  caller.isolate()
+  await values.delete('c')
+  await cluster.sleep(8000)
+  expect((await values.list()).entries).toEqual([])
+  await values.set('b', 'other')
+
+  caller.heal()
+  await cluster.sleep(8000)
+  const entries = Object.fromEntries((await values.list()).entries)
+  expect(entries).toEqual({ a: { port: 1 }, b: 'other', c: { port: 1 } })
+  expect([missing.signal.aborted, forgotten.signal.aborted]).toEqual([false, false])
+  expect(replaced.signal.reason).toMatchObject(takenOver)
+})
+
+callerTest('any later write takes a key over', async (cluster, start) => {
+  const [caller, other] = await start(machines)
+  const { values } = other.machines
+  const keys = ['set', 'deleted', 'incremented', 'registered', 'again', 'early']
+  const registrations = await Promise.all(keys.map((key) => caller.machines.values.register(key, 1)))
+  await values.set('set', 1)
+  await values.delete('deleted')
+  await values.increment('incremented')
+  await values.register('registered', 2)
+  await caller.machines.values.register('again', 2)
+  await values.set('early', 2)
+  await registrations.pop()?.unregister()
+
+  await cluster.sleep(3000)
+  for (const { signal } of registrations) expect(signal.reason).toMatchObject(takenOver)
+  await Promise.all(registrations.map((one) => one.unregister()))
+  await cluster.sleep(15_000)
+  const entries = Object.fromEntries((await values.list()).entries)
+  expect(entries).toEqual({ set: 1, incremented: 2, registered: 2, again: 2, early: 2 })
+})
+
+for (const ttlMs of [1000, 10_000]) {
+  callerTest(`a lost quorum expires no key with a lease of ${ttlMs} ms`, async (cluster, start) => {
+    const [caller, other] = await start(machines)
+    const changes = changesOf(other.machines.values)
+    await caller.machines.values.register('a', 1, { ttlMs })
+    cluster.partition([1], [2, 3])
+    cluster.partition([2], [3])
+    await cluster.sleep(30_000)
+    cluster.network.heal()
+    await cluster.sleep(15_000)
+    expect(changes).toEqual(['set a'])
+  })
+}
+
+clusterTest('only time with a leader counts, even across a restart of all members', async (cluster) => {
+  const on = await startMembers(cluster, machines)
+  const { client, clock } = await connectTo(cluster, machines, [1])
+  await client.machines.values.register('a', 1)
+  clock.crash()
+  await cluster.sleep(6000)
+  for (const id of [1, 2, 3]) cluster.crash(id)
+  await cluster.sleep(60_000)
+  await Promise.all([1, 2, 3].map((id) => cluster.restart(id, running(machines))))
+  await on(1).values.get('a')
+  await cluster.sleep(3500)
+  expect(await on(1).values.get('a')).toBe(1)
+  await cluster.sleep(1500)
+  expect(await on(1).values.get('a')).toBeUndefined()
+})
+
+clusterTest('a key expires although the leader keeps changing', async (cluster) => {
+  const on = await startMembers(cluster, machines)
+  const { client, clock } = await connectTo(cluster, machines, [1])
+  await client.machines.values.register('a', 1)
+  await on(3).values.register('live', 1)
+  clock.crash()
+  for (let i = 0; i < 45; i++) {
+    await cluster.node(1).transferLeadership(2 - (i % 2))
+    await cluster.sleep(300)
+  }
+  expect((await on(1).values.list()).entries).toEqual([['live', 1]])
+})
+
+clusterTest('the quota refuses a registration, but no renewal', async (cluster) => {
+  const on = await startMembers(cluster, machines)
+  const { client } = await connectTo(cluster, machines, [1, 2, 3])
+  const { values } = client.machines
+  const changes = changesOf(values)
+  await values.register('a', 'x'.repeat(10_000))
+  for (const id of [1, 2, 3]) await cluster.restart(id, running(machines, { maxDataBytes: 5000 }))
+  await values.get('a')
+  await expect(values.register('b', 1)).rejects.toMatchObject({ reason: 'quota-exceeded' })
+  // The times in the rows of the lease gain digits.
+  await cluster.sleep(25_000)
+  expect([changes, (await on(1).values.list()).entries.length]).toEqual([['set a'], 1])
+})
+
+clusterTest(
+  'restores more keys than one page has, and removes a key whose call has failed',
+  async (cluster) => {
+    const on = await startMembers(cluster, machines)
+    const { client, clock, network } = await connectTo(cluster, machines, [1], 'client', 500)
+    const register = (key: string) => client.machines.values.register(key, 1, { ttlMs: 4000 })
+    await Promise.all(Array.from({ length: 1100 }, (_, i) => register(`key${i}`)))
+    network.route = (_, direction) => (direction === 'request' ? 1 : 600)
+    await expect(register('failed')).rejects.toMatchObject({ code: 'ERR_OUTCOME_UNKNOWN' })
+    expect(await on(1).values.get('failed')).toBe(1)
+    network.route = () => 1
+    await cluster.sleep(3000)
+    expect(await on(1).values.get('failed')).toBeUndefined()
+
+    const events = on(1).values.watch()
+    clock.pause(5000)
+    const types = (await take(events, 2200)).map(({ event }) => event.type)
+    expect([types.lastIndexOf('expire'), (await on(1).values.list()).entries.length]).toEqual([1099, 1100])
+  },
+)
+
+clusterTest('a key may have the name of the timer of a lease', async (cluster) => {
+  const { values } = (await startMembers(cluster, machines))(1)
+  await values.register('a', 1)
+  await values.set('\0lease\0tick', 1, { ttlMs: 3000 })
+  await cluster.sleep(2900)
+  expect((await values.list()).entries).toHaveLength(2)
+  await cluster.sleep(200)
+  expect((await values.list()).entries).toEqual([['a', 1]])
+})
+
+callerTest('refuses invalid arguments', async (cluster, start) => {
+  const { values } = (await start(machines))[0].machines
+  for (const options of [null, { ttlMs: 99 }, { ttlMs: '1000' }, { ttl: 1000 }])
+    await expect(values.register('a', 1, options as never)).rejects.toMatchObject({
+      code: 'ERR_INVALID_OPTION',
+    })
+  for (const [key, value] of [
+    [1, 1],
+    ['a', undefined],
+    ['a', NaN],
+    ['a', () => {}],
+  ])
+    await expect(values.register(key as string, value)).rejects.toMatchObject({
+      code: 'ERR_INVALID_ARGUMENT',
+    })
+  expect(usedTables(cluster)).toEqual([])
+})
