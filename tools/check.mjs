@@ -41,6 +41,7 @@ const steps = [
       'examples/apps/visualizer/tsconfig.json',
     ].map((config) => `${tsc} ${config}`),
   ],
+  ['mutants', ['tsx tools/sim/mutants/main.ts --check']],
   ['knip', ['knip --config tools/knip.json']],
 ]
 

@@ -1,8 +1,8 @@
 import type { PeerMessage } from 'quorate-raft'
 import { MessageCodec, type MessageCodecOptions } from 'quorate-raft/codec'
 import { expect, test } from 'vitest'
+import { SafetyChecker } from '../../tools/sim/core/safety/checker.ts'
 import { Cluster } from '../support/cluster.ts'
-import { SafetyChecker } from '../support/safety.ts'
 
 /** Encodes and decodes every message before delivering it. */
 class CodecCluster extends Cluster {

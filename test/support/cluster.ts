@@ -157,7 +157,7 @@ export class Cluster {
   }
 
   read(id: NodeId, context: string, requireQuorum = false) {
-    this.observer?.readRequested(this.server(id), context, requireQuorum)
+    this.observer?.readRequested(this.server(id), bytes(context), requireQuorum)
     return this.server(id).call((node) => node.readIndex(bytes(context), requireQuorum))
   }
 

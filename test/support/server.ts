@@ -39,11 +39,13 @@ export interface Observer {
   idle(server: Server): void
   /** Runs before a batch is written. */
   writing(server: Server, batch: WriteBatch): void
+  /** Runs after a batch that must be synced was written. */
+  synced(server: Server): void
   sent(server: Server, message: PeerMessage): void
   applied(server: Server, entry: Entry): void
   restored(server: Server, snapshot: Snapshot): void
-  readRequested(server: Server, context: string, requireQuorum: boolean): void
-  readConfirmed(server: Server, context: string, index: LogIndex): void
+  readRequested(server: Server, context: Uint8Array, requireQuorum: boolean): void
+  readConfirmed(server: Server, context: Uint8Array, index: LogIndex): void
 }
 
 /** The parts of the cluster that a server uses. */
@@ -229,6 +231,11 @@ export class Server {
     return this.storage.createSnapshot(this.appliedIndex, confState, bytes(JSON.stringify(this.applied)))
   }
 
+  /** Returns whether a snapshot holds the commands of these entries. */
+  isSnapshotOf(snapshot: Snapshot, entries: readonly Entry[]): boolean {
+    return snapshotCommands(snapshot).join() === commands(entries).join()
+  }
+
   #takeReady(): boolean {
     if (!this.isUp || this.#queues.ready.length > 0 || !this.node.hasReady()) return false
     this.#queues.ready.push(this.#readySteps(this.call((node) => node.ready())))
@@ -270,7 +277,9 @@ export class Server {
   #persist(batch: WriteBatch): void {
     this.#env.observer?.writing(this, batch)
     this.storage.append(batch)
-    if (batch.mustSync) this.#syncedHardState = this.storage.hardState()
+    if (!batch.mustSync) return
+    this.#syncedHardState = this.storage.hardState()
+    this.#env.observer?.synced(this)
   }
 
   #respond(responses: readonly Message[]): void {
@@ -289,7 +298,7 @@ export class Server {
 
   #recordReads({ readStates, droppedReads }: Ready): void {
     for (const { context, index } of readStates) {
-      this.#env.observer?.readConfirmed(this, text(context), index)
+      this.#env.observer?.readConfirmed(this, context, index)
       this.reads.push(`${text(context)}@${index}`)
     }
     for (const context of droppedReads) this.reads.push(`${text(context)} dropped`)

@@ -1,8 +1,8 @@
 /** Correct schedules that the random commands rarely reach, and that the checker must accept. */
 
 import { expect, test } from 'vitest'
+import { SafetyChecker } from '../../../tools/sim/core/safety/checker.ts'
 import { Cluster } from '../../support/cluster.ts'
-import { SafetyChecker } from '../../support/safety.ts'
 
 test('a follower may ignore a vote request for an election timeout after it has repeated its vote', () => {
   const c = new Cluster({ voters: 5, checkQuorum: true, electionTick: 4, observer: new SafetyChecker() })

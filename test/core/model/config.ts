@@ -2,9 +2,9 @@
 
 import fc from 'fast-check'
 import { seededRandom } from 'quorate-raft'
+import { SafetyChecker } from '../../../tools/sim/core/safety/checker.ts'
+import type { History } from '../../../tools/sim/core/safety/history.ts'
 import { Cluster } from '../../support/cluster.ts'
-import { SafetyChecker } from '../../support/safety.ts'
-import type { History } from '../../support/safety/history.ts'
 import type { NodeOptions, Server } from '../../support/server.ts'
 
 const maxServers = 7

@@ -4,8 +4,8 @@
  */
 
 import type { ConfChange, ConfChangeType, NodeId } from 'quorate-raft'
+import { configurationAfter, isMember } from '../../../tools/sim/core/safety/configuration.ts'
 import { confChangeV2 } from '../../support/entries.ts'
-import { configurationAfter, isMember } from '../../support/safety/configuration.ts'
 import { compact, isolate, selectServer, settle, tickAll } from './actions.ts'
 import { electionTick, type ModelCluster } from './config.ts'
 import * as rules from './liveness.ts'

@@ -8,7 +8,7 @@
  */
 
 import type { NodeId, Term } from 'quorate-raft'
-import { hasQuorum, isMember, isVoter } from '../../support/safety/configuration.ts'
+import { hasQuorum, isMember, isVoter } from '../../../tools/sim/core/safety/configuration.ts'
 import type { Server } from '../../support/server.ts'
 import type { ModelCluster } from './config.ts'
 

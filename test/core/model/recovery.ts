@@ -6,7 +6,7 @@
  */
 
 import { seededRandom } from 'quorate-raft'
-import { isMember } from '../../support/safety/configuration.ts'
+import { isMember } from '../../../tools/sim/core/safety/configuration.ts'
 import type { Server } from '../../support/server.ts'
 import { heal, restart, settle, tickAll } from './actions.ts'
 import type { ModelCluster } from './config.ts'

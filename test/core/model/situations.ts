@@ -4,9 +4,9 @@
  * `recover` checks liveness.
  */
 
+import { maxPriorityTimeouts } from '../../../tools/sim/core/safety/rules/elections.ts'
 import type { Cluster } from '../../support/cluster.ts'
 import { confChange, confChangeV2 } from '../../support/entries.ts'
-import { maxPriorityTimeouts } from '../../support/safety/rules/elections.ts'
 import type { Server } from '../../support/server.ts'
 import {
   compact,

@@ -2,11 +2,11 @@ import { type ConfChangeEntry, type Message, type Ready, seededRandom } from 'qu
 import { describe, expect, test } from 'vitest'
 import { etcdCompat } from '../../../src/core/deviations.ts'
 import { maybeStepDownOnRemoval, startStepDownOnRemoval } from '../../../src/core/raft/membership.ts'
+import { SafetyChecker } from '../../../tools/sim/core/safety/checker.ts'
 import { Cluster, type ClusterOptions } from '../../support/cluster.ts'
 import { bytes, confChange, confState, entriesOf, snapshotAt } from '../../support/entries.ts'
 import { message } from '../../support/messages.ts'
 import { leaderFixture, type FixtureOptions, drainOutbox, typesOf } from '../../support/raft-fixture.ts'
-import { SafetyChecker } from '../../support/safety.ts'
 import { TestNode } from '../../support/test-node.ts'
 
 function electedCluster(options: ClusterOptions): Cluster {

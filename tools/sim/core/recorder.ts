@@ -20,7 +20,7 @@ type TraceLine = Readonly<Record<string, unknown>> & {
 export type TraceSink = (line: TraceLine) => void
 
 /** Hashes the trace of a run for determinism checks, and optionally passes it to a sink. */
-export class Recorder implements Observer {
+export class Recorder implements Partial<Observer> {
   readonly #scheduler: Scheduler
   readonly #sink: TraceSink | null
   readonly #maxEvents: number

@@ -9,6 +9,7 @@ import { Scheduler, type Micros } from '../common/env/scheduler.ts'
 import type { Exemption } from '../common/exemptions.ts'
 import type { CheckerContext } from './checkers/context.ts'
 import { Oracle } from './checkers/oracle.ts'
+import { RuleObserver } from './checkers/rules.ts'
 import { electionTimeout, type SimConfig } from './config.ts'
 import type { CoveragePoint } from './coverage.ts'
 import { Clients, type Operation } from './env/clients.ts'
@@ -16,7 +17,6 @@ import type { Disk } from './env/disk.ts'
 import { SimNode } from './env/node.ts'
 import { Faults } from './faults/faults.ts'
 import { Nemesis } from './faults/nemesis.ts'
-import { Model } from './model/model.ts'
 import { Recorder, type TraceSink } from './recorder.ts'
 import { combineObservers, type Invariant, Violation, type Observer, type World } from './world.ts'
 
@@ -29,10 +29,12 @@ export interface SimulationOptions {
   /** Receives the trace. */
   readonly sink?: TraceSink | undefined
   /**
-   * Skip the reference model, the core's invariants, most checkers and the linearizability check. The
+   * Skip the rules of Raft, the core's invariants, most checkers and the linearizability check. The
    * trace is unchanged, so this speeds up determinism checks. Defaults to false.
    */
   readonly unchecked?: boolean | undefined
+  /** Skip only the rules of Raft, so that a bug can go on to violate an invariant. Defaults to false. */
+  readonly skipRules?: boolean | undefined
   /** Fail with `TraceLimit` after this many trace events. Unlimited by default. */
   readonly maxTraceEvents?: number | undefined
 }
@@ -72,6 +74,7 @@ export class Simulation implements World, CheckerContext {
       observer,
       traffic,
       unchecked = false,
+      skipRules = false,
       maxTraceEvents = Infinity,
     }: InternalOptions = {},
   ) {
@@ -82,9 +85,9 @@ export class Simulation implements World, CheckerContext {
     const confState = initialConfState(config)
     this.oracle = new Oracle(this, 1, confState)
     this.recorder = new Recorder(this.scheduler, sink ?? null, maxTraceEvents)
-    const model = this.isChecked ? createModel(config, confState) : undefined
+    const rules = this.isChecked && !skipRules ? new RuleObserver(this) : undefined
     this.observer = combineObservers(
-      [observer, this.recorder, this.oracle, model].filter((o) => o !== undefined),
+      [observer, this.recorder, this.oracle, rules].filter((o) => o !== undefined),
     )
     const delivery: Delivery = {
       arrive: (to, message) => {
@@ -285,13 +288,6 @@ export class Simulation implements World, CheckerContext {
   get maxElectionTimeout(): Micros {
     return 2 * electionTimeout(this.config)
   }
-}
-
-function createModel({ raft }: SimConfig, confState: ConfState): Model {
-  const { preVote, disableConfChangeValidation, readOnly } = raft
-  const start = { index: 1, term: 1 }
-  const leases = readOnly === 'lease-based'
-  return new Model({ preVote, validates: !disableConfChangeValidation, leases, start, config: confState })
 }
 
 function initialConfState({ voters, learners }: SimConfig): ConfState {

@@ -32,7 +32,7 @@ export type Invariant =
   | 'RequestCompletion'
   | 'ConfChangeCompletion'
   | 'CoreInvariant'
-  | 'ModelConformance'
+  | 'RaftRules'
   | 'TraceLimit'
 
 /** Thrown to end a run when an invariant is violated. */
@@ -60,8 +60,14 @@ export interface Observer {
   received(id: NodeId, message: Message): void
   /** Called after a node has stepped a message, with the error code if it was rejected. */
   handled(id: NodeId, message: Message, errorCode: RaftErrorCode | null): void
+  /** Called before a node ticks. */
+  ticking(id: NodeId): void
+  /** Called after a running node has completed a piece of work, which consists of calls of its core. */
+  called(id: NodeId): void
+  /** Called before a node requests a read index. */
+  readRequested(id: NodeId, context: Uint8Array): void
   /** Called for each ReadState of a Ready. */
-  readConfirmed?(id: NodeId, context: Uint8Array): void
+  readConfirmed(id: NodeId, context: Uint8Array, index: LogIndex): void
   /** Called after a sync has completed. */
   synced(id: NodeId, disk: Disk): void
   /** Called after an entry was applied. `result` is null unless the entry holds a command. */
@@ -83,6 +89,9 @@ export function combineObservers(observers: readonly Partial<Observer>[]): Obser
     sent: (...args) => observers.forEach((o) => o.sent?.(...args)),
     received: (...args) => observers.forEach((o) => o.received?.(...args)),
     handled: (...args) => observers.forEach((o) => o.handled?.(...args)),
+    ticking: (...args) => observers.forEach((o) => o.ticking?.(...args)),
+    called: (...args) => observers.forEach((o) => o.called?.(...args)),
+    readRequested: (...args) => observers.forEach((o) => o.readRequested?.(...args)),
     readConfirmed: (...args) => observers.forEach((o) => o.readConfirmed?.(...args)),
     synced: (...args) => observers.forEach((o) => o.synced?.(...args)),
     applied: (...args) => observers.forEach((o) => o.applied?.(...args)),

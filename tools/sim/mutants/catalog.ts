@@ -24,7 +24,7 @@ interface FullStackMutant extends Mutant<FullStackInvariant> {
   readonly needs?: (config: Config) => boolean
 }
 
-const rawNodeMutants: readonly Mutant<RawNodeInvariant>[] = [
+export const rawNodeMutants: readonly Mutant<RawNodeInvariant>[] = [
   {
     id: 'M51',
     invariant: 'LeaderAppendOnly',
@@ -84,6 +84,13 @@ const rawNodeMutants: readonly Mutant<RawNodeInvariant>[] = [
     replace: 'this.#durable.truncate(this.#durable.firstIndex); this.#visible = this.#durable.clone()',
   },
   {
+    id: 'M58',
+    invariant: 'AckedEntriesSurvive',
+    description: 'a power loss discards the last synced entry',
+    find: 'this.#pending = []\n    this.#hasHole = false',
+    replace: 'this.#pending = []; this.#hasHole = false; this.#durable.truncate(this.#durable.lastIndex)',
+  },
+  {
     id: 'M23',
     invariant: 'ConfChangeSafety',
     description: 'the leader accepts a configuration change while another is pending',
@@ -113,14 +120,14 @@ const rawNodeMutants: readonly Mutant<RawNodeInvariant>[] = [
   },
   {
     id: 'M21c',
-    invariant: 'ModelConformance',
+    invariant: 'RaftRules',
     description: 'the read of a learner needs no heartbeat round',
     find: 'isQuorumWithReader(raft, leader, request.from)',
     replace: 'isQuorumWithReader(raft, leader, request.from) || raft.config.learners.includes(request.from)',
   },
   {
     id: 'M21d',
-    invariant: 'ModelConformance',
+    invariant: 'RaftRules',
     description: 'the read of one of five voters needs no heartbeat round',
     find: 'Number(id === raft.id || id === reader)',
     replace:
@@ -128,7 +135,7 @@ const rawNodeMutants: readonly Mutant<RawNodeInvariant>[] = [
   },
   {
     id: 'M21e',
-    invariant: 'ModelConformance',
+    invariant: 'RaftRules',
     description: 'a reader accepts a response of an earlier term',
     find: 'if (m.term < raft.term) {',
     replace: "if (m.term < raft.term && m.type !== 'MsgReadIndexResp') {",
@@ -212,7 +219,7 @@ const rawNodeMutants: readonly Mutant<RawNodeInvariant>[] = [
   },
   {
     id: 'M01',
-    invariant: 'ModelConformance',
+    invariant: 'RaftRules',
     description: 'the leader commits entries from an earlier term by counting replicas (figure 8)',
     find: 'raft.log.term(quorumIndex) === raft.term',
     replace: 'raft.log.term(quorumIndex) <= raft.term',
@@ -332,7 +339,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     id: 'N903',
     invariant: 'Versions',
     description: 'a query receives the version of the release instead of that of the state',
-    find: 'query(query, { version: this.version })',
+    find: 'query(query, this.#context())',
     replace: 'query(query, { version: this.#versionChanges.supportedVersion })',
     faults: ['upgrade'],
   },
@@ -357,8 +364,8 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     id: 'N904',
     invariant: 'LockOrder',
     description: 'a request for a lock does not wait for the earlier ones of its member',
-    find: 'order.acquire(name, lease, () => acquire({ table, events, aborted, context }, name, lease))',
-    replace: 'acquire({ table, events, aborted, context }, name, lease)',
+    find: 'orderOf(name).acquire(',
+    replace: 'new RequestOrder(parts, name, () => {}).acquire(',
     faults: ['straggle', 'lateRequest', 'transfer'],
     machine: 'machines',
   },
@@ -384,8 +391,8 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     id: 'N304',
     invariant: 'JobAttempts',
     description: 'a row of a table that was changed in place is not written back',
-    find: 'if (row.isWritten || text !== row.text)',
-    replace: 'if (row.isWritten || (this.#codec !== defaultCodec && text !== row.text))',
+    find: '!row.isWritten && text === row.text',
+    replace: '!row.isWritten && (this.#codec === defaultCodec || text === row.text)',
     faults: ['partition'],
     machine: 'machines',
   },

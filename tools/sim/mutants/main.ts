@@ -5,7 +5,7 @@ import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Argument } from 'commander'
 import { createProgram, integerArg, seedArg } from '../../../examples/arguments.ts'
-import { mutants } from './catalog.ts'
+import { type Mutant, mutants } from './catalog.ts'
 import { bundleSchemata } from './schemata.ts'
 import { Search } from './search.ts'
 import { SimulatorThread } from './thread.ts'
@@ -21,8 +21,9 @@ const command = createProgram('npm run mutants --')
   .option('--minutes <count>', 'time after which no further run starts', integerArg(1), 20)
   .option('--seed <integer>', 'first seed to try after the cached one', seedArg, 1)
   .option('--workers <count>', 'number of parallel runs', integerArg(1, 256), availableParallelism())
+  .option('--check', 'only check that each mutant still fits the source', false)
   .parse()
-const options = command.opts<{ minutes: number; seed: number; workers: number }>()
+const options = command.opts<{ minutes: number; seed: number; workers: number; check: boolean }>()
 
 const selected = mutants.filter(({ id }) => command.args.length === 0 || command.args.includes(id))
 const tempDir = mkdtempSync(join(tmpdir(), 'quorate-mutants-'))
@@ -32,18 +33,22 @@ const threads = Array.from({ length: options.workers }, () => new SimulatorThrea
 try {
   const stale = await bundleSchemata(selected, 'tools/sim/mutants/worker.ts', program)
   for (const [{ id }, reason] of stale) console.error(`error: ${id} is stale: ${reason}`)
-  const searches = selected
-    .filter((mutant) => !stale.has(mutant))
-    .map((mutant) => new Search(mutant, options.seed))
-  const queue = [...searches]
-  await Promise.all(threads.map((thread) => work(thread, queue)))
-  process.exitCode = printSummary(searches)
+  if (options.check) process.exitCode = stale.size > 0 ? 2 : 0
+  else process.exitCode = await searchAll(selected.filter((mutant) => !stale.has(mutant)))
 } catch (error) {
   console.error(error)
   process.exitCode = 2
 } finally {
   await Promise.all(threads.map((thread) => thread.stop()))
   rmSync(tempDir, { recursive: true })
+}
+
+/** Searches for a detection of each mutant, and returns the exit code. */
+async function searchAll(injected: readonly Mutant[]): Promise<0 | 1 | 2> {
+  const searches = injected.map((mutant) => new Search(mutant, options.seed))
+  const queue = [...searches]
+  await Promise.all(threads.map((thread) => work(thread, queue)))
+  return printSummary(searches)
 }
 
 /** Always advances the search that has used the least time, so that a hard one cannot starve the others. */

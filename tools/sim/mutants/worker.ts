@@ -6,7 +6,7 @@ import { simulateRawNode } from '../core/simulate.ts'
 import * as fullStack from '../node/config.ts'
 import { builtInApplication } from '../node/counters.ts'
 import { run } from '../node/run.ts'
-import { fullStackMutants } from './catalog.ts'
+import { fullStackMutants, rawNodeMutants } from './catalog.ts'
 
 export interface Request {
   readonly id: string
@@ -22,7 +22,11 @@ export interface Failure {
 
 async function simulate({ id, seed }: Request): Promise<Failure | null> {
   const mutant = fullStackMutants.find((candidate) => candidate.id === id)
-  if (mutant === undefined) return simulateRawNode({ ...randomConfig(seed), faultPhaseMs: 10_000 }).failure
+  if (mutant === undefined) {
+    // The rules would end most runs before they reach a state that violates an invariant.
+    const skipRules = rawNodeMutants.find((candidate) => candidate.id === id)?.invariant !== 'RaftRules'
+    return simulateRawNode({ ...randomConfig(seed), faultPhaseMs: 10_000 }, { skipRules }).failure
+  }
   const config = { ...fullStack.randomConfig(seed, mutant.faults), machine: mutant.machine ?? 'sync' }
   // Small clusters and the default limits reach fewer situations in the same time.
   if (config.voters < 3 || config.hasDefaults || mutant.needs?.(config) === false) return null

@@ -72,7 +72,7 @@ export class Applier {
   /** Queues confirmed reads, to be served once their read index is applied. */
   confirm(readStates: readonly ReadState[]): void {
     for (const { index, context } of readStates) {
-      this.#world.observer.readConfirmed?.(this.#id, context)
+      this.#world.observer.readConfirmed(this.#id, context, index)
       const id = decodeReadContext(context)
       const read = this.#reads.get(id)
       if (read === undefined) continue

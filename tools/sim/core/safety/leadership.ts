@@ -1,4 +1,5 @@
-import type { ConfState, LogIndex, NodeId, PeerMessage } from 'quorate-raft'
+import type { PeerMessage } from '../../../../src/core/messages.ts'
+import type { ConfState, LogIndex, NodeId } from '../../../../src/core/types.ts'
 import { isMember } from './configuration.ts'
 import type { LogCopy } from './log-copy.ts'
 
@@ -28,12 +29,12 @@ export class Leadership {
   readonly id: NodeId
   /** The leader's log. Changes after the leader has stepped down do not affect this copy. */
   readonly log: LogCopy
-  /**
-   * The reads that have reached the leader. A read is confirmed once the leader has proof of its leadership.
-   */
-  readonly reads = new Map<Read, 'waiting' | 'confirmed'>()
+  /** The reads that have reached the leader. */
+  readonly reads: Set<Read> = new Set()
+  /** The reads for which the leader has no proof of its leadership yet. */
+  readonly unconfirmedReads: Set<Read> = new Set()
   /** The leader's tick at the last heartbeat response of each follower. */
-  readonly respondedAt = new Map<NodeId, number>()
+  readonly respondedAt: Map<NodeId, number> = new Map()
   hasSentTimeoutNow = false
   /** Whether the leader has decided to step down for a lack of responses. */
   hasLostQuorum = false
@@ -83,7 +84,8 @@ export class Leadership {
   }
 
   addRead(read: Read): void {
-    if (!this.reads.has(read)) this.reads.set(read, 'waiting')
+    if (!this.reads.has(read)) this.unconfirmedReads.add(read)
+    this.reads.add(read)
   }
 
   /** Returns the highest index that a follower has acknowledged. */

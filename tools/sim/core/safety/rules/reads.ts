@@ -1,6 +1,6 @@
 /** What a read requires that does not pass through the log (§8, thesis §6.4). */
 
-import type { LogIndex, NodeId } from 'quorate-raft'
+import type { LogIndex, NodeId } from '../../../../../src/core/types.ts'
 import { hasQuorum } from '../configuration.ts'
 import type { Leadership, Read } from '../leadership.ts'
 import type { ObservedNode } from '../observed-node.ts'
@@ -32,7 +32,8 @@ export function readsAfterFirstCommit(node: ObservedNode, read: Read, index: Log
  * A leader may have been deposed without knowing it, so it needs {@link hasProofOfLeadership} for each read.
  */
 export function confirmsLeadership(node: ObservedNode, read: Read, index: LogIndex): void {
-  if (leadershipAt(node, index)?.reads.get(read) === 'confirmed') return
+  const leadership = leadershipAt(node, index)
+  if (leadership?.reads.has(read) === true && !leadership.unconfirmedReads.has(read)) return
   throw node.violation(
     'Confirm leadership before a read (thesis §6.4)',
     `answers "${read.context}" with neither the responses of a quorum nor a valid lease`,

@@ -1,6 +1,9 @@
 /** A server stores its term, vote and log before it lets another server rely on them (figure 2). */
 
-import type { Entry, HardState, LogIndex, NodeId, Status, Term, WriteBatch } from 'quorate-raft'
+import type { MsgVote } from '../../../../../src/core/messages.ts'
+import type { Status } from '../../../../../src/core/status.ts'
+import type { Entry, HardState, LogIndex, NodeId, Term } from '../../../../../src/core/types.ts'
+import type { WriteBatch } from '../../../../../src/storage/storage.ts'
 import { formatId } from '../log-copy.ts'
 import type { ObservedNode } from '../observed-node.ts'
 
@@ -48,6 +51,18 @@ export function storesVoteFirst(node: ObservedNode, term: Term, candidate: NodeI
   throw node.violation(
     'Store a vote before it counts (figure 2)',
     `has not stored its vote for ${candidate} in term ${term}`,
+  )
+}
+
+/**
+ * Voters judge a candidate by the last entry in its request. If a crash took that entry, the candidate could
+ * campaign in the same term with a shorter log, and win with delayed votes for its first request (ADR 0008).
+ */
+export function storesLastEntryFirst(node: ObservedNode, { term, lastLogIndex }: MsgVote): void {
+  if (node.role !== 'candidate' || node.term !== term || node.hasStored(node.log, lastLogIndex)) return
+  throw node.violation(
+    'Store the log before requesting votes (figure 2)',
+    `requests votes with the last entry ${lastLogIndex}, which it has not stored`,
   )
 }
 

@@ -2,7 +2,7 @@
  * Configurations and quorums. The checker computes both itself, so that it cannot share a bug with the core.
  */
 
-import type { ConfChange, ConfState, NodeId } from 'quorate-raft'
+import type { ConfChange, ConfState, NodeId } from '../../../../src/core/types.ts'
 
 export const noMembers: ConfState = {
   voters: [],
@@ -55,6 +55,14 @@ export function configurationAfter(before: ConfState, change: ConfChange | null)
     learnersNext: [...learners].filter((id) => votersOutgoing.includes(id)),
     autoLeave: isJoint && change.transition !== 'explicit',
   }
+}
+
+/** Returns whether a change keeps a voter, and leaves the configuration exactly if that is joint. */
+export function isValidChange(before: ConfState, change: ConfChange | null): boolean {
+  const isLeaving =
+    change === null || (change.version === 2 && change.transition === 'auto' && change.changes.length === 0)
+  const isJoint = before.votersOutgoing.length > 0
+  return isLeaving === isJoint && configurationAfter(before, change).voters.length > 0
 }
 
 /** The checker compares configurations after every call, so each configuration is formatted only once. */

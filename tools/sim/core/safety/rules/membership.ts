@@ -4,8 +4,17 @@
  * applied (ADR 0004).
  */
 
-import type { Entry, LogIndex, NodeId, Status } from 'quorate-raft'
-import { formatConfiguration, formatVoters, hasQuorum, isVoter } from '../configuration.ts'
+import type { Status } from '../../../../../src/core/status.ts'
+import type { Entry, LogIndex, NodeId } from '../../../../../src/core/types.ts'
+import {
+  formatConfiguration,
+  formatVoters,
+  hasQuorum,
+  isMember,
+  isValidChange,
+  isVoter,
+} from '../configuration.ts'
+import { formatEntry, isNoOp } from '../log-copy.ts'
 import type { ObservedNode } from '../observed-node.ts'
 
 /**
@@ -18,6 +27,25 @@ export function oneChangeAtATime(node: ObservedNode, entry: Entry): void {
   throw node.violation(
     'One configuration change at a time (thesis §4.1)',
     `appends a change at index ${entry.index} before it has applied the change at ${pending.index}`,
+  )
+}
+
+/** Every server would have to skip an invalid change, so a leader refuses it unless validation is off. */
+export function proposesOnlyValidChanges(node: ObservedNode, entry: Entry): void {
+  if (entry.type === 'EntryNormal' || node.server.options.disableConfChangeValidation === true) return
+  if (isValidChange(node.configuration, entry.change)) return
+  throw node.violation(
+    'Propose only valid changes (thesis §4.3)',
+    `appends ${formatEntry(entry)} in ${formatConfiguration(node.configuration)}`,
+  )
+}
+
+/** A removed leader only finishes its removal. */
+export function acceptsProposalsOnlyAsMember(node: ObservedNode, entry: Entry): void {
+  if (isNoOp(entry) || isMember(node.configuration, node.id)) return
+  throw node.violation(
+    'A removed leader accepts no proposal (thesis §4.2.2)',
+    `appends ${formatEntry(entry)}`,
   )
 }
 

@@ -1,5 +1,5 @@
-import type { Entry, EntryId, LogIndex, MemStorage, Term } from 'quorate-raft'
-import { text } from '../entries.ts'
+import type { LogReader } from '../../../../src/core/log/log-reader.ts'
+import type { Entry, EntryId, LogIndex, Term } from '../../../../src/core/types.ts'
 
 /** The checker's copy of a log, including the entries that are not yet stored. */
 export class LogCopy {
@@ -12,7 +12,7 @@ export class LogCopy {
     this.#entries = [...entries]
   }
 
-  static fromStorage(storage: MemStorage): LogCopy {
+  static fromStorage(storage: Pick<LogReader, 'firstIndex' | 'lastIndex' | 'term' | 'entries'>): LogCopy {
     const index = storage.firstIndex() - 1
     const entries = storage.entries(index + 1, storage.lastIndex() + 1, Infinity)
     return new LogCopy(
@@ -48,6 +48,10 @@ export class LogCopy {
   }
 }
 
+export function isNoOp(entry: Entry): boolean {
+  return entry.type === 'EntryNormal' && entry.data === null
+}
+
 export function isSameEntry(a: Entry, b: Entry): boolean {
   return a === b || formatEntry(a) === formatEntry(b)
 }
@@ -58,6 +62,7 @@ export function formatId({ index, term }: EntryId): string {
 }
 
 export function formatEntry(entry: Entry): string {
-  const content = entry.type === 'EntryNormal' ? entry.data && text(entry.data) : entry.change
+  const content =
+    entry.type === 'EntryNormal' ? entry.data && String.fromCharCode(...entry.data) : entry.change
   return `${formatId(entry)} ${JSON.stringify(content)}`
 }

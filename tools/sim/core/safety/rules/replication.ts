@@ -1,8 +1,10 @@
 /** How logs may change, and what a leader may assume about the logs of its followers (§5.3). */
 
-import type { Entry, LogIndex, MsgApp, Status } from 'quorate-raft'
+import type { MsgApp } from '../../../../../src/core/messages.ts'
+import type { Status } from '../../../../../src/core/status.ts'
+import type { Entry, LogIndex, Term } from '../../../../../src/core/types.ts'
 import type { Leadership } from '../leadership.ts'
-import { formatEntry, formatId, isSameEntry } from '../log-copy.ts'
+import { formatEntry, formatId, isNoOp, isSameEntry } from '../log-copy.ts'
 import type { ObservedNode } from '../observed-node.ts'
 
 /** A leader never overwrites its log. It only adds entries of its own term at the end. */
@@ -12,6 +14,41 @@ export function leaderAppendOnly(node: ObservedNode, entry: Entry): void {
   throw node.violation(
     'Leader Append-Only (figure 3)',
     `appends ${formatId(entry)} after ${formatId(last)} as the leader of term ${node.term}`,
+  )
+}
+
+/** A new leader learns which entries are committed by committing an empty entry of its own term. */
+export function startsTermWithNoOp(node: ObservedNode, entry: Entry): void {
+  // The bootstrap snapshot has term 1, so the first entry of that term is not recognized.
+  if (node.log.last.term === node.term || isNoOp(entry)) return
+  throw node.violation(
+    'Start a term with a no-op (§8)',
+    `starts term ${node.term} with ${formatEntry(entry)}`,
+  )
+}
+
+/** The consistency check is only as good as the request: it must be a part of the leader's log. */
+export function sendsItsOwnLog(node: ObservedNode, request: MsgApp): void {
+  const { term, prevLogIndex, prevLogTerm, entries, commit } = request
+  const { log } = node.leadershipOf(term) as Leadership
+  const isInLog = (index: LogIndex, entryTerm: Term) =>
+    index < log.base.index || log.term(index) === entryTerm
+  const isPartOfLog =
+    isInLog(prevLogIndex, prevLogTerm) &&
+    entries.every((entry, i) => entry.index === prevLogIndex + 1 + i && isInLog(entry.index, entry.term))
+  if (isPartOfLog && commit <= node.commit) return
+  throw node.violation(
+    'A leader sends its own log and commit index (§5.3)',
+    `sends ${entries.length} entries after ${prevLogIndex}@${prevLogTerm} with commit index ${commit}`,
+  )
+}
+
+/** A needless rejection makes the leader go back and send entries that the follower has. */
+export function rejectsOnlyOnMismatch(node: ObservedNode, { prevLogIndex, prevLogTerm }: MsgApp): void {
+  if (prevLogIndex > node.commit && node.log.term(prevLogIndex) !== prevLogTerm) return
+  throw node.violation(
+    'Reject entries only on a mismatch (§5.3)',
+    `rejects the entries after ${prevLogIndex}@${prevLogTerm}, which it has`,
   )
 }
 

@@ -1,17 +1,35 @@
+import type { LogReader } from '../../../../src/core/log/log-reader.ts'
+import type { PeerMessage } from '../../../../src/core/messages.ts'
+import type { RaftOptions } from '../../../../src/core/options.ts'
+import type { Status } from '../../../../src/core/status.ts'
 import type {
   ConfState,
+  Entry,
   EntryId,
   HardState,
   LogIndex,
   NodeId,
-  PeerMessage,
   RoleName,
+  Snapshot,
   Term,
-} from 'quorate-raft'
-import type { Server } from '../server.ts'
+} from '../../../../src/core/types.ts'
+import { Violation } from '../world.ts'
 import type { History } from './history.ts'
 import type { Leadership, Read } from './leadership.ts'
 import { LogCopy } from './log-copy.ts'
+
+/** What the checker needs to know about a server of a test cluster or of the simulator. */
+export interface Server {
+  readonly id: NodeId
+  readonly node: { status(): Status }
+  /** The term, vote and entries that would survive a power loss. */
+  readonly storage: Omit<LogReader, 'snapshot'>
+  readonly options: Partial<RaftOptions>
+  /** The number of ticks, across restarts. */
+  readonly ticks: number
+  /** Returns whether a snapshot's data is the result of these entries. If absent, data is not checked. */
+  isSnapshotOf?(snapshot: Snapshot, entries: readonly Entry[]): boolean
+}
 
 /** A node from its start to its crash, as the checker has rebuilt it from its storage, trace and messages. */
 export class ObservedNode {
@@ -36,19 +54,21 @@ export class ObservedNode {
   /** The requests that await a response. */
   unansweredRequests: PeerMessage[] = []
   /** The peers whose votes for the current term have reached the node. */
-  readonly receivedVotes = new Set<NodeId>()
+  readonly receivedVotes: Set<NodeId> = new Set()
+  /** The peers that have rejected the node's current election or pre-vote. */
+  readonly receivedRejections: Set<NodeId> = new Set()
   /** For each peer, the latest term for which its pre-vote reached the node before that term began. */
-  readonly receivedPreVotes = new Map<NodeId, Term>()
+  readonly receivedPreVotes: Map<NodeId, Term> = new Map()
   /** The node's last entry when it became a candidate, by term. */
-  readonly campaigns = new Map<Term, EntryId>()
+  readonly campaigns: Map<Term, EntryId> = new Map()
   /** For each MsgApp or MsgSnap that awaits its response, the highest index that the node may acknowledge. */
   readonly verifiedIndexes: LogIndex[] = []
   /** The forwarded reads whose response reached the node before it had entered a later term. */
-  readonly answeredReads = new Set<Read>()
+  readonly answeredReads: Set<Read> = new Set()
   /** The tick at which the node last extended a leader's lease. */
-  leaseGrantedAt = -Infinity
+  leaseGrantedAt: number = Number.NEGATIVE_INFINITY
   /** The tick at which the node last heard from the leader of its term. */
-  leaderHeardAt = -Infinity
+  leaderHeardAt: number = Number.NEGATIVE_INFINITY
   /** The tick of the node's first rejection for its priority, since it last led or heard from a leader. */
   firstPriorityRejectionAt: number | null = null
   /** The tick at which the node started, if it found the hard state of an earlier node. */
@@ -98,6 +118,6 @@ export class ObservedNode {
 
   /** Returns the error for a broken rule. */
   violation(rule: string, action: string): Error {
-    return new Error(`${rule}: server ${this.id} ${action}`)
+    return new Violation('RaftRules', `${rule}: server ${this.id} ${action}`)
   }
 }

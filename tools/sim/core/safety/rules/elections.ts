@@ -1,6 +1,7 @@
 /** What a vote and an election require (§5.2, §5.4.1). */
 
-import type { MsgPreVote, MsgVote, NodeId } from 'quorate-raft'
+import type { MsgPreVote, MsgTimeoutNow, MsgVote } from '../../../../../src/core/messages.ts'
+import type { NodeId } from '../../../../../src/core/types.ts'
 import { formatVoters, hasQuorum, isVoter } from '../configuration.ts'
 import { formatId } from '../log-copy.ts'
 import type { ObservedNode } from '../observed-node.ts'
@@ -21,7 +22,7 @@ export function votesOncePerTerm(node: ObservedNode, candidate: NodeId): void {
  * A server votes only for a log that is at least as up-to-date as its own: the later last term wins, and then
  * the longer log. Every quorum has a server with each committed entry, so no candidate wins without them.
  */
-export function votesForUpToDateLog(node: ObservedNode, request: MsgVote): void {
+export function votesForUpToDateLog(node: ObservedNode, request: MsgVote | MsgPreVote): void {
   if (compareLogs(request, node) >= 0) return
   const { from, lastLogIndex, lastLogTerm } = request
   throw node.violation(
@@ -84,6 +85,25 @@ export function winsWithQuorum(node: ObservedNode): void {
   throw node.violation(
     'An election needs a quorum (§5.2, §6)',
     `wins term ${node.term} with the votes {${votes.join()}} of ${formatVoters(node.configuration)}`,
+  )
+}
+
+/** A candidate gives up only when the servers that have not rejected it are no longer a quorum. */
+export function concedesOnlyWhenDefeated(node: ObservedNode): void {
+  if (!hasQuorum(node.configuration, (id) => !node.receivedRejections.has(id))) return
+  throw node.violation(
+    'Concede only a lost election (§5.2)',
+    `concedes after the rejections {${[...node.receivedRejections].join()}} of ${formatVoters(node.configuration)}`,
+  )
+}
+
+/** A target that lacks a committed entry cannot win, but its campaign would still depose the leader. */
+export function transfersToUpToDateLog(node: ObservedNode, { term, to }: MsgTimeoutNow): void {
+  const acknowledged = node.term === term ? node.leadership?.acknowledgedIndex(to) : undefined
+  if (acknowledged === undefined || acknowledged >= node.commit) return
+  throw node.violation(
+    'Transfer only to an up-to-date log (thesis §3.10)',
+    `sends a MsgTimeoutNow to server ${to}, which has acknowledged ${acknowledged} of ${node.commit}`,
   )
 }
 

@@ -1,12 +1,24 @@
 /** Terms are Raft's logical clock. They let a server recognize a deposed leader (§5.1). */
 
-import type { Status, Term } from 'quorate-raft'
+import type { PeerMessage } from '../../../../../src/core/messages.ts'
+import type { Status } from '../../../../../src/core/status.ts'
+import type { Term } from '../../../../../src/core/types.ts'
 import type { ObservedNode } from '../observed-node.ts'
 
 /** A new term clears the vote, so a server that entered a term again could vote twice in that term. */
 export function onlyIncreases(node: ObservedNode, term: Term): void {
   if (term > node.term) return
   throw node.violation('Terms only increase (§5.1)', `goes from term ${node.term} to term ${term}`)
+}
+
+/** A campaign raises the term by one. A server learns any other term from a message. */
+export function skipsOnlyToSeenTerm(node: ObservedNode, term: Term): void {
+  const { message } = node
+  if (term === node.term + 1 || (message !== null && 'term' in message && message.term === term)) return
+  throw node.violation(
+    'Skip only to a term that was seen (§5.1)',
+    `goes from term ${node.term} to term ${term}`,
+  )
 }
 
 /** A server that forgot its term or its vote, for example at a restart, could vote twice in one term. */
@@ -57,5 +69,24 @@ export function actsOnlyOnCurrentTerm(node: ObservedNode): void {
   throw node.violation(
     'Reject stale requests (§5.1)',
     `acts on a ${message?.type} that is not of its term ${term}`,
+  )
+}
+
+const leaderRequests: ReadonlySet<PeerMessage['type']> = new Set([
+  'MsgApp',
+  'MsgHeartbeat',
+  'MsgSnap',
+  'MsgTimeoutNow',
+])
+
+/** A follower takes the sender of such a request for the leader of the request's term. */
+export function sendsRequestsOnlyAsLeader(
+  node: ObservedNode,
+  { type, term }: PeerMessage & { term: Term },
+): void {
+  if (!leaderRequests.has(type) || node.leadershipOf(term) !== undefined) return
+  throw node.violation(
+    'Only leaders replicate (§5.2)',
+    `sends a ${type} in term ${term}, which it has not won`,
   )
 }

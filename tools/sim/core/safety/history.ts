@@ -1,19 +1,20 @@
-import type { ConfState, Entry, LogIndex, Term } from 'quorate-raft'
-import { configurationAfter, noMembers } from './configuration.ts'
+import type { ConfState, Entry, LogIndex, Term } from '../../../../src/core/types.ts'
+import { configurationAfter, isValidChange, noMembers } from './configuration.ts'
 import type { Leadership, Read } from './leadership.ts'
 import { LogCopy } from './log-copy.ts'
 
 /** What has happened in the whole cluster. No server knows all of it, and no crash erases it. */
 export class History {
-  readonly leaderships = new Map<Term, Leadership>()
+  readonly leaderships: Map<Term, Leadership> = new Map()
   /** Every entry that was ever appended, by `index@term`, with the term of the entry before it. */
-  readonly entries = new Map<string, { readonly entry: Entry; readonly previousTerm: Term | undefined }>()
+  readonly entries: Map<string, { readonly entry: Entry; readonly previousTerm: Term | undefined }> =
+    new Map()
   /** The committed entries. The bootstrap snapshot at index 1 starts out committed. */
-  readonly committed = new LogCopy({ index: 1, term: 1 })
+  readonly committed: LogCopy = new LogCopy({ index: 1, term: 1 })
   /** The reads of all clients, by context. */
-  readonly reads = new Map<string, Read>()
+  readonly reads: Map<string, Read> = new Map()
   /** The reads that a leader has answered, whether or not the answer has reached the reader. */
-  readonly answeredReads = new Set<Read>()
+  readonly answeredReads: Set<Read> = new Set()
   /** The index of the last committed configuration change, or of the bootstrap snapshot. */
   lastChangeIndex: LogIndex = 1
   readonly #commitTerms = new Map<LogIndex, Term>()
@@ -36,9 +37,9 @@ export class History {
   /** Records that the leader of `term` has committed the next entry. */
   recordCommit(entry: Entry, term: Term): void {
     const before = this.configurationAt(entry.index - 1)
-    this.#configurations.push(
-      entry.type === 'EntryNormal' ? before : configurationAfter(before, entry.change),
-    )
+    // The application skips an invalid change.
+    const isChange = entry.type !== 'EntryNormal' && isValidChange(before, entry.change)
+    this.#configurations.push(isChange ? configurationAfter(before, entry.change) : before)
     if (entry.type !== 'EntryNormal') this.lastChangeIndex = entry.index
     this.#commitTerms.set(entry.index, term)
     this.committed.append(entry)
@@ -46,7 +47,7 @@ export class History {
 
   /** Returns the entries that were committed in the terms before `term`. */
   committedBefore(term: Term): readonly Entry[] {
-    return this.committed.entriesAfter(0).filter(({ index }) => this.#commitTerms.get(index)! < term)
+    return this.committed.entriesAfter(0).filter(({ index }) => (this.#commitTerms.get(index) as Term) < term)
   }
 
   configurationAt(index: LogIndex): ConfState {

@@ -1,6 +1,8 @@
 /** When an entry is committed, and how followers learn of that (§5.3, §5.4.2). */
 
-import type { Entry, LogIndex, MsgHeartbeat, NodeId, Status } from 'quorate-raft'
+import type { MsgHeartbeat } from '../../../../../src/core/messages.ts'
+import type { Status } from '../../../../../src/core/status.ts'
+import type { Entry, LogIndex, NodeId } from '../../../../../src/core/types.ts'
 import { formatVoters, hasQuorum } from '../configuration.ts'
 import type { Leadership } from '../leadership.ts'
 import { formatEntry, isSameEntry } from '../log-copy.ts'

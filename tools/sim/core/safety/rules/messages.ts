@@ -4,7 +4,7 @@
  * leader.
  */
 
-import type { PeerMessage } from 'quorate-raft'
+import type { PeerMessage } from '../../../../../src/core/messages.ts'
 import { isMember } from '../configuration.ts'
 import type { ObservedNode } from '../observed-node.ts'
 

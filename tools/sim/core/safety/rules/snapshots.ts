@@ -1,8 +1,6 @@
 /** When a snapshot may replace a log, and what it must contain (§7, figure 13). */
 
-import type { Snapshot } from 'quorate-raft'
-import { commands } from '../../entries.ts'
-import { snapshotCommands } from '../../server.ts'
+import type { Snapshot } from '../../../../../src/core/types.ts'
 import { formatConfiguration } from '../configuration.ts'
 import { formatId } from '../log-copy.ts'
 import type { ObservedNode } from '../observed-node.ts'
@@ -37,15 +35,25 @@ export function restoresOnlyAsFollower(node: ObservedNode): void {
 /** A snapshot stands for a prefix of the committed log: its last term, its configuration and its commands. */
 export function equalsCommittedPrefix(node: ObservedNode, snapshot: Snapshot): void {
   const { history } = node
-  const prefix = history.committed.entriesAfter(0).filter(({ index }) => index <= snapshot.index)
+  const prefix = () => history.committed.entriesAfter(0).filter(({ index }) => index <= snapshot.index)
   const isEqual =
     snapshot.term === history.committed.term(snapshot.index) &&
     formatConfiguration(snapshot.confState) ===
       formatConfiguration(history.configurationAt(snapshot.index)) &&
-    snapshotCommands(snapshot).join() === commands(prefix).join()
+    node.server.isSnapshotOf?.(snapshot, prefix()) !== false
   if (isEqual) return
   throw node.violation(
     'A snapshot holds the committed state (§7)',
-    `restores a snapshot at ${formatId(snapshot)} that differs from the committed log`,
+    `has a snapshot at ${formatId(snapshot)} that differs from the committed log`,
+  )
+}
+
+/** A leader sends its snapshot and its entries from storage, so a candidate must have stored its snapshot. */
+export function installsSnapshotBeforeElection(node: ObservedNode): void {
+  const { base } = node.log
+  if (node.hasStored(node.log, base.index)) return
+  throw node.violation(
+    'Install a snapshot before an election (§7)',
+    `campaigns before it has stored the snapshot at ${formatId(base)}`,
   )
 }

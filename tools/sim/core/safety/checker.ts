@@ -3,49 +3,48 @@
  * commits, restores a snapshot or answers a read. A broken rule thus fails a test at once, although it might
  * take several more faults to make two servers disagree.
  *
- * The rules are in safety/rules, one per function. This file says when each rule applies, and records what
+ * The rules are in ./rules, one per function. This file says when each rule applies, and records what
  * the rules need to know. It uses only traces, status, storage and messages.
  *
  * A server lasts across crashes, and each start gives it a new node. The checker assumes that the cluster
- * starts from `MemStorage.bootstrap`, that every read has its own context, and that no configuration change
- * is skipped.
+ * starts from a snapshot at index 1, and that every read has its own context.
  */
 
 import type {
-  ConfState,
-  Entry,
-  LogIndex,
   MsgApp,
   MsgAppResp,
   MsgPreVote,
   MsgSnap,
   MsgVote,
-  NodeId,
   PeerMessage,
+} from '../../../../src/core/messages.ts'
+import type { Status } from '../../../../src/core/status.ts'
+import type { TraceEvent } from '../../../../src/core/trace.ts'
+import type {
+  ConfState,
+  Entry,
+  LogIndex,
+  NodeId,
   RoleName,
   Snapshot,
-  Status,
   Term,
-  TraceEvent,
-  WriteBatch,
-} from 'quorate-raft'
-import { text } from './entries.ts'
-import { History } from './safety/history.ts'
-import { Leadership, type Read } from './safety/leadership.ts'
-import { formatId, LogCopy } from './safety/log-copy.ts'
-import { ObservedNode } from './safety/observed-node.ts'
-import * as commits from './safety/rules/commits.ts'
-import * as durability from './safety/rules/durability.ts'
-import * as elections from './safety/rules/elections.ts'
-import * as membership from './safety/rules/membership.ts'
-import * as messages from './safety/rules/messages.ts'
-import * as reads from './safety/rules/reads.ts'
-import * as replication from './safety/rules/replication.ts'
-import * as snapshots from './safety/rules/snapshots.ts'
-import * as terms from './safety/rules/terms.ts'
-import type { Observer, Server } from './server.ts'
+} from '../../../../src/core/types.ts'
+import type { WriteBatch } from '../../../../src/storage/storage.ts'
+import { History } from './history.ts'
+import { Leadership, type Read } from './leadership.ts'
+import { formatId, LogCopy } from './log-copy.ts'
+import { ObservedNode, type Server } from './observed-node.ts'
+import * as commits from './rules/commits.ts'
+import * as durability from './rules/durability.ts'
+import * as elections from './rules/elections.ts'
+import * as membership from './rules/membership.ts'
+import * as messages from './rules/messages.ts'
+import * as reads from './rules/reads.ts'
+import * as replication from './rules/replication.ts'
+import * as snapshots from './rules/snapshots.ts'
+import * as terms from './rules/terms.ts'
 
-export class SafetyChecker implements Observer {
+export class SafetyChecker {
   #history: History | null = null
   readonly #nodes = new Map<NodeId, ObservedNode>()
   /** Thrown after the current call returns, because a trace listener must not throw. */
@@ -76,11 +75,11 @@ export class SafetyChecker implements Observer {
     node.message = message
     node.mayIgnoreMessage = messages.mayIgnore(node, message)
     if (messages.isRequest(message) && !node.mayIgnoreMessage) node.unansweredRequests.push(message)
-    if (message.type === 'MsgReadIndex') node.leadership?.addRead(readOf(node, text(message.context)))
+    if (message.type === 'MsgReadIndex') node.leadership?.addRead(readOf(node, message.context))
 
     // A message of an earlier term proves nothing (§5.1).
     if (!('term' in message) || message.term < node.term) return
-    if (message.type === 'MsgReadIndexResp') node.answeredReads.add(readOf(node, text(message.context)))
+    if (message.type === 'MsgReadIndexResp') node.answeredReads.add(readOf(node, message.context))
     if (message.type === 'MsgHeartbeat' && node.usesLeases) node.leaseGrantedAt = server.ticks
     // A granted pre-vote carries the term for which it was requested.
     if (message.type === 'MsgPreVoteResp' && !message.reject && message.term === node.term + 1)
@@ -88,6 +87,8 @@ export class SafetyChecker implements Observer {
 
     if (message.term > node.term) return
     if (message.type === 'MsgVoteResp' && !message.reject) node.receivedVotes.add(message.from)
+    if (message.type === (node.role === 'candidate' ? 'MsgVoteResp' : 'MsgPreVoteResp') && message.reject)
+      node.receivedRejections.add(message.from)
     if (message.type === 'MsgHeartbeatResp') node.leadership?.respondedAt.set(message.from, server.ticks)
     node.leadership?.received(message)
   }
@@ -130,9 +131,11 @@ export class SafetyChecker implements Observer {
     const node = this.#nodeOf(server)
     durability.syncsPersistentState(node, batch)
     if (batch.hardState !== null) durability.keepsStoredVote(node, batch.hardState)
+  }
 
-    if (batch.mustSync)
-      node.syncedCommit = Math.max(node.syncedCommit, (batch.hardState ?? node.stored).commit)
+  synced(server: Server): void {
+    const node = this.#nodeOf(server)
+    node.syncedCommit = Math.max(node.syncedCommit, node.stored.commit)
   }
 
   sent(server: Server, message: PeerMessage): void {
@@ -143,12 +146,20 @@ export class SafetyChecker implements Observer {
     )
     node.leadershipOf(message.term)?.sent(message, { tick: server.ticks, readCount: node.history.reads.size })
 
+    terms.sendsRequestsOnlyAsLeader(node, message)
     if (message.type === 'MsgVote') {
       elections.reportsItsLastEntry(node, message)
+      durability.storesLastEntryFirst(node, message)
       durability.storesVoteFirst(node, message.term, node.id)
     } else if (message.type === 'MsgVoteResp') {
       durability.storesTermFirst(node, message)
       if (!message.reject) durability.storesVoteFirst(node, message.term, message.to)
+    } else if (message.type === 'MsgApp') {
+      replication.sendsItsOwnLog(node, message)
+    } else if (message.type === 'MsgSnap') {
+      snapshots.equalsCommittedPrefix(node, message.snapshot)
+    } else if (message.type === 'MsgTimeoutNow') {
+      elections.transfersToUpToDateLog(node, message)
     } else if (message.type === 'MsgAppResp') {
       onAppendResponse(node, message)
     } else if (message.type === 'MsgHeartbeat') {
@@ -156,7 +167,7 @@ export class SafetyChecker implements Observer {
     } else if (message.type === 'MsgHeartbeatResp' && node.usesLeases) {
       durability.storesTermFirst(node, message)
     } else if (message.type === 'MsgReadIndexResp') {
-      onReadAnswered(node, readOf(node, text(message.context)), message.index)
+      onReadAnswered(node, readOf(node, message.context), message.index)
     }
   }
 
@@ -171,20 +182,20 @@ export class SafetyChecker implements Observer {
     snapshots.equalsCommittedPrefix(this.#nodeOf(server), snapshot)
   }
 
-  readRequested(server: Server, context: string, requireQuorum: boolean): void {
+  readRequested(server: Server, context: Uint8Array, requireQuorum: boolean): void {
     const { history, leadership } = this.#nodeOf(server)
     const read = {
-      context,
+      context: contextText(context),
       reader: server.id,
       serial: history.reads.size,
       minIndex: history.commit,
       requireQuorum,
     }
-    history.reads.set(context, read)
+    history.reads.set(read.context, read)
     leadership?.addRead(read)
   }
 
-  readConfirmed(server: Server, context: string, index: LogIndex): void {
+  readConfirmed(server: Server, context: Uint8Array, index: LogIndex): void {
     const node = this.#nodeOf(server)
     const read = readOf(node, context)
     // Without a valid response from a leader, the node has answered the read itself.
@@ -203,12 +214,14 @@ function onEvent(node: ObservedNode, event: TraceEvent, nodes: ReadonlyMap<NodeI
   if (event.type === 'termChanged') onTermChange(node, event.term)
   else if (event.type === 'roleChanged') onRoleChange(node, event.to, nodes)
   else if (event.type === 'configChanged') onConfiguration(node, event.confState)
-  else if (event.type === 'electionStarted' && !event.preVote) onCampaign(node)
-  else if (event.type === 'voteGranted' && !event.preVote) onVote(node, node.message as MsgVote)
+  else if (event.type === 'electionStarted') onElection(node, event.preVote)
+  else if (event.type === 'electionLost') elections.concedesOnlyWhenDefeated(node)
+  else if (event.type === 'voteGranted') onVote(node, node.message as MsgVote | MsgPreVote)
   else if (event.type === 'voteRejected') onRejection(node, node.message as MsgVote | MsgPreVote)
   else if (event.type === 'leaderElected') onElected(node)
   else if (event.type === 'steppedDown' && event.reason === 'no-quorum') onLostQuorum(node)
   else if (event.type === 'entriesAppended') for (const entry of event.entries) onAppend(node, entry)
+  else if (event.type === 'appendRejected') replication.rejectsOnlyOnMismatch(node, node.message as MsgApp)
   else if (event.type === 'committed') onCommit(node, event.to)
   else if (event.type === 'snapshotRestored') onSnapshot(node, node.message as MsgSnap)
   else if (event.type === 'messageIgnored' || event.type === 'voteIgnored')
@@ -236,6 +249,7 @@ function onHandled(node: ObservedNode, message: PeerMessage): void {
 
 function onTermChange(node: ObservedNode, term: Term): void {
   terms.onlyIncreases(node, term)
+  terms.skipsOnlyToSeenTerm(node, term)
 
   node.term = term
   node.vote = null
@@ -253,7 +267,7 @@ function onRoleChange(node: ObservedNode, role: RoleName, nodes: ReadonlyMap<Nod
 function onLostQuorum(node: ObservedNode): void {
   elections.keepsLeadingWithQuorum(node)
 
-  node.leadership!.hasLostQuorum = true
+  if (node.leadership !== undefined) node.leadership.hasLostQuorum = true
 }
 
 function onConfiguration(node: ObservedNode, confState: ConfState): void {
@@ -261,20 +275,30 @@ function onConfiguration(node: ObservedNode, confState: ConfState): void {
   node.leadership?.reconfigured(confState)
 }
 
+function onElection(node: ObservedNode, isPreVote: boolean): void {
+  membership.campaignsOnlyAsVoter(node)
+  membership.campaignsInLatestConfiguration(node)
+  snapshots.installsSnapshotBeforeElection(node)
+
+  node.receivedRejections.clear()
+  if (!isPreVote) onCampaign(node)
+}
+
 function onCampaign(node: ObservedNode): void {
   elections.votesOncePerTerm(node, node.id)
   elections.campaignsAfterPreVote(node)
-  membership.campaignsOnlyAsVoter(node)
   reads.honorsLease(node)
 
   node.vote = node.id
   node.campaigns.set(node.term, node.log.last)
 }
 
-function onVote(node: ObservedNode, request: MsgVote): void {
+function onVote(node: ObservedNode, request: MsgVote | MsgPreVote): void {
+  elections.votesForUpToDateLog(node, request)
+  if (request.type === 'MsgPreVote') return
+
   terms.actsOnlyOnCurrentTerm(node)
   elections.votesOncePerTerm(node, request.from)
-  elections.votesForUpToDateLog(node, request)
   reads.honorsLease(node)
 
   node.vote = request.from
@@ -302,7 +326,10 @@ function onElected(node: ObservedNode): void {
 function onAppend(node: ObservedNode, entry: Entry): void {
   if (node.role === 'leader') {
     replication.leaderAppendOnly(node, entry)
+    replication.startsTermWithNoOp(node, entry)
     membership.oneChangeAtATime(node, entry)
+    membership.proposesOnlyValidChanges(node, entry)
+    membership.acceptsProposalsOnlyAsMember(node, entry)
   } else {
     terms.actsOnlyOnCurrentTerm(node)
     replication.consistencyCheck(node, node.message as MsgApp)
@@ -334,7 +361,8 @@ function onCommit(node: ObservedNode, index: LogIndex): void {
   } else {
     commits.commitsWithQuorum(node, leadership, index)
     commits.commitsOnlyOwnTerm(node, index)
-    while (history.commit < index) history.recordCommit(node.log.entry(history.commit + 1)!, node.term)
+    while (history.commit < index)
+      history.recordCommit(node.log.entry(history.commit + 1) as Entry, node.term)
   }
 
   for (let next = node.commit + 1; next <= index; next++) commits.agreesWithCommittedLog(node, next)
@@ -364,16 +392,21 @@ function onReadAnswered(node: ObservedNode, read: Read, index: LogIndex): void {
  * the lease or the configuration that justified the answer may be gone.
  */
 function confirmReads(node: ObservedNode, leadership: Leadership): void {
-  for (const [read, state] of leadership.reads) {
-    if (state === 'waiting' && reads.hasProofOfLeadership(node, leadership, read))
-      leadership.reads.set(read, 'confirmed')
+  for (const read of leadership.unconfirmedReads) {
+    if (reads.hasProofOfLeadership(node, leadership, read)) leadership.unconfirmedReads.delete(read)
   }
 }
 
-function readOf(node: ObservedNode, context: string): Read {
-  const read = node.history.reads.get(context)
-  if (read === undefined) throw new Error(`server ${node.id} handles "${context}", which was never requested`)
+function readOf(node: ObservedNode, context: Uint8Array): Read {
+  const text = contextText(context)
+  const read = node.history.reads.get(text)
+  if (read === undefined) throw new Error(`server ${node.id} handles "${text}", which was never requested`)
   return read
+}
+
+/** Different contexts have different texts, even if they are not UTF-8. */
+function contextText(context: Uint8Array): string {
+  return encodeURI(String.fromCharCode(...context))
 }
 
 /** A change that the node did not trace would escape the rules. */
