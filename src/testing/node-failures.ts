@@ -5,8 +5,6 @@ import type { Lifecycle } from '../cluster/runtime/lifecycle.ts'
 import { withoutFix } from '../common/errors.ts'
 import { RaftError } from '../core/errors.ts'
 
-type Node = Pick<RaftNode<unknown, unknown>, 'name' | 'stopped' | 'on' | 'once'>
-
 interface Run {
   readonly name: string
   readonly lifecycle: Lifecycle
@@ -21,7 +19,10 @@ export class NodeFailures {
    * From now on, a test observes the node if it takes `stopped` or listens for `fatal`. A rejected call does
    * not count, because tests with faults routinely ignore those.
    */
-  track(node: Node, lifecycle: Lifecycle): void {
+  track<Command, Result, Query, QueryResult>(
+    node: RaftNode<Command, Result, Query, QueryResult>,
+    lifecycle: Lifecycle,
+  ): void {
     const run: Run = { name: node.name, lifecycle, isObserved: false }
     this.#runs.push(run)
     const { stopped } = node

@@ -49,6 +49,10 @@ test('refuses bad input before anything is proposed', async () => {
   // The leader's first command stores the initial values. An early query would propose a second one, at any
   // later time.
   await instance.waitForApplied(1)
+  const start = await instance.barrier()
+  // Revisions start from a time in milliseconds, multiplied by 1,000.
+  const first = start - (start % 1000) + 1
+  await instance.waitForApplied(first)
   const flags = await findMachine(invoke({ machine: 'flags' }), 'map')
   const { client } = await connect(invoke())
   const invalid = { code: 'ERR_INVALID_ARGUMENT' }
@@ -57,7 +61,7 @@ test('refuses bad input before anything is proposed', async () => {
   for (const call of ['', '{}', '[]', '["none","set"]', 5 as never])
     await expect(client.call(member.address, { type: 'commandMachine', call })).rejects.toMatchObject(invalid)
   await flags.command('set', 'k', 1)
-  expect(await instance.barrier()).toBe(2)
+  expect(await instance.barrier()).toBe(first + 1)
 })
 
 test('a read-only member runs no command, even if it is sent as a query', async () => {

@@ -31,7 +31,7 @@ test('the openssl commands in docs/reference/transport.md produce working certif
     ...optionsOf(1),
     tls: { ca: file('ca.crt'), cert: file('orders-1.crt'), key: file('orders-2.key') },
   }
-  await expect(startNode(1, mixed)).rejects.toThrow(/`key` matches `cert`/)
+  await expect(startNode(1, mixed)).rejects.toThrow(/`key` matches the first certificate/)
   const [node1, node2] = await startPair(optionsOf)
   node1.transport.send([heartbeat(1, 2, 4)])
   await until(() => node2.recorder.heartbeatTerms.includes(4), 'a message')

@@ -152,7 +152,8 @@ clusterTest('an outdated client is refused for that machine only, and told to de
   const watched = bank.watch().next()
   watched.catch(() => {})
   await deploy(cluster, release(toCents))
-  await cluster.sleep(2000)
+  // Until the client has noticed that its member restarted, the outcome of a command is unknown.
+  await cluster.sleep(4000)
   for (const call of [() => bank.deposit(1), () => bank.load(), () => bank.watch().next(), () => watched])
     await expect(call()).rejects.toMatchObject(outdated)
   await other.set('a', 1)

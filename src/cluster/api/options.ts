@@ -24,7 +24,6 @@ import {
   assertMethods,
   assertNodeId,
   assertPositive,
-  isObject,
   missingMethods,
   validateConfState,
   withDefaults,

@@ -378,7 +378,7 @@ test.each(['MANIFEST', '.wal'])(
     expect(filesIn(directory)).toEqual(before)
 
     // The failed open must have released the lock.
-    setVersion(join(directory, name), 3)
+    setVersion(join(directory, name), 4)
     const reopened = await WalStorage.open(options)
     expect(contentsOf(reopened)).toBe(contentsOf(storage))
     await reopened.close()

@@ -208,10 +208,10 @@ describe('a secret', () => {
 
   test.each([
     ['too short', { secret: 'horse' }, /at least 16 characters/],
-    ['too short in a list', { secret: [secret, 'horse'] }, /`secret\[1\]` to be a string of at least 16/],
-    ['listed with a missing one', { secret: [secret, undefined] }, /`secret\[1\]` to be a string/],
-    ['an empty list', { secret: [] }, /a list of 1 to 4/],
-    ['one of too many', { secret: [...unknownSecrets, secret, otherSecret] }, /a list of 1 to 4/],
+    ['too short in a list', { secret: [secret, 'horse'] }, /at least 16 characters for each/],
+    ['listed with a missing one', { secret: [secret, undefined] }, /a list of strings/],
+    ['an empty list', { secret: [] }, /at least 16 characters/],
+    ['one of too many', { secret: [...unknownSecrets, secret, otherSecret] }, /1 to 4 secrets/],
     ['combined with `tls`', { secret, tls: shared }, /omitted if `tls` is set/],
     ['misspelled', { secrets: secret }, /Unknown option `secrets`/],
   ])('is not revealed if it is %s', (_, options, reason) => {
