@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { compile, exe, goToolchain } from '../test/support/compile.ts'
+import { compile, exe, goToolchain } from '../tools/support/compile.ts'
 import { logProgress } from './report.ts'
 import type { Command } from './worker.ts'
 

@@ -1,9 +1,9 @@
 /** Compares the CPU cost of RawNode with etcd-io/raft and raft-rs. See docs/performance.md. */
 
+import { median, medianRatio, roundTo, spread } from '../tools/support/statistics.ts'
 import { buildVariants } from './core/libraries.ts'
 import { type Measurement, measureVariants, type Schedule } from './core/runner.ts'
 import { type Benchmark, logProgress } from './report.ts'
-import { median, medianRatio, roundTo, spread } from './statistics.ts'
 
 export interface CoreOptions {
   readonly libraries: readonly string[]

@@ -7,10 +7,10 @@ import { setImmediate } from 'node:timers/promises'
 import type { RaftNode } from 'quorate-raft/cluster'
 import { map } from 'quorate-raft/machines'
 import { openNode } from 'quorate-raft/node'
+import { median, medianRatio } from '../tools/support/statistics.ts'
 import { compareWith } from './machines/comparison.ts'
 import { freeAddresses } from './node/workspace.ts'
 import { atLeast, atMost, type Benchmark, logProgress, type Target } from './report.ts'
-import { median, medianRatio } from './statistics.ts'
 
 type Member = Pick<Parameters<typeof openNode>[0], 'name' | 'directory' | 'members' | 'logger'>
 type Set = (key: string, value: string) => Promise<unknown>

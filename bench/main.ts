@@ -1,8 +1,8 @@
 /** The command line of `npm run bench`. See docs/performance.md. */
 
 import { Option } from 'commander'
-import { createProgram } from '../examples/arguments.ts'
-import { UnavailableError } from '../test/support/compile.ts'
+import { createProgram } from '../tools/support/arguments.ts'
+import { UnavailableError } from '../tools/support/compile.ts'
 import { coreBenchmark, type CoreOptions } from './core.bench.ts'
 import { coreLibraryNames } from './core/libraries.ts'
 import { machinesBenchmark } from './machines.bench.ts'

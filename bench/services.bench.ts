@@ -3,14 +3,14 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { UnavailableError } from '../test/support/compile.ts'
+import { UnavailableError } from '../tools/support/compile.ts'
+import { median, medianRatio, roundTo } from '../tools/support/statistics.ts'
 import { parseTurn } from './node/protocol.ts'
 import { rates } from './node/throughput.ts'
 import { withWorkspace } from './node/workspace.ts'
 import { atLeast, atMost, type Benchmark, logProgress } from './report.ts'
 import { deployEtcd, type Deployment, deployQuorate, prepareEtcd, roles } from './services/deployment.ts'
 import { measureUsage } from './services/usage.ts'
-import { median, medianRatio, roundTo } from './statistics.ts'
 import { field, parseObject, turnOrder, type Worker, WorkerError } from './worker.ts'
 
 export const servicesPartNames = ['rates', 'client', 'watch', 'idle', 'outage'] as const

@@ -1,7 +1,7 @@
 /** The Raft cores under comparison and how to build their workers. */
 
 import { join } from 'node:path'
-import { compile, exe, rustToolchain } from '../../test/support/compile.ts'
+import { compile, exe, rustToolchain } from '../../tools/support/compile.ts'
 import { buildCache, buildGoProgram, bundledScript } from '../build.ts'
 import { logProgress } from '../report.ts'
 import type { Variant } from './runner.ts'

@@ -1,10 +1,10 @@
 /** Compares machines with those of another commit, in alternating turns. */
 
 import { join } from 'node:path'
+import { median, medianRatio } from '../../tools/support/statistics.ts'
 import { bundledScript } from '../build.ts'
 import { bundleAt } from '../node/baseline.ts'
 import { atLeast, atMost, logProgress, type Target } from '../report.ts'
-import { median, medianRatio } from '../statistics.ts'
 import { field, turnOrder, Worker } from '../worker.ts'
 
 const turns = 7

@@ -8,7 +8,7 @@ import { cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { buildSync } from 'esbuild'
-import { UnavailableError } from '../../test/support/compile.ts'
+import { UnavailableError } from '../../tools/support/compile.ts'
 import { bundledScript, bundlePath } from '../build.ts'
 import type { Library } from './libraries.ts'
 

@@ -1,7 +1,7 @@
 /** Measures the first burst of a new cluster, which has served only a light load. */
 
+import { median, medianRatio, roundTo, sum } from '../../tools/support/statistics.ts'
 import { atMost, type Row, type Target } from '../report.ts'
-import { median, medianRatio, roundTo, sum } from '../statistics.ts'
 import { turnOrder } from '../worker.ts'
 import { startCluster } from './cluster.ts'
 import type { Library } from './libraries.ts'

@@ -1,7 +1,7 @@
 /** Drives the processes of one cluster, and validates that they apply what the leader acknowledges. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { sum } from '../statistics.ts'
+import { sum } from '../../tools/support/statistics.ts'
 import { type Hello, parseHello, type Worker, WorkerError } from '../worker.ts'
 import type { Library } from './libraries.ts'
 import { parseStatus, parseTurn, type Status, type Turn } from './protocol.ts'

@@ -3,9 +3,9 @@
  */
 
 import { spawnSync } from 'node:child_process'
-import { UnavailableError } from '../../test/support/compile.ts'
+import { UnavailableError } from '../../tools/support/compile.ts'
+import { median } from '../../tools/support/statistics.ts'
 import { bundledScript } from '../build.ts'
-import { median } from '../statistics.ts'
 import {
   type Command,
   field,

@@ -3,10 +3,10 @@
  * multiple of it.
  */
 
+import { median, medianRatio, roundTo } from '../../tools/support/statistics.ts'
 import { bundledScript } from '../build.ts'
 import { atLeast, type Row, type Target } from '../report.ts'
 import { deployQuorate, roles } from '../services/deployment.ts'
-import { median, medianRatio, roundTo } from '../statistics.ts'
 import { parseObject } from '../worker.ts'
 import { type Cluster, startCluster } from './cluster.ts'
 import { type Offered, parseTurn } from './protocol.ts'

@@ -1,7 +1,7 @@
 /** Compares the throughput of three-process clusters in alternating turns. */
 
+import { median, medianRatio, roundTo, spread, sum } from '../../tools/support/statistics.ts'
 import { atLeast, type Row, type Target } from '../report.ts'
-import { median, medianRatio, roundTo, spread, sum } from '../statistics.ts'
 import { type Hello, turnOrder } from '../worker.ts'
 import { type Cluster, type Load, startCluster } from './cluster.ts'
 import type { Library, variants } from './libraries.ts'

@@ -3,8 +3,8 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { UnavailableError } from '../../test/support/compile.ts'
-import { freePorts } from '../../test/support/ports.ts'
+import { UnavailableError } from '../../tools/support/compile.ts'
+import { freePorts } from '../../tools/support/ports.ts'
 import { type Command, Worker } from '../worker.ts'
 import type { NodeSettings } from './protocol.ts'
 

@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { UnavailableError } from '../../test/support/compile.ts'
+import { UnavailableError } from '../../tools/support/compile.ts'
 import { buildGoProgram, bundledScript } from '../build.ts'
 import { freeAddresses, type StartNode, type StartProgram } from '../node/workspace.ts'
 import { parseHello, parseObject, type Worker, WorkerError } from '../worker.ts'

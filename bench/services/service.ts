@@ -13,9 +13,9 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { median } from '../../tools/support/statistics.ts'
 import { offer, runFor } from '../node/load.ts'
 import { serve } from '../node/serve.ts'
-import { median } from '../statistics.ts'
 import type { Hello } from '../worker.ts'
 
 export interface Service {

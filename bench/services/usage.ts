@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { roundTo, sum } from '../statistics.ts'
+import { roundTo, sum } from '../../tools/support/statistics.ts'
 import type { Worker } from '../worker.ts'
 
 /** Means per process. */

@@ -2,7 +2,7 @@
 
 import { Argument, Command, CommanderError, Option } from 'commander'
 import { RaftError } from 'quorate-raft'
-import { integerArg, seedArg } from '../arguments.ts'
+import { integerArg, seedArg } from '../../tools/support/arguments.ts'
 import { ExpectationError } from './expect.ts'
 import { formatTable } from './format.ts'
 import { jsonOutput } from './output/json.ts'

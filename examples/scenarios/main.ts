@@ -1,7 +1,7 @@
 /** Entry point of `npm run demo`. */
 
 import { styleText } from 'node:util'
-import { exitOnClosedPipe } from '../arguments.ts'
+import { exitOnClosedPipe } from '../../tools/support/arguments.ts'
 import { runCli } from './cli.ts'
 import { scenarios } from './scenarios/index.ts'
 

@@ -1,8 +1,8 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { TestProcess } from '../../test/support/processes.ts'
-import { temporaryDirectory } from '../../test/support/temporary.ts'
+import { TestProcess } from '../../tools/support/processes.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { pollOptions } from './service.ts'
 
 function launch(...names: string[]) {

@@ -5,9 +5,9 @@ import { dirname, join, resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { build } from 'esbuild'
 import { expect, onTestFailed, onTestFinished } from 'vitest'
-import { freePorts } from '../../test/support/ports.ts'
-import { TestProcess } from '../../test/support/processes.ts'
-import { temporaryDirectory } from '../../test/support/temporary.ts'
+import { freePorts } from '../../tools/support/ports.ts'
+import { TestProcess } from '../../tools/support/processes.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 
 export const pollOptions = { timeout: 60_000, interval: 20 }
 

@@ -14,12 +14,12 @@ import { parseAddress } from '../../src/transport/tcp/address.ts'
 import { maxAdminConnections } from '../../src/transport/tcp/admin-stream.ts'
 import { encodeHeader, FrameType } from '../../src/transport/tcp/framing.ts'
 import { encodeHello, versions } from '../../src/transport/tcp/handshake.ts'
+import { TestCa } from '../../tools/support/certificates.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { Member, secret } from '../node/nodes.ts'
-import { TestCa } from '../support/certificates.ts'
 import { quorate, runCommand } from '../support/command.ts'
 import { Recorder } from '../support/recorder.ts'
 import { generousTimeouts } from '../support/tcp-network.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 
 /** The default timeout of a few seconds can expire on a busy machine. */
 const at = ({ address }: Member): string[] => ['--endpoints', address, '--timeout', '30']

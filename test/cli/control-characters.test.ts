@@ -7,11 +7,11 @@ import { WalStorage } from 'quorate-raft/wal'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { printable, style, Terminal, wrapQuoting } from '../../src/cli/terminal.ts'
 import { encodeReply } from '../../src/transport/tcp/handshake.ts'
+import { freePorts } from '../../tools/support/ports.ts'
+import { spawnSync } from '../../tools/support/sync-processes.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { Member } from '../node/nodes.ts'
 import { type CommandResult, quorate, runCommand } from '../support/command.ts'
-import { freePorts } from '../support/ports.ts'
-import { spawnSync } from '../support/sync-processes.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 
 /**
  * Sets the clipboard, clears the screen, uses one of the command's own colors, and starts new lines. One line

@@ -3,9 +3,9 @@
 import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { bootstrapCluster, freeAddress, Member } from '../node/nodes.ts'
 import { runCommand } from '../support/command.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 
 const run = (address: string, ...args: string[]) =>
   runCommand(args, { env: { QUORATE_ENDPOINTS: address, QUORATE_TIMEOUT: '30' } })

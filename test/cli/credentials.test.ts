@@ -6,11 +6,11 @@ import type { TransportMessage } from 'quorate-raft'
 import type { ClusterTransport } from 'quorate-raft/cluster'
 import type { TlsFiles } from 'quorate-raft/node'
 import { describe, expect, test, vi } from 'vitest'
+import { TestCa } from '../../tools/support/certificates.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { bootstrapCluster, interceptInput, Member, secret, untilMembers } from '../node/nodes.ts'
-import { TestCa } from '../support/certificates.ts'
 import { quorate, runCommand } from '../support/command.ts'
 import { until } from '../support/recorder.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 
 const authority = await TestCa.create()
 

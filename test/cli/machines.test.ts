@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { connect } from 'quorate-raft/client'
 import { defineMachine, locks, type MachineNode, map, table } from 'quorate-raft/machines'
 import { expect, test, vi } from 'vitest'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { bootstrapCluster, Member } from '../node/nodes.ts'
 import { quorate } from '../support/command.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 
 const machines = {
   bank: defineMachine({

@@ -3,10 +3,10 @@
 import { readdirSync } from 'node:fs'
 import { type MachineNode, map, scheduler } from 'quorate-raft/machines'
 import { expect, test, vi } from 'vitest'
+import { execFileSync } from '../../tools/support/sync-processes.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { Member } from '../node/nodes.ts'
 import { quorate } from '../support/command.ts'
-import { execFileSync } from '../support/sync-processes.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 
 const machines = { values: map<string>(), jobs: scheduler() }
 const waiting = { timeout: 60_000, interval: 50 }

@@ -3,10 +3,10 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { Member } from '../node/nodes.ts'
 import { quorate } from '../support/command.ts'
 import { until } from '../support/recorder.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 
 const steps =
   'Next: Stop all other members. Start d with its usual options, and wait until it is ready. Add its address to the `join` option of the others, unless their `join` or `members` lists it. Then start them with empty directories, and they join it.'

@@ -18,13 +18,13 @@ import { TransportContext } from '../../src/transport/tcp/context.ts'
 import { dial, type DialResult } from '../../src/transport/tcp/dial.ts'
 import { encodeHeader, FrameReader, FrameType } from '../../src/transport/tcp/framing.ts'
 import { resolveTcpOptions } from '../../src/transport/tcp/options.ts'
+import { TestCa } from '../../tools/support/certificates.ts'
+import { TestProcess } from '../../tools/support/processes.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { freeAddress, Member, type Options, secret, unsyncedFileSystem } from '../node/nodes.ts'
 import { bundleProgram } from '../support/bundle.ts'
-import { TestCa } from '../support/certificates.ts'
 import { quorate } from '../support/command.ts'
-import { TestProcess } from '../support/processes.ts'
 import { Recorder, until } from '../support/recorder.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 
 const reports = defineMachine({
   state: () => ({ sold: 0 }),

@@ -15,10 +15,11 @@ import {
   encodeSnapshot,
 } from 'quorate-raft/codec'
 import { describe, expect, test } from 'vitest'
+import { checkResponse, fixedSamples, type RaftpbResponse } from '../../tools/etcd/raftpb/checks.ts'
+import { canonical, jointChange, snapshot, nonCanonical } from '../../tools/etcd/raftpb/expected.ts'
+import { hex, unhex } from '../../tools/etcd/raftpb/hex.ts'
 import { bytes } from '../support/entries.ts'
-import { canonical, jointChange, snapshot, nonCanonical } from './etcd-expected.ts'
-import { goldenLines, hex, unhex } from './helpers.ts'
-import { checkResponse, fixedSamples, type RaftpbResponse } from './raftpb.ts'
+import { goldenLines } from './helpers.ts'
 
 interface Golden {
   readonly name: string

@@ -8,14 +8,6 @@ export function goldenLines<T>(name: string): T[] {
     .map((line) => JSON.parse(line) as T)
 }
 
-export function unhex(text: string): Uint8Array {
-  return new Uint8Array(Buffer.from(text, 'hex'))
-}
-
-export function hex(content: Uint8Array): string {
-  return Buffer.from(content).toString('hex')
-}
-
 /** Encodes a uint64 independently of the code under test. */
 export function varint(value: bigint | number): number[] {
   const out: number[] = []

@@ -15,10 +15,11 @@ import {
 } from 'quorate-raft/codec'
 import { describe, expect, test } from 'vitest'
 import { everyMessage } from '../../src/testing/transport-suite/messages.ts'
+import { anyEntry, anyMessage } from '../../tools/etcd/raftpb/arbitrary.ts'
+import { unhex } from '../../tools/etcd/raftpb/hex.ts'
 import { entriesOf, entry as makeEntry } from '../support/entries.ts'
 import { message as messageOf } from '../support/messages.ts'
-import { anyEntry, anyMessage } from './arbitrary.ts'
-import { padVarint, unhex, varint } from './helpers.ts'
+import { padVarint, varint } from './helpers.ts'
 
 const namedCodec = new MessageCodec({ cluster: 'c' })
 const decoders: readonly (readonly [string, (bytes: Uint8Array) => unknown])[] = [

@@ -19,7 +19,13 @@ import {
 import { describe, expect, test } from 'vitest'
 import { entrySize } from '../../src/core/entry-size.ts'
 import { everyMessage } from '../../src/testing/transport-suite/messages.ts'
-import { anyConfState, anyEntry, anyHardState, anyMessage, anySnapshot } from './arbitrary.ts'
+import {
+  anyConfState,
+  anyEntry,
+  anyHardState,
+  anyMessage,
+  anySnapshot,
+} from '../../tools/etcd/raftpb/arbitrary.ts'
 
 describe('round trip', () => {
   test.each(everyMessage(2, 3, 4).map((m, i) => [i, m.type, m] as const))(

@@ -7,7 +7,8 @@ import {
   encodeEntry,
 } from 'quorate-raft/codec'
 import { describe, expect, test } from 'vitest'
-import { padVarint, unhex, varint } from './helpers.ts'
+import { unhex } from '../../tools/etcd/raftpb/hex.ts'
+import { padVarint, varint } from './helpers.ts'
 
 describe('varints', () => {
   const decodeTerm = (...digits: number[]) => {

@@ -22,11 +22,11 @@ import {
   type Hello,
 } from '../../src/transport/tcp/handshake.ts'
 import { decodeSources, encodeSources } from '../../src/transport/tcp/sources.ts'
+import { freePorts } from '../../tools/support/ports.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { take } from '../machines/cluster.ts'
 import { quorate } from '../support/command.ts'
-import { freePorts } from '../support/ports.ts'
 import { until } from '../support/recorder.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 import { frame, RawClient } from '../transport/tcp/nodes.ts'
 import { commonOptions, type Connection, list, machines, migratedMachines } from './application.ts'
 

@@ -6,7 +6,7 @@ import { gunzipSync } from 'node:zlib'
 import { MemNetwork, MemTransport } from 'quorate-raft'
 import { openNode } from 'quorate-raft/node'
 import { expect, test } from 'vitest'
-import { temporaryDirectory } from '../support/temporary.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { type Command, memberOptions, mib } from './key-rule.ts'
 
 test('a member that replays the log and one that loads a snapshot apply the same commands', async () => {

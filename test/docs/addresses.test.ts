@@ -3,8 +3,8 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
-import { guidePorts } from '../support/ports.ts'
-import { TestProcess } from '../support/processes.ts'
+import { guidePorts } from '../../tools/support/ports.ts'
+import { TestProcess } from '../../tools/support/processes.ts'
 import { cluster, runnable, useProject } from './project.ts'
 
 const ports = await guidePorts()

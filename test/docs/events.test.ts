@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { readSource } from './repository.ts'
+import { readSource } from '../../tools/support/repository.ts'
 
 type EventFields = [type: string, fields: string[]]
 

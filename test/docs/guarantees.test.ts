@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { readSource } from './repository.ts'
+import { readSource } from '../../tools/support/repository.ts'
 
 test('the tests that the guarantees name exist', () => {
   const page = readSource('docs/guide/guarantees.md')

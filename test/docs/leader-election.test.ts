@@ -3,8 +3,8 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
-import { guidePorts } from '../support/ports.ts'
-import type { TestProcess } from '../support/processes.ts'
+import { guidePorts } from '../../tools/support/ports.ts'
+import type { TestProcess } from '../../tools/support/processes.ts'
 import { cluster as processes, useProject } from './project.ts'
 import { snippets } from './snippets.ts'
 

@@ -4,8 +4,8 @@ import { expect, test } from 'vitest'
 import { lessons } from '../../examples/apps/visualizer/lessons/index.ts'
 import { findBrokenLinks } from '../../tools/docs/links.ts'
 import { collectPages, lessonsPage, pathOf } from '../../tools/docs/pages.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
-import { repository, repositoryFiles } from './repository.ts'
+import { repository, repositoryFiles } from '../../tools/support/repository.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 
 test('the links and anchors in all Markdown files are valid, and none leads to a local port', () => {
   // The landing page has the paths of the site, whose build checks them.

@@ -8,13 +8,13 @@ import { connect } from 'quorate-raft/client'
 import { map } from 'quorate-raft/machines'
 import type { TcpOptions } from 'quorate-raft/tcp'
 import { expect, test } from 'vitest'
+import { TestCa } from '../../tools/support/certificates.ts'
+import { readSource } from '../../tools/support/repository.ts'
+import { execFileSync } from '../../tools/support/sync-processes.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { Member } from '../node/nodes.ts'
-import { TestCa } from '../support/certificates.ts'
 import { heartbeat, until } from '../support/recorder.ts'
-import { execFileSync } from '../support/sync-processes.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 import { startNode, startPair } from '../transport/tcp/nodes.ts'
-import { readSource } from './repository.ts'
 
 test('the openssl commands in docs/reference/transport.md produce working certificates', async () => {
   const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource('docs/reference/transport.md')) ?? []

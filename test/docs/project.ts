@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { buildSync } from 'esbuild'
 import { afterAll, beforeAll, onTestFinished } from 'vitest'
-import { NodeProcesses, TestProcess } from '../support/processes.ts'
-import { readSource, repository } from './repository.ts'
+import { NodeProcesses, TestProcess } from '../../tools/support/processes.ts'
+import { readSource, repository } from '../../tools/support/repository.ts'
 import { snippets } from './snippets.ts'
 
 const buildOptions = {

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { serveSite } from '../../tools/docs/serve.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 
 test('serves the site at its base path, and only on loopback', async () => {
   const site = temporaryDirectory()

@@ -3,9 +3,9 @@
 import { cpSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
-import { spawnSync } from '../support/sync-processes.ts'
+import { repository } from '../../tools/support/repository.ts'
+import { spawnSync } from '../../tools/support/sync-processes.ts'
 import { runnable } from './project.ts'
-import { repository } from './repository.ts'
 import type { Edit } from './service-variants.ts'
 
 const testFile = 'simulation/service.test.ts'

@@ -3,9 +3,9 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
+import { guidePorts } from '../../tools/support/ports.ts'
+import { type NodeProcesses, TestProcess } from '../../tools/support/processes.ts'
 import { quorate } from '../support/command.ts'
-import { guidePorts } from '../support/ports.ts'
-import { type NodeProcesses, TestProcess } from '../support/processes.ts'
 import { cluster, runnable, useProject } from './project.ts'
 
 const ports = await guidePorts()

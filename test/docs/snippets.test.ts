@@ -1,9 +1,9 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { spawnSync } from '../support/sync-processes.ts'
+import { readSource, repository, repositoryFiles } from '../../tools/support/repository.ts'
+import { spawnSync } from '../../tools/support/sync-processes.ts'
 import { runnable, useProject } from './project.ts'
-import { readSource, repository, repositoryFiles } from './repository.ts'
 import { excerpts, snippets } from './snippets.ts'
 
 const project = useProject()

@@ -4,7 +4,7 @@
  */
 
 import { posix } from 'node:path'
-import { readSource, repositoryFiles } from './repository.ts'
+import { readSource, repositoryFiles } from '../../tools/support/repository.ts'
 
 export interface Snippet {
   /** The file and line of the block. */

@@ -3,7 +3,7 @@
 import { rmSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { expect, test, vi } from 'vitest'
-import { guidePorts } from '../support/ports.ts'
+import { guidePorts } from '../../tools/support/ports.ts'
 import { cluster, useProject } from './project.ts'
 import { snippets } from './snippets.ts'
 

@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { buildSync } from 'esbuild'
 import type * as library from 'quorate-raft/machines'
 import { expect } from 'vitest'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { clusterTest } from '../support/node-cluster.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 import { start } from './cluster.ts'
 
 clusterTest('a node runs machines from another build of the package', async (cluster) => {

@@ -3,8 +3,8 @@ import { locks } from 'quorate-raft/machines'
 import { openNode, restoreBackup } from 'quorate-raft/node'
 import { expect, test } from 'vitest'
 import { systemClock } from '../../src/common/clock.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { ListMachine } from '../support/node-cluster.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 
 const machines = { locks: locks() }
 const clockAt = (offsetMs: () => number) => ({ ...systemClock, wallTime: () => Date.now() + offsetMs() })

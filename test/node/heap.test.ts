@@ -1,9 +1,9 @@
 /** The default of `maxDataBytes`, in a process whose data would outgrow its heap. */
 
 import { expect, onTestFinished, test } from 'vitest'
+import { TestProcess } from '../../tools/support/processes.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { bundleProgram } from '../support/bundle.ts'
-import { TestProcess } from '../support/processes.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 
 const program = bundleProgram(new URL('heap-process.ts', import.meta.url))
 

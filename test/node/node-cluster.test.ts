@@ -5,9 +5,9 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
+import { freePorts } from '../../tools/support/ports.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { bundleProgram } from '../support/bundle.ts'
-import { freePorts } from '../support/ports.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 import type { Outcome } from './cluster-process.ts'
 
 const program = bundleProgram(new URL('cluster-process.ts', import.meta.url))

@@ -6,10 +6,10 @@ import { openNode, type OpenNodeOptions } from 'quorate-raft/node'
 import { onTestFinished } from 'vitest'
 import type { FileSystem } from '../../src/storage/fs/file-system.ts'
 import { nodeFileSystem } from '../../src/storage/fs/node-fs.ts'
-import { freePorts } from '../support/ports.ts'
+import { freePorts } from '../../tools/support/ports.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { until } from '../support/recorder.ts'
 import { generousTimeouts } from '../support/tcp-network.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 
 export type Node = RaftNode<number, number, null, number>
 export type Options = OpenNodeOptions<number, number, null, number>

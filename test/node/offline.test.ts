@@ -11,7 +11,7 @@ import { WalStorage } from 'quorate-raft/wal'
 import { expect, test } from 'vitest'
 import { crc32 } from '../../src/codec/crc32.ts'
 import { encodeUint32 } from '../../src/common/chunks.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { bootstrapCluster, Member, untilMembers } from './nodes.ts'
 
 function locate({ name, directory }: Member): { readonly name: string; readonly directory: string } {

@@ -7,9 +7,9 @@ import { inspect } from 'node:util'
 import { openNode } from 'quorate-raft/node'
 import { TcpTransport } from 'quorate-raft/tcp'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { type Contents, DiskMachine } from '../support/disk-machine.ts'
 import { until } from '../support/recorder.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 import {
   counter,
   bootstrapCluster,

@@ -11,10 +11,10 @@ import type { TlsFiles } from 'quorate-raft/node'
 import { type TcpTlsOptions, TcpTransport } from 'quorate-raft/tcp'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { ExpiryMonitor } from '../../src/transport/tcp/certificate-expiry.ts'
-import { TestCa } from '../support/certificates.ts'
+import { TestCa } from '../../tools/support/certificates.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { Recorder, until } from '../support/recorder.ts'
 import { generousTimeouts } from '../support/tcp-network.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 import { freeAddress, Member, secret, untilMembers } from './nodes.ts'
 
 const authority = await TestCa.create()

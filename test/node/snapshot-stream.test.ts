@@ -8,7 +8,7 @@ import { buffer as readAll } from 'node:stream/consumers'
 import type { Logger, SnapshotBytes } from 'quorate-raft/cluster'
 import { openNode } from 'quorate-raft/node'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { temporaryDirectory } from '../support/temporary.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 
 describe.for(['snapshot', 'serialize'])('chunks from %s()', (method) => {
   async function setUp() {

@@ -9,7 +9,7 @@ import os from 'node:os'
 import { connect } from 'quorate-raft/client'
 import { map } from 'quorate-raft/machines'
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
-import { freePorts } from '../support/ports.ts'
+import { freePorts } from '../../tools/support/ports.ts'
 import { until } from '../support/recorder.ts'
 import { Member, type Node, type Options, secret } from './nodes.ts'
 

@@ -8,8 +8,8 @@ import { FileSnapshotStore, type FileSnapshotStoreOptions } from 'quorate-raft/w
 import { describe, expect, test } from 'vitest'
 import type { FileSystem } from '../../src/storage/fs/file-system.ts'
 import { SimulatedFileSystem } from '../../tools/sim/common/env/file-system.ts'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { samePath } from '../support/paths.ts'
-import { temporaryDirectory } from '../support/temporary.ts'
 import { batchOf, diskIdle, entryOf, errorCodeOf, observe, openOn, recordCalls } from '../support/wal.ts'
 
 const body = Uint8Array.from({ length: 70_001 }, (_, offset) => (offset * 7) & 0xff)

@@ -1,7 +1,7 @@
 import type { NodeId } from 'quorate-raft'
 import { TcpTransport, type PeerAddress, type TcpOptions } from 'quorate-raft/tcp'
 import type { TransportNetwork } from 'quorate-raft/testing'
-import { freePorts } from './ports.ts'
+import { freePorts } from '../../tools/support/ports.ts'
 import { testCodec } from './test-codec.ts'
 
 /** The default timeouts of a few seconds can expire on a busy machine. A test of a timeout sets its own. */

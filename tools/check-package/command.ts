@@ -7,8 +7,8 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { guidePorts } from '../../test/support/ports.ts'
-import { NodeProcesses, TestProcess } from '../../test/support/processes.ts'
+import { guidePorts } from '../support/ports.ts'
+import { NodeProcesses, TestProcess } from '../support/processes.ts'
 import { until } from './until.ts'
 
 export async function checkCommand(project: string): Promise<void> {

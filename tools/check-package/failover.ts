@@ -6,8 +6,8 @@
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { guidePorts } from '../../test/support/ports.ts'
-import { NodeProcesses, TestProcess } from '../../test/support/processes.ts'
+import { guidePorts } from '../support/ports.ts'
+import { NodeProcesses, TestProcess } from '../support/processes.ts'
 import { type OtherRuntime, run } from './project.ts'
 import { until } from './until.ts'
 

@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { compile, exe, goToolchain } from '../../test/support/compile.ts'
+import { compile, exe, goToolchain } from '../support/compile.ts'
 
 const source = fileURLToPath(new URL('differential/reference', import.meta.url))
 const folder = fileURLToPath(new URL('../../.differential', import.meta.url))

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { readSource } from '../../test/docs/repository.ts'
+import { readSource } from '../support/repository.ts'
 import { prepareFiles, type Release } from './prepare.ts'
 
 const candidate: Release = { owner: 'Owner', repository: 'Raft', version: '9.0.0-rc.1', date: '2030-01-02' }

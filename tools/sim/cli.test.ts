@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { readLink } from '../../examples/apps/visualizer/session/link.ts'
-import { bundle, root } from '../bundle.ts'
+import { bundle, root } from '../support/bundle.ts'
 import { addTotals, emptyTotals, runSeed, minSeedsForCoverage, missingCoverage } from './batch.ts'
 import { reportLines } from './report.ts'
 

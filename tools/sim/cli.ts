@@ -2,7 +2,7 @@
 
 import { availableParallelism } from 'node:os'
 import { Option } from 'commander'
-import { createProgram, integerArg, seedArg } from '../../examples/arguments.ts'
+import { createProgram, integerArg, seedArg } from '../support/arguments.ts'
 import { minSeedsForCoverage, missingCoverage, type SeedOptions } from './batch.ts'
 import { failureLines } from './failure.ts'
 import { machineKinds } from './node/config.ts'

@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { bundle } from '../bundle.ts'
+import { bundle } from '../support/bundle.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-sim-'))
 try {

@@ -1,7 +1,7 @@
 /** Entry point of `npm run console`. */
 
 import { createInterface } from 'node:readline'
-import { createProgram, exitOnClosedPipe, integerArg, seedArg } from '../../arguments.ts'
+import { createProgram, exitOnClosedPipe, integerArg, seedArg } from '../../../tools/support/arguments.ts'
 import { pluralize } from '../../scenarios/format.ts'
 import { runScript } from './script.ts'
 import { Session } from './session.ts'

@@ -1,7 +1,7 @@
 /** Entry point of `npm run kv`. */
 
 import packageJson from '../../../package.json' with { type: 'json' }
-import { createProgram } from '../../arguments.ts'
+import { createProgram } from '../../../tools/support/arguments.ts'
 import { addKeyCommands } from './cli/keys.ts'
 import { addGlobalOptions } from './cli/options.ts'
 import { runProgram } from './cli/program.ts'
@@ -24,10 +24,10 @@ addWatchCommand(program)
 if (process.argv[1]?.endsWith('.ts')) {
   program
     .command('soak', 'run a service on the packed tarball through deployments and faults', {
-      executableFile: '../../../tools/chaos/soak/main.ts',
+      executableFile: './test/chaos/soak/main.ts',
     })
     .command('chaos', 'inject faults under load and check linearizability', {
-      executableFile: '../../../tools/chaos/main.ts',
+      executableFile: './test/chaos/main.ts',
     })
 }
 

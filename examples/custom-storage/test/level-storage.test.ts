@@ -13,7 +13,7 @@ import { ClassicLevel } from 'classic-level'
 import { storageSuite } from 'quorate-raft/testing'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { entriesOf, fill, joint, write } from '../../../src/testing/storage-suite/helpers.ts'
-import { temporaryDirectory } from '../../../test/support/temporary.ts'
+import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { LevelStorage } from '../level-storage.ts'
 
 async function open(directory = temporaryDirectory()) {

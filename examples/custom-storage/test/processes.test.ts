@@ -1,7 +1,7 @@
 import { setTimeout } from 'node:timers/promises'
 import { expect, test, vi } from 'vitest'
-import { execFileSync } from '../../../test/support/sync-processes.ts'
-import { temporaryDirectory } from '../../../test/support/temporary.ts'
+import { execFileSync } from '../../../tools/support/sync-processes.ts'
+import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { type Member, pollOptions, Service } from '../../test/service.ts'
 
 const main = 'examples/custom-storage/main.ts'

@@ -3,8 +3,8 @@ import { createServer } from 'node:http'
 import { Socket } from 'node:net'
 import { MemStorage, type NodeId, RawNode } from 'quorate-raft'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { freePorts } from '../../../test/support/ports.ts'
 import { append, heartbeat, Recorder, snap, until } from '../../../test/support/recorder.ts'
+import { freePorts } from '../../../tools/support/ports.ts'
 import { HttpTransport } from '../http-transport.ts'
 
 const MiB = 2 ** 20

@@ -1,9 +1,9 @@
 import { join } from 'node:path'
 import type { Status } from 'quorate-raft'
 import { expect, onTestFinished, vi } from 'vitest'
-import { freeBasePort } from '../../../test/support/ports.ts'
-import { NodeProcesses, TestProcess } from '../../../test/support/processes.ts'
-import { temporaryDirectory } from '../../../test/support/temporary.ts'
+import { freeBasePort } from '../../../tools/support/ports.ts'
+import { NodeProcesses, TestProcess } from '../../../tools/support/processes.ts'
+import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 
 export const pollOptions = { timeout: 60_000, interval: 20 }
 

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import { expect, onTestFinished, test } from 'vitest'
-import { temporaryDirectory } from '../../../test/support/temporary.ts'
+import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import type { Application } from '../schema.ts'
 import { SqliteStateMachine } from '../sqlite-state-machine.ts'
 

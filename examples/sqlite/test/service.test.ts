@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import Database from 'better-sqlite3'
 import { expect, test } from 'vitest'
 import { quorate } from '../../../test/support/command.ts'
-import { temporaryDirectory } from '../../../test/support/temporary.ts'
+import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { type Member, pollOptions, Service } from '../../test/service.ts'
 
 function dump({ directory }: Member) {

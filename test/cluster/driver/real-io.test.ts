@@ -9,10 +9,10 @@ import { RaftNode } from 'quorate-raft/cluster'
 import { TcpTransport } from 'quorate-raft/tcp'
 import { WalStorage } from 'quorate-raft/wal'
 import { expect, onTestFinished, test } from 'vitest'
+import { freePorts } from '../../../tools/support/ports.ts'
+import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { bundleProgram } from '../../support/bundle.ts'
 import { ListMachine } from '../../support/node-cluster.ts'
-import { freePorts } from '../../support/ports.ts'
-import { temporaryDirectory } from '../../support/temporary.ts'
 import { fill } from '../helpers.ts'
 
 test('nodes on TCP and the WAL bootstrap a cluster, send a snapshot to a joiner and restart', async () => {

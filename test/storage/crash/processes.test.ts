@@ -7,10 +7,10 @@ import { join } from 'node:path'
 import { type WalError, WalStorage } from 'quorate-raft/wal'
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { readEnvironment } from '../../../src/storage/fs/lock-holder.ts'
+import { TestProcess } from '../../../tools/support/processes.ts'
+import { execFileSync, spawnSync } from '../../../tools/support/sync-processes.ts'
+import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { bundleProgram } from '../../support/bundle.ts'
-import { TestProcess } from '../../support/processes.ts'
-import { execFileSync, spawnSync } from '../../support/sync-processes.ts'
-import { temporaryDirectory } from '../../support/temporary.ts'
 import { batchOf, entriesFrom } from '../../support/wal.ts'
 
 const program = bundleProgram(new URL('writer-process.ts', import.meta.url))

@@ -9,10 +9,10 @@ import { Worker, type WorkerOptions } from 'node:worker_threads'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { readEnvironment } from '../../../src/storage/fs/lock-holder.ts'
 import { lockDirectory } from '../../../src/storage/fs/lock.ts'
+import { execFileSync } from '../../../tools/support/sync-processes.ts'
+import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { bundleProgram } from '../../support/bundle.ts'
 import { until } from '../../support/recorder.ts'
-import { execFileSync } from '../../support/sync-processes.ts'
-import { temporaryDirectory } from '../../support/temporary.ts'
 import type { LockTask } from './lock-process.ts'
 
 const program = bundleProgram(new URL('lock-process.ts', import.meta.url))

@@ -4,9 +4,9 @@ import { crc32 } from 'node:zlib'
 import { WalStorage } from 'quorate-raft/wal'
 import { expect, test } from 'vitest'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
+import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { quorate as run } from '../../support/command.ts'
 import { confState } from '../../support/entries.ts'
-import { temporaryDirectory } from '../../support/temporary.ts'
 import { batchOf, entriesFrom, entryOf, filesOf, openOn } from '../../support/wal.ts'
 
 async function createLog(): Promise<string> {

@@ -5,10 +5,10 @@ import { WalStorage } from 'quorate-raft/wal'
 import { describe, expect, test } from 'vitest'
 import { seededRandom } from '../../../src/core/random.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
+import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { confState, snapshotAt } from '../../support/entries.ts'
 import { countRetained, retainedBytes } from '../../support/gc.ts'
 import { samePath } from '../../support/paths.ts'
-import { temporaryDirectory } from '../../support/temporary.ts'
 import {
   batchOf,
   contentsOf,

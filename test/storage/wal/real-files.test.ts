@@ -11,9 +11,9 @@ import { beforeEach, expect, test, vi } from 'vitest'
 import type { FileCall, FileSystem } from '../../../src/storage/fs/file-system.ts'
 import { nodeFileSystem } from '../../../src/storage/fs/node-fs.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
+import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { confState } from '../../support/entries.ts'
 import { samePath } from '../../support/paths.ts'
-import { temporaryDirectory } from '../../support/temporary.ts'
 import {
   batchOf,
   contentsOf,

@@ -9,9 +9,9 @@ import { crc32 } from 'node:zlib'
 import { WalError, WalStorage } from 'quorate-raft/wal'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
+import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { confState } from '../../support/entries.ts'
 import { samePath } from '../../support/paths.ts'
-import { temporaryDirectory } from '../../support/temporary.ts'
 import { batchOf, contentsOf, diskWith, entriesFrom, entryOf, filesOf, openOn } from '../../support/wal.ts'
 
 const recoveryErrors = new Set(['ERR_WAL_CORRUPT', 'ERR_UNSUPPORTED_FORMAT', 'ERR_WAL_ID_MISMATCH'])

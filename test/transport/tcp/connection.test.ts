@@ -1,7 +1,7 @@
 import { Socket } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import type { TcpProxy } from '../../../tools/support/tcp-proxy.ts'
 import { append, heartbeat, until } from '../../support/recorder.ts'
-import type { TcpProxy } from '../../support/tcp-proxy.ts'
 import { local, startNode, startProxy, startPair, type TestNode } from './nodes.ts'
 
 test('coalesces the messages sent in one tick into one socket write', async () => {

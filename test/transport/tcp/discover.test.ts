@@ -9,7 +9,7 @@ import { type TcpOptions, TcpTransport, type TransportError } from 'quorate-raft
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { encodeReply } from '../../../src/transport/tcp/handshake.ts'
 import { deriveKeys, dialerOptions } from '../../../src/transport/tcp/tls.ts'
-import { TestCa } from '../../support/certificates.ts'
+import { TestCa } from '../../../tools/support/certificates.ts'
 import { until } from '../../support/recorder.ts'
 import { skipSecretOnBun } from '../../support/runtimes.ts'
 import { generousTimeouts } from '../../support/tcp-network.ts'

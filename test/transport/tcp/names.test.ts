@@ -2,7 +2,7 @@
 
 import type { NodeId } from 'quorate-raft'
 import { expect, test } from 'vitest'
-import { TestCa } from '../../support/certificates.ts'
+import { TestCa } from '../../../tools/support/certificates.ts'
 import { heartbeat, until } from '../../support/recorder.ts'
 import { local, startNode, type TestNode } from './nodes.ts'
 

@@ -6,10 +6,10 @@ import { TcpTransport, type PeerAddress, type TcpOptions, type TransportError } 
 import { expect, onTestFinished } from 'vitest'
 import { FrameBatch, type FrameType } from '../../../src/transport/tcp/framing.ts'
 import { decodeReply, encodeHello, type Hello } from '../../../src/transport/tcp/handshake.ts'
-import { freePorts } from '../../support/ports.ts'
+import { freePorts } from '../../../tools/support/ports.ts'
+import { TcpProxy } from '../../../tools/support/tcp-proxy.ts'
 import { Recorder, until } from '../../support/recorder.ts'
 import { generousTimeouts } from '../../support/tcp-network.ts'
-import { TcpProxy } from '../../support/tcp-proxy.ts'
 import { testCodec } from '../../support/test-codec.ts'
 
 /** A valid hello from node 2 to node 1. */

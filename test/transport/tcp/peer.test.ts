@@ -2,9 +2,9 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Backoff } from '../../../src/transport/tcp/dial.ts'
 import { headerSize } from '../../../src/transport/tcp/framing.ts'
-import { freePorts } from '../../support/ports.ts'
+import { freePorts } from '../../../tools/support/ports.ts'
+import type { TcpProxy } from '../../../tools/support/tcp-proxy.ts'
 import { append, heartbeat, until } from '../../support/recorder.ts'
-import type { TcpProxy } from '../../support/tcp-proxy.ts'
 import { local, startPair, type TestNode, startNode, startProxy } from './nodes.ts'
 
 /** Connects node 1 to node 2 through a proxy. */

@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest'
-import { freePorts } from '../../support/ports.ts'
+import { freePorts } from '../../../tools/support/ports.ts'
 import { until } from '../../support/recorder.ts'
 import { local, startPair, startNode, startProxy } from './nodes.ts'
 

@@ -8,9 +8,9 @@ import { parseSecrets } from 'quorate-raft/tcp'
 import { expect, test } from 'vitest'
 import { TlsLoader } from '../../../src/transport/tcp/tls-files.ts'
 import { readTls } from '../../../src/transport/tcp/tls.ts'
-import { TestCa } from '../../support/certificates.ts'
+import { TestCa } from '../../../tools/support/certificates.ts'
+import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { quorate } from '../../support/command.ts'
-import { temporaryDirectory } from '../../support/temporary.ts'
 
 const utf16 = (text: string) => Buffer.from(`\uFEFF${text}`, 'utf16le').toString()
 

@@ -5,7 +5,7 @@ import { setTimeout } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { FrameType, headerSize } from '../../../src/transport/tcp/framing.ts'
 import { encodeHello } from '../../../src/transport/tcp/handshake.ts'
-import { TestCa } from '../../support/certificates.ts'
+import { TestCa } from '../../../tools/support/certificates.ts'
 import { append, heartbeat, until } from '../../support/recorder.ts'
 import { testCodec } from '../../support/test-codec.ts'
 import {

@@ -3,8 +3,8 @@ import type { MsgSnap, PeerMessage } from 'quorate-raft'
 import { MessageCodec } from 'quorate-raft/codec'
 import { expect, test } from 'vitest'
 import { patternBytes } from '../../../src/testing/assert.ts'
+import type { TcpProxy } from '../../../tools/support/tcp-proxy.ts'
 import { append, heartbeat, snap, until } from '../../support/recorder.ts'
-import type { TcpProxy } from '../../support/tcp-proxy.ts'
 import { local, startNode, startProxy, startPair, type TestNode } from './nodes.ts'
 
 const data = patternBytes(3_000_000)

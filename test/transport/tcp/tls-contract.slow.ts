@@ -2,7 +2,7 @@ import { setTimeout } from 'node:timers/promises'
 import type { NodeId } from 'quorate-raft'
 import { transportSuite } from 'quorate-raft/testing'
 import { describe, test } from 'vitest'
-import { TestCa } from '../../support/certificates.ts'
+import { TestCa } from '../../../tools/support/certificates.ts'
 import { tcpNetwork } from '../../support/tcp-network.ts'
 
 const authority = await TestCa.create()

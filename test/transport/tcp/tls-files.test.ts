@@ -8,8 +8,8 @@ import type { TcpTlsOptions } from 'quorate-raft/tcp'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { TlsLoader } from '../../../src/transport/tcp/tls-files.ts'
 import { readTls } from '../../../src/transport/tcp/tls.ts'
-import { TestCa } from '../../support/certificates.ts'
-import { temporaryDirectory } from '../../support/temporary.ts'
+import { TestCa } from '../../../tools/support/certificates.ts'
+import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 
 const uri = 'URI:quorate://quorate/a'
 const before = await (await TestCa.create()).issue(uri)

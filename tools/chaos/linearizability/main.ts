@@ -1,7 +1,7 @@
 /** Checks a history file. */
 
 import { readFileSync } from 'node:fs'
-import { createProgram, integerArg } from '../../../examples/arguments.ts'
+import { createProgram, integerArg } from '../../support/arguments.ts'
 import { checkLinearizability, type Verdict } from './check.ts'
 import { parseHistory } from './parse.ts'
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { spawnSync } from '../../../test/support/sync-processes.ts'
+import { spawnSync } from '../../support/sync-processes.ts'
 
 it('exits with 2 on an unknown argument', () => {
   const program = ['--import', 'tsx', 'tools/etcd/conformance/main.ts', '--only']

@@ -3,7 +3,7 @@
  * Exits with 0 if all pass, 1 if any fails, and 2 on a usage error or if no scripts are found.
  */
 
-import { UnavailableError } from '../../../test/support/compile.ts'
+import { UnavailableError } from '../../support/compile.ts'
 import { downloadEtcdRaft } from '../go-module.ts'
 import { noScriptsMessage, type RecordedScript, recordedScripts } from './recorded.ts'
 

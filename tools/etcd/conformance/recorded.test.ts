@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
-import { temporaryDirectory } from '../../../test/support/temporary.ts'
+import { temporaryDirectory } from '../../support/temporary.ts'
 import { recordedScripts, noScriptsMessage } from './recorded.ts'
 
 let dir: string

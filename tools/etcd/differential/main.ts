@@ -1,8 +1,8 @@
 /** Entry point of `npm run differential`. */
 
 import { Option } from 'commander'
-import { createProgram, integerArg } from '../../../examples/arguments.ts'
-import { BuildError, UnavailableError } from '../../../test/support/compile.ts'
+import { createProgram, integerArg } from '../../support/arguments.ts'
+import { BuildError, UnavailableError } from '../../support/compile.ts'
 import { maxScripts } from './generator/generate.ts'
 import { compareCodec, recordCodec } from './raftpb.ts'
 import { buildReference, type Reference } from './reference.ts'

@@ -3,7 +3,8 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import fc from 'fast-check'
-import * as any from '../../../test/codec/arbitrary.ts'
+import { buildProgram } from '../go-module.ts'
+import * as any from '../raftpb/arbitrary.ts'
 import {
   checkResponse,
   fixedSamples,
@@ -11,8 +12,7 @@ import {
   requestFor,
   type Sample,
   type Values,
-} from '../../../test/codec/raftpb.ts'
-import { buildProgram } from '../go-module.ts'
+} from '../raftpb/checks.ts'
 
 const generators: { readonly [Kind in keyof Values]: fc.Arbitrary<Values[Kind]> } = {
   Message: any.anyMessage,

@@ -1,7 +1,7 @@
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
-import { temporaryDirectory } from '../../../test/support/temporary.ts'
+import { temporaryDirectory } from '../../support/temporary.ts'
 import { parseScript } from '../conformance/datadriven.ts'
 import { handlers, recordedScripts } from '../conformance/recorded.ts'
 import type { ReferenceResult } from './reference.ts'

@@ -2,7 +2,7 @@
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { root } from '../../bundle.ts'
+import { root } from '../../support/bundle.ts'
 
 const file = join(root, '.sim/mutants.json')
 

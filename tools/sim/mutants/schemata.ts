@@ -6,7 +6,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, relative, sep } from 'node:path'
 import ts from 'typescript'
-import { bundle, root } from '../../bundle.ts'
+import { bundle, root } from '../../support/bundle.ts'
 import type { Mutant } from './catalog.ts'
 
 /** Mutants name no files, so that code can move within these folders. */

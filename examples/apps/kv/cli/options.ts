@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { integerArg } from '../../../arguments.ts'
+import { integerArg } from '../../../../tools/support/arguments.ts'
 import { type Address, formatAddress, parseAddress } from '../address.ts'
 import { parseToken, tokenVariable } from '../token.ts'
 import { hidePasswords } from './text.ts'

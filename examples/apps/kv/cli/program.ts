@@ -1,7 +1,7 @@
 /** Process-level behavior of the command-line programs: signals, error output and exit codes. */
 
 import type { Command } from 'commander'
-import { exitOnClosedPipe } from '../../../arguments.ts'
+import { exitOnClosedPipe } from '../../../../tools/support/arguments.ts'
 import { UnreachableError } from '../client.ts'
 
 /**

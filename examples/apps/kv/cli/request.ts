@@ -1,7 +1,7 @@
 /** Support for commands that send a request to a running cluster. */
 
 import type { Command } from 'commander'
-import { integerArg } from '../../../arguments.ts'
+import { integerArg } from '../../../../tools/support/arguments.ts'
 import type { Address } from '../address.ts'
 import { ClusterClient, errorMessage, type KvRequest, type KvResponse, responseError } from '../client.ts'
 import { endpointsOption, tokenFileOption } from './options.ts'

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { type Command, Option } from 'commander'
-import { integerArg } from '../../../arguments.ts'
+import { integerArg } from '../../../../tools/support/arguments.ts'
 import { type Address, formatAddress, isLoopback, isWildcard, parseAddress } from '../address.ts'
 import { noFaults } from '../server/faults/injector.ts'
 import type { HttpServer } from '../server/http.ts'

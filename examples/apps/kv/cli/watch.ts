@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
-import { integerArg } from '../../../arguments.ts'
+import { integerArg } from '../../../../tools/support/arguments.ts'
 import type { Address } from '../address.ts'
 import { discoverNodes, findLeader, mergeEndpoints, reachableStatuses } from './cluster-status.ts'
 import { formatDashboard, formatLogLine } from './dashboard.ts'

@@ -8,6 +8,7 @@ COPY examples/package.json examples/
 RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY src src
 COPY examples examples
+COPY tools/support/arguments.ts tools/support/
 RUN npx esbuild examples/apps/kv/main.ts --bundle --platform=node --format=cjs --outfile=kv.cjs
 RUN npx esbuild src/cli/main.ts --bundle --platform=node --format=esm --outfile=quorate.mjs
 

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { allLinks, FaultProxy, membersFlag } from '../../../../tools/chaos/proxy.ts'
+import { allLinks, FaultProxy, membersFlag } from './chaos/proxy.ts'
 import { eventually, TestCluster } from './support/cluster.ts'
 import { Namespaces } from './support/namespaces.ts'
 

@@ -1,7 +1,7 @@
 import { closeSync, openSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { spawnSync } from '../../../../../test/support/sync-processes.ts'
+import { spawnSync } from '../../../../../tools/support/sync-processes.ts'
 import { keyPath } from '../../client.ts'
 import { bundle, expectExit, run, TestCluster } from '../support/cluster.ts'
 

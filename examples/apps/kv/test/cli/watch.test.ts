@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { TestProcess } from '../../../../../test/support/processes.ts'
+import { TestProcess } from '../../../../../tools/support/processes.ts'
 import { type Counters, latencyBounds } from '../../api.ts'
 import { formatDashboard, health, sparkline } from '../../cli/dashboard.ts'
 import { Sampler, summarize } from '../../cli/sampler.ts'

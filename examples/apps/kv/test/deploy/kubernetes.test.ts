@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { parseAllDocuments } from 'yaml'
-import type { TestProcess } from '../../../../../test/support/processes.ts'
+import type { TestProcess } from '../../../../../tools/support/processes.ts'
 import { nodeIds } from '../../cli/local-node.ts'
 import { eventually, type TestCluster } from '../support/cluster.ts'
 import {

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { spawnSync } from '../../../../../test/support/sync-processes.ts'
+import { spawnSync } from '../../../../../tools/support/sync-processes.ts'
 import { type RequestArgs, TestCluster } from '../support/cluster.ts'
 import { RawConnection, rawRequest, websocketHeaders } from '../support/raw-http.ts'
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { WebSocket } from 'ws'
-import { TestProcess } from '../../../../../test/support/processes.ts'
+import { TestProcess } from '../../../../../tools/support/processes.ts'
 import { bundle, eventually, expectExit, run, TestCluster } from '../support/cluster.ts'
 
 const token = 'a/token+with.symbols=='

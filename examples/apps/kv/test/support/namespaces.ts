@@ -6,7 +6,7 @@
 import { spawn } from 'node:child_process'
 import { randomBytes, randomInt } from 'node:crypto'
 import { once } from 'node:events'
-import { execFileSync } from '../../../../../test/support/sync-processes.ts'
+import { execFileSync } from '../../../../../tools/support/sync-processes.ts'
 import type { Host } from './cluster.ts'
 
 /** Deletes the namespaces once stdin closes, which also happens if the test process is killed. */

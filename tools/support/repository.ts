@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { execFileSync } from '../support/sync-processes.ts'
+import { execFileSync } from './sync-processes.ts'
 
 export const repository = fileURLToPath(new URL('../..', import.meta.url))
 

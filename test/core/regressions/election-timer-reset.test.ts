@@ -5,7 +5,7 @@
  */
 
 import { expect, test } from 'vitest'
-import { Cluster } from '../../../../../test/support/cluster.ts'
+import { Cluster } from '../../support/cluster.ts'
 
 test('elects the node with the longer log even if the other node always times out first', () => {
   // Node 2 has a shorter log than node 1, and node 3 is down.

@@ -1,5 +1,5 @@
-import { median } from '../../../bench/statistics.ts'
-import { nodeName } from '../../../examples/apps/kv/cli/local-node.ts'
+import { median } from '../../../../../../tools/support/statistics.ts'
+import { nodeName } from '../../../cli/local-node.ts'
 import type { Deployment } from './deployment.ts'
 import type { Footprint } from './service-process.ts'
 

@@ -7,16 +7,10 @@ import { randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { sum } from '../../../bench/statistics.ts'
-import { formatAddress } from '../../../examples/apps/kv/address.ts'
-import {
-  dataDirectory,
-  httpAddress,
-  nodeIds,
-  nodeName,
-  raftAddress,
-} from '../../../examples/apps/kv/cli/local-node.ts'
-import { pack } from '../../check-package/project.ts'
+import { pack } from '../../../../../../tools/check-package/project.ts'
+import { sum } from '../../../../../../tools/support/statistics.ts'
+import { formatAddress } from '../../../address.ts'
+import { dataDirectory, httpAddress, nodeIds, nodeName, raftAddress } from '../../../cli/local-node.ts'
 import { type ClusterOptions, ProcessCluster } from '../process-cluster.ts'
 import { FaultProxy } from '../proxy.ts'
 import type { Outcome, ServiceOptions, ServiceStatus } from './service-process.ts'
@@ -48,7 +42,7 @@ export class Deployment extends ProcessCluster {
   readonly #settings: DeploymentOptions
 
   constructor(options: DeploymentOptions) {
-    super({ ...options, nodes: 3 }, 'tools/chaos/soak/service-process.ts', ['quorate-raft'])
+    super({ ...options, nodes: 3 }, 'examples/apps/kv/test/chaos/soak/service-process.ts', ['quorate-raft'])
     this.#settings = options
   }
 

@@ -17,9 +17,9 @@ import type {
   TransportMessage,
 } from 'quorate-raft'
 import * as codec from 'quorate-raft/codec'
-import { everyMessage } from '../../src/testing/transport-suite/messages.ts'
-import { canonical, snapshot } from './etcd-expected.ts'
-import { hex, unhex } from './helpers.ts'
+import { everyMessage } from '../../../src/testing/transport-suite/messages.ts'
+import { canonical, snapshot } from './expected.ts'
+import { hex, unhex } from './hex.ts'
 
 /** The values that the codec handles, by the name of their raftpb type. */
 export interface Values {

@@ -5,16 +5,16 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { build } from 'esbuild'
-import type { Address } from '../../examples/apps/kv/address.ts'
+import { NodeProcesses, TestProcess } from '../../../../../tools/support/processes.ts'
+import type { Address } from '../../address.ts'
 import {
   dataDirectory,
   httpAddress,
   type LocalClusterOptions,
   nodeIds,
   nodeName,
-} from '../../examples/apps/kv/cli/local-node.ts'
-import { shutdownSignal } from '../../examples/apps/kv/cli/program.ts'
-import { NodeProcesses, TestProcess } from '../../test/support/processes.ts'
+} from '../../cli/local-node.ts'
+import { shutdownSignal } from '../../cli/program.ts'
 
 export type ClusterOptions = Omit<LocalClusterOptions, 'directory'>
 

@@ -1,6 +1,6 @@
-import type { NodeStatus } from '../../examples/apps/kv/api.ts'
-import { httpAddress, startArgs } from '../../examples/apps/kv/cli/local-node.ts'
-import { fetchStatus } from '../../examples/apps/kv/client.ts'
+import type { NodeStatus } from '../../api.ts'
+import { httpAddress, startArgs } from '../../cli/local-node.ts'
+import { fetchStatus } from '../../client.ts'
 import { type ClusterOptions, ProcessCluster } from './process-cluster.ts'
 
 /** A node counts as caught up if it is fewer than this many entries behind. */

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import type { MapPage } from 'quorate-raft/machines'
-import { nodeName } from '../../../examples/apps/kv/cli/local-node.ts'
+import { nodeName } from '../../../cli/local-node.ts'
 import { Auditor } from './auditor.ts'
 import { type Deployment, randomInteger } from './deployment.ts'
 import { accountCount, followedPrefix, type Receipt, type Statement } from './machines.ts'

@@ -2,6 +2,8 @@
 
 import { fork } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
+import { createProgram, integerArg, seedArg } from '../../../../../tools/support/arguments.ts'
+import { freeBasePort } from '../../../../../tools/support/ports.ts'
 import {
   basePortOption,
   electionOption,
@@ -10,10 +12,8 @@ import {
   positiveNumberArg,
   secretVariable,
   type TimingOptions,
-} from '../../examples/apps/kv/cli/options.ts'
-import { runProgram } from '../../examples/apps/kv/cli/program.ts'
-import { createProgram, integerArg, seedArg } from '../../examples/arguments.ts'
-import { freeBasePort } from '../../test/support/ports.ts'
+} from '../../cli/options.ts'
+import { runProgram } from '../../cli/program.ts'
 import { Kv } from './kv.ts'
 import { membersFlag, type SetLinks } from './proxy.ts'
 import { type ChaosOptions, formatReport, passed, runChaos } from './run.ts'

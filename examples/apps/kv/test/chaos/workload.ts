@@ -1,14 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Consistency } from 'quorate-raft/cluster'
-import type { Address } from '../../examples/apps/kv/address.ts'
-import {
-  keyPath,
-  type KvRequest,
-  type KvResponse,
-  NodeClient,
-  NoResponseError,
-} from '../../examples/apps/kv/client.ts'
-import { HistoryRecorder } from './linearizability/index.ts'
+import { HistoryRecorder } from '../../../../../tools/chaos/linearizability/index.ts'
+import type { Address } from '../../address.ts'
+import { keyPath, type KvRequest, type KvResponse, NodeClient, NoResponseError } from '../../client.ts'
 
 /** Keys are retired after this many operations, which bounds the linearizability search. */
 const operationsPerKey = 300

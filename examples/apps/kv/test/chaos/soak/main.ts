@@ -3,10 +3,10 @@
  */
 
 import { InvalidArgumentError, Option } from 'commander'
-import { basePortOption, electionOption, heartbeatOption } from '../../../examples/apps/kv/cli/options.ts'
-import { runProgram } from '../../../examples/apps/kv/cli/program.ts'
-import { createProgram, integerArg } from '../../../examples/arguments.ts'
-import { freeBasePort } from '../../../test/support/ports.ts'
+import { createProgram, integerArg } from '../../../../../../tools/support/arguments.ts'
+import { freeBasePort } from '../../../../../../tools/support/ports.ts'
+import { basePortOption, electionOption, heartbeatOption } from '../../../cli/options.ts'
+import { runProgram } from '../../../cli/program.ts'
 import { clients, Deployment, type DeploymentOptions, randomInteger } from './deployment.ts'
 import { type EventName, events, eventsWithoutRestart } from './events.ts'
 import { Footprints } from './footprints.ts'

@@ -6,9 +6,9 @@
 
 import { type ConfChangeEntry, RawNode } from 'quorate-raft'
 import { expect, test } from 'vitest'
-import { bytes, confState, snapshotAt } from '../../../../../test/support/entries.ts'
-import { message } from '../../../../../test/support/messages.ts'
-import { TestNode } from '../../../../../test/support/test-node.ts'
+import { bytes, confState, snapshotAt } from '../../support/entries.ts'
+import { message } from '../../support/messages.ts'
+import { TestNode } from '../../support/test-node.ts'
 
 test('a local snapshot taken while a received one is pending has the applied configuration', () => {
   // A node of {1,2,3} has a change to apply, followed by a snapshot of {1,2}.

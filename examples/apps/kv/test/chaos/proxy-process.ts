@@ -3,7 +3,7 @@
  * node count and base port as arguments, sends the proxy's addresses over IPC, then applies link updates.
  */
 
-import { nodeIds, raftAddress } from '../../examples/apps/kv/cli/local-node.ts'
+import { nodeIds, raftAddress } from '../../cli/local-node.ts'
 import { FaultProxy, type SetLinks } from './proxy.ts'
 
 const [nodes, basePort] = process.argv.slice(2).map(Number) as [number, number]

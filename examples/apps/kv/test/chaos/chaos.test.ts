@@ -2,7 +2,7 @@ import type { AddressInfo } from 'node:net'
 import { fastify } from 'fastify'
 import { seededRandom } from 'quorate-raft'
 import { expect, onTestFinished, test } from 'vitest'
-import { checkLinearizability } from './linearizability/index.ts'
+import { checkLinearizability } from '../../../../../tools/chaos/linearizability/index.ts'
 import { passed } from './run.ts'
 import { Workload } from './workload.ts'
 

@@ -5,9 +5,9 @@
 
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
-import { nodeName } from '../../examples/apps/kv/cli/local-node.ts'
-import { decodeHello, type Hello, readHandshake } from '../../src/transport/tcp/handshake.ts'
-import { type ProxyState, TcpProxy } from '../../test/support/tcp-proxy.ts'
+import { decodeHello, type Hello, readHandshake } from '../../../../../src/transport/tcp/handshake.ts'
+import { type ProxyState, TcpProxy } from '../../../../../tools/support/tcp-proxy.ts'
+import { nodeName } from '../../cli/local-node.ts'
 
 /** The connections that node `from` opens to node `to`. */
 export interface Link {

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ProxyState } from '../../test/support/tcp-proxy.ts'
+import type { ProxyState } from '../../../../../tools/support/tcp-proxy.ts'
 import type { Kv } from './kv.ts'
 import { allLinks, type Link, type SetLinks } from './proxy.ts'
 

@@ -1,8 +1,12 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { seededRandom } from 'quorate-raft'
+import {
+  checkLinearizability,
+  formatHistory,
+  type Verdict,
+} from '../../../../../tools/chaos/linearizability/index.ts'
 import type { Kv } from './kv.ts'
-import { checkLinearizability, formatHistory, type Verdict } from './linearizability/index.ts'
 import { Nemesis } from './nemesis.ts'
 import type { SetLinks } from './proxy.ts'
 import { Workload } from './workload.ts'

@@ -1,7 +1,8 @@
-/** The expected decoding of the cases in golden/etcd.jsonl, by name. */
+/** The expected decoding of the cases in test/codec/golden/etcd.jsonl, by name. */
 
 import type { ConfChangeV2, Entry, MsgAppResp, PeerMessage, Snapshot } from 'quorate-raft'
-import { bytes } from '../support/entries.ts'
+
+const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 
 const route = { from: 1, to: 2 }
 const payload = bytes('x=1')

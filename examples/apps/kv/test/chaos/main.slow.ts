@@ -1,10 +1,10 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { expectExit, runFromSource, stubServer } from '../../examples/apps/kv/test/support/cluster.ts'
-import { freeBasePort } from '../../test/support/ports.ts'
-import { TestProcess } from '../../test/support/processes.ts'
-import { temporaryDirectory } from '../../test/support/temporary.ts'
+import { freeBasePort } from '../../../../../tools/support/ports.ts'
+import { TestProcess } from '../../../../../tools/support/processes.ts'
+import { temporaryDirectory } from '../../../../../tools/support/temporary.ts'
+import { expectExit, runFromSource, stubServer } from '../support/cluster.ts'
 
 test.each(['chaos', 'chaos --leases'])('passes a short run of %s and writes its history', async (command) => {
   const history = join(temporaryDirectory(), 'history.ndjson')
