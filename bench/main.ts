@@ -63,8 +63,12 @@ program
   .action((options: NodeOptions) => run(nodeBenchmark(options)))
 program
   .command('services')
-  .description('an application that embeds quorate compared with one that uses etcd')
+  .description('an application that embeds quorate, or is its client, compared with one that uses etcd')
   .addOption(listOption('--parts <names...>', 'measurements to run', servicesPartNames))
+  .option('--rows <text...>', 'in rates, run only the rows whose names contain one of these strings')
+  .option('--turn-ms <ms>', 'in rates, the length of a turn (default: 400)', Number)
+  .option('--commit <git ref>', 'measure quorate at this commit instead of the working tree')
+  .option('--etcd <file>', 'use this etcd server instead of building one')
   .option('--quick', 'use fewer and shorter turns')
   .action((options: ServicesOptions) => run(servicesBenchmark(options)))
 program

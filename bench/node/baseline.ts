@@ -6,7 +6,7 @@
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { buildSync } from 'esbuild'
 import { UnavailableError } from '../../tools/support/compile.ts'
 import { bundledScript, bundlePath } from '../build.ts'
@@ -31,7 +31,8 @@ export function bundleAt(ref: string, name: string, path: string, isCurrent = fa
   const directory = mkdtempSync(join(tmpdir(), 'quorate-baseline-'))
   try {
     extract(ref, directory)
-    if (isCurrent) cpSync(path, join(directory, path))
+    const filter = (source: string): boolean => basename(source) !== 'node_modules'
+    if (isCurrent) cpSync('bench', join(directory, 'bench'), { recursive: true, filter })
     buildSync({
       entryPoints: [join(directory, path)],
       outfile: bundlePath(name),

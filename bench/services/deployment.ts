@@ -12,6 +12,8 @@ export interface Instance {
   readonly name: string
   readonly version: string
   readonly application: Worker
+  /** For quorate, this is the application itself. */
+  readonly member: Worker
   /** The application, and its etcd member if it has one. */
   readonly processes: readonly Worker[]
 }
@@ -20,22 +22,22 @@ export interface Deployment {
   readonly instances: Instance[]
   /** Starts an instance that was killed, with its data. */
   readonly start: (name: string) => Promise<Instance>
-  /** Starts a client of this instance's member. The applications of etcd are clients already. */
-  readonly startClient?: (instance: Instance, timeoutMs?: number) => Promise<Worker>
+  /** Starts a client of this instance's member. */
+  readonly startClient: (instance: Instance, timeoutMs?: number) => Promise<Worker>
 }
 
 const timeoutMs = 60_000
 
 /**
- * Installs etcd3, builds the etcd server and returns its path.
+ * Builds the etcd server and returns its path.
  * @throws UnavailableError if Go is missing or a download fails
  */
-export function prepareEtcd(): Promise<string> {
-  installEtcd3()
+export function buildEtcd(): Promise<string> {
   return buildGoProgram('etcd', 'bench/services/etcd')
 }
 
-function installEtcd3(): void {
+/** @throws UnavailableError if the download fails */
+export function installEtcd3(): void {
   const cwd = 'bench/services'
   if (existsSync(`${cwd}/node_modules/etcd3`)) return
   const command =
@@ -44,11 +46,12 @@ function installEtcd3(): void {
     throw new UnavailableError(`Cannot install etcd3 in ${cwd}`)
 }
 
-export async function deployQuorate(start: StartNode): Promise<Required<Deployment>> {
+export async function deployQuorate(start: StartNode): Promise<Deployment> {
   const members = named('quorate', await freeAddresses(3))
   const deployment = await deploy(members, async (name) => {
     const application = start(bundledScript('embedded-process'), { name, members })
-    return { name, application, processes: [application], ...(await application.receive(parseHello)) }
+    const { version } = await application.receive(parseHello)
+    return { name, version, application, member: application, processes: [application] }
   })
   const startClient = async ({ name }: Instance, clientTimeoutMs?: number): Promise<Worker> => {
     const client = start(bundledScript('embedded-process'), {
@@ -74,13 +77,17 @@ export async function deployEtcd(
   const addresses = await freeAddresses(6)
   const [members, peers] = [named('etcd', addresses.slice(0, 3)), named('etcd', addresses.slice(3))]
   const cluster = Object.entries(peers).map(([name, address]) => `${name}=http://${address}`)
-  return deploy(members, async (name) => {
+  const startApplication = (name: string): Worker =>
+    start(bundledScript('etcd-client-process'), { name, members })
+  const deployment = await deploy(members, async (name) => {
     const [clientUrl, peerUrl] = [`http://${members[name]}`, `http://${peers[name]}`]
     const server = startProgram(name, (directory) => ({
       program,
       args: [
         `--name=${name}`,
         `--data-dir=${directory}`,
+        // The benchmark does not compact the history, which would exceed the default quota of 2 GiB.
+        '--quota-backend-bytes=8000000000',
         `--listen-client-urls=${clientUrl}`,
         `--advertise-client-urls=${clientUrl}`,
         `--listen-peer-urls=${peerUrl}`,
@@ -94,9 +101,16 @@ export async function deployEtcd(
         () => false,
       ),
     )
-    const application = start(bundledScript('etcd-client-process'), { name, members })
-    return { name, application, processes: [server, application], ...(await application.receive(parseHello)) }
+    const application = startApplication(name)
+    const { version } = await application.receive(parseHello)
+    return { name, version, application, member: server, processes: [server, application] }
   })
+  const startClient = async ({ name }: Instance): Promise<Worker> => {
+    const client = startApplication(name)
+    await client.receive(parseHello)
+    return client
+  }
+  return { ...deployment, startClient }
 }
 
 /** Resolves with the instance whose member leads and with one whose member follows. */
@@ -112,7 +126,7 @@ export async function roles({ instances }: Deployment): Promise<{ leader: Instan
   return { leader, follower: instances.find((instance) => instance !== leader) as Instance }
 }
 
-async function deploy(members: object, start: Deployment['start']): Promise<Deployment> {
+async function deploy(members: object, start: Deployment['start']): Promise<Omit<Deployment, 'startClient'>> {
   return { instances: await Promise.all(Object.keys(members).map(start)), start }
 }
 

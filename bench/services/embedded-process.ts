@@ -8,26 +8,44 @@ import { locks, map } from 'quorate-raft/machines'
 import { openNode } from 'quorate-raft/node'
 import { settings, versions } from '../node/serve.ts'
 import { serveApplication } from './service.ts'
+import type { Value } from './workloads.ts'
 
 const { name, members = {} } = settings
-const common = { machines: { values: map<string>(), locks: locks() }, secret: 'the secret of the benchmark' }
+const common = { machines: { values: map<Value>(), locks: locks() }, secret: 'the secret of the benchmark' }
 const node =
   name in members
     ? await openNode({ ...settings, ...common })
     : await connect({ endpoints: Object.values(members), timeoutMs: settings.clientTimeoutMs, ...common })
 const { values } = node.machines
+const lock = (key: string): Promise<void> => node.machines.locks.request(key, () => {})
 
 await serveApplication(versions, {
   isLeader: () => 'leader' in node && node.leader === node.name,
   set: values.set,
-  get: values.get,
-  lock: (lock) => node.machines.locks.request(lock, () => {}),
+  get: (key) => values.get(key),
+  update: (entries) => values.update(entries.map(([key, value]) => ({ key, value }))),
+  list: async (prefix) => (await values.list({ prefix })).entries.length,
+  async load(prefix) {
+    for await (const { entries } of values.follow({ prefix })) return entries.size
+    return 0
+  },
+  async receive(prefix, count, write) {
+    const { position } = await values.list({ prefix, limit: 1 })
+    const watcher = values.watch({ prefix, after: position })
+    const consume = async (): Promise<void> => {
+      for (let i = 0; i < count; i++) await watcher.next()
+    }
+    await Promise.all([consume(), write()])
+    await watcher.return?.()
+  },
+  lock,
+  queueForLock: lock,
   setOnMember: values.set,
   async watch(key, listener) {
     const { position } = await values.list({ prefix: key })
     const watcher = values.watch({ key, after: position })
     void (async () => {
-      for await (const { event } of watcher) if (event.type === 'set') listener(event.value)
+      for await (const { event } of watcher) if (event.type === 'set') listener(event.value as string)
     })()
     return async () => watcher.return?.()
   },

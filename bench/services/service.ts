@@ -4,7 +4,9 @@
  *     Request                             Response
  *     (once the process has started)      Hello (../worker.ts)
  *     status                              isLeader: whether the member of this process is the leader
- *     set|get|lock MILLISECONDS IN_FLIGHT Turn (../node/protocol.ts)
+ *     prepare INDEX                       {}, once the data of that workload (workloads.ts) is stored
+ *     run INDEX MILLISECONDS              Turn (../node/protocol.ts), for that workload
+ *     set MILLISECONDS IN_FLIGHT          Turn, for sets
  *     offer MILLISECONDS RATE LEAD_IN     Offered (../node/protocol.ts), for sets
  *     watch                               {}, once the process watches its member
  *     publish COUNT                       {}, after that many writes to the watched key through its member
@@ -17,14 +19,10 @@ import { median } from '../../tools/support/statistics.ts'
 import { offer, runFor } from '../node/load.ts'
 import { serve } from '../node/serve.ts'
 import type { Hello } from '../worker.ts'
+import { type Store, type Workload, workloads } from './workloads.ts'
 
-export interface Service {
+export interface Service extends Store {
   isLeader(): boolean | Promise<boolean>
-  set(key: string, value: string): Promise<unknown>
-  /** A linearizable read. */
-  get(key: string): Promise<string | null | undefined>
-  /** Acquires and releases a lock. */
-  lock(name: string): Promise<unknown>
   /** Like `set`, but always through the member of this process. */
   setOnMember(key: string, value: string): Promise<unknown>
   /** Watches a key on the member of this process. Resolves with a function that ends the watch. */
@@ -37,9 +35,6 @@ const probeIntervalMs = 20
 export function serveApplication(hello: Hello, service: Service): Promise<void> {
   let sequence = 0
   const set = (): Promise<unknown> => service.set(`key-${sequence++ % 1000}`, value)
-  const get = async (): Promise<void> => {
-    if ((await service.get('read')) !== value) throw new Error('get did not return the value that was set')
-  }
   const delays: number[] = []
   let endWatch: (() => Promise<unknown>) | undefined
 
@@ -47,8 +42,14 @@ export function serveApplication(hello: Hello, service: Service): Promise<void> 
     status: async () => ({ isLeader: await service.isLeader() }),
     set: (ms, inFlight) => runFor(ms, inFlight, set),
     offer: (ms, rate, leadInMs) => offer(ms, rate, set, leadInMs),
-    get: (ms, inFlight) => service.set('read', value).then(() => runFor(ms, inFlight, get)),
-    lock: (ms, inFlight) => runFor(ms, inFlight, () => service.lock('lock')),
+    async prepare(index) {
+      await workloads[index]?.prepare?.(service)
+      return {}
+    },
+    run(index, ms) {
+      const { inFlight, run } = workloads[index] as Workload
+      return runFor(ms, inFlight, () => run(service))
+    },
     async watch() {
       endWatch = await service.watch('watched', (sentAt) => delays.push(nowMs() - Number(sentAt)))
       return {}

@@ -25,6 +25,11 @@ export async function measureUsage(workers: readonly Worker[], ms: number): Prom
   }
 }
 
+/** The bytes that a process has sent to the block layer, which excludes its sockets. */
+export function writtenBytes({ pid }: Worker): number {
+  return readNumber(`/proc/${pid}/io`, 'write_bytes')
+}
+
 /** /proc/PID/stat counts in units of 10 ms, which is about what an idle process uses in a second. */
 function cpuSeconds({ pid }: Worker): number {
   const nanoseconds = readdirSync(`/proc/${pid}/task`).map((thread) =>
@@ -34,8 +39,11 @@ function cpuSeconds({ pid }: Worker): number {
 }
 
 function residentBytes({ pid }: Worker): number {
-  const path = `/proc/${pid}/status`
-  const match = /^VmRSS:\s*(\d+)/m.exec(readFileSync(path, 'utf8'))
-  if (match === null) throw new Error(`${path} has no VmRSS`)
-  return Number(match[1]) * 1024
+  return readNumber(`/proc/${pid}/status`, 'VmRSS') * 1024
+}
+
+function readNumber(path: string, name: string): number {
+  const match = new RegExp(`^${name}:\\s*(\\d+)`, 'm').exec(readFileSync(path, 'utf8'))
+  if (match === null) throw new Error(`${path} has no ${name}`)
+  return Number(match[1])
 }
