@@ -99,14 +99,19 @@ class SharedLease {
     const lease = { name: 'the registered keys', ttlMs, sentAt: context.clock.now(), isExclusive: false }
     this.#renewal = new Renewal(context, lease, (signal) => this.#renew(signal))
 
-    const endAll = (reason: unknown): Promise<unknown> =>
-      Promise.all(Array.from(this.#entries.values(), (entry) => this.#end(entry, reason)))
-    const unsubscribe = context.beforeStop(() => endAll(stoppingError(context)))
+    const unsubscribe = context.beforeStop(() => {
+      const reason = stoppingError(context)
+      return Promise.all(Array.from(this.#entries.values(), (entry) => this.#end(entry, reason)))
+    })
     const { signal } = this.#renewal
     signal.addEventListener('abort', () => {
       onEnd()
       unsubscribe()
-      void endAll((signal.reason as Error).cause)
+      // Entries remain only if the process can no longer make calls, so their keys are left to expire.
+      for (const entry of this.#entries.values()) {
+        this.#entries.delete(entry.id)
+        entry.controller.abort((signal.reason as Error).cause)
+      }
     })
   }
 
