@@ -4,9 +4,10 @@ import { expect, onTestFinished, test } from 'vitest'
 import { serveSite } from '../../tools/docs/serve.ts'
 import { temporaryDirectory } from '../../tools/support/temporary.ts'
 
-test('serves the site at its base path, and only on loopback', async () => {
+test('serves the site at its base path, with a page for unknown addresses, and only on loopback', async () => {
   const site = temporaryDirectory()
   writeFileSync(join(site, 'index.html'), 'the home page')
+  writeFileSync(join(site, '404.html'), 'no such page')
   const server = await serveSite(site, '/quorate/')
   onTestFinished(() => server.close())
 
@@ -14,5 +15,17 @@ test('serves the site at its base path, and only on loopback', async () => {
   const url = server.resolvedUrls!.local[0]!
   expect(url).toMatch(/\/quorate\/$/)
   expect(await (await fetch(url)).text()).toBe('the home page')
-  expect((await fetch(`${url}missing.html`)).status).toBe(404)
+  expect(await (await fetch(`${url}index.html?from=search`)).text()).toBe('the home page')
+
+  for (const path of [
+    'missing.html',
+    'missing',
+    'missing/',
+    'missing.png',
+    '%E0%A4%A.html',
+    'x'.repeat(5000),
+  ]) {
+    const response = await fetch(`${url}${path}`)
+    expect([response.status, await response.text()], path.slice(0, 20)).toEqual([404, 'no such page'])
+  }
 })
