@@ -1,6 +1,7 @@
 /** Entry point: builds the page and opens the route in the URL fragment. */
 
 import { App } from './app.ts'
+import { Address, type Position } from './panels/address.ts'
 import { Controls } from './panels/controls.ts'
 import { Dashboard } from './panels/dashboard.ts'
 import { EventList } from './panels/event-list.ts'
@@ -14,7 +15,7 @@ import { restoreTheme } from './panels/theme.ts'
 import { Tools } from './panels/tools.ts'
 import { initTooltip } from './panels/tooltip.ts'
 import { defaultRecording, defaultSeed, firstElectionTime } from './session/default-run.ts'
-import { LinkError, parseRoute, type Route, type SharedRun } from './session/link.ts'
+import { LinkError, parseRoute, type Route, seedLink, type SharedRun } from './session/link.ts'
 import { LiveSource } from './source/live.ts'
 
 restoreTheme()
@@ -27,8 +28,9 @@ const sidebar = new Sidebar(app, {
   Dashboard: new Dashboard(),
   Safety: new SafetyPanel(app),
 })
-const controls = new Controls(app)
-app.panels.push(new Header(app), controls, new Tools(app), sidebar)
+const controls = new Controls(app, reset)
+const address = new Address(app)
+app.panels.push(new Header(app), controls, new Tools(app), sidebar, address)
 app.stage.onSelect = (node) => {
   if (lessonPanel.isOpen) return
   app.selected = node
@@ -39,8 +41,8 @@ addEventListener('keydown', (event) => {
   const { target, key } = event
   if (event.ctrlKey || event.metaKey || event.altKey) return
   // Leave the keys to a control that uses them.
-  if (target instanceof Element && target.closest(`input, select, dialog${key === ' ' ? ', button' : ''}`))
-    return
+  const owners = key.startsWith('Arrow') ? 'input, select, dialog' : 'input:not([type=range]), select, dialog'
+  if (target instanceof Element && target.closest(key === ' ' ? `${owners}, button` : owners)) return
   const shortcuts: Record<string, () => void> = lessonPanel.isOpen
     ? { ArrowRight: () => lessonPanel.forward(), ArrowLeft: () => lessonPanel.back() }
     : { ' ': () => controls.togglePlayback(), '.': () => controls.skip() }
@@ -68,34 +70,62 @@ void openCurrentUrl().then(() => requestAnimationFrame(onAnimationFrame))
 
 /** Opens the route in the URL. If it is invalid, shows a notice and keeps the current run. */
 async function openCurrentUrl(): Promise<void> {
+  const { hash } = location
+  address.release()
   try {
-    openRoute(await parseRoute(location.hash))
+    const route = await parseRoute(hash)
+    // The user may have moved on while the link was decompressed.
+    if (hash !== location.hash) return
+    openRoute(route, history.state as Position | null)
   } catch (error) {
-    if (error instanceof LinkError) return showNotice(error.message)
-    if (error instanceof URIError) return showNotice('This link is damaged: invalid percent-encoding')
-    showNotice(`This run cannot be shown: ${error instanceof Error ? error.message : String(error)}`)
+    showNotice(explain(error))
   }
+  if (!lessonPanel.isOpen) address.follow()
 }
 
-function openRoute(route: Route): void {
+function explain(error: unknown): string {
+  if (error instanceof LinkError) return error.message
+  if (error instanceof URIError) return 'This link is damaged: invalid percent-encoding'
+  return `This run cannot be shown: ${error instanceof Error ? error.message : String(error)}`
+}
+
+/** Starts a new run with the same seed. It has its own history entry, so that Back returns to the old run. */
+function reset(): void {
+  if (app.source.kind === 'live') return
+  history.pushState(null, '', seedLink(app.source.recording.config.seed))
+  void openCurrentUrl()
+}
+
+/** @param position - Where the user has left this history entry, if the page has shown it before. */
+function openRoute(route: Route, position: Position | null): void {
   hideNotice()
   if (route.kind === 'lesson') return lessonPanel.open(route.name, route.step)
   lessonPanel.close()
-  if (route.kind === 'run') return replay(route.run)
   if (route.kind === 'live') return watchLive(route.hosts)
-  const recording = defaultRecording(route.seed)
-  app.open(recording, firstElectionTime(recording))
-  app.player.isPlaying = true
+
+  const recording = route.kind === 'run' ? route.run.recording : defaultRecording(route.seed)
+  const at = position?.t ?? (route.kind === 'run' ? route.run.at : firstElectionTime(recording))
+  const isLoaded = replay({ recording, at })
+  if (isLoaded && (position?.isPlaying ?? route.kind === 'seed')) app.player.isPlaying = true
 }
 
-/** Opens a shared run. A link from `npm run sim` has `checkRecovery` set and is expected to fail. */
-function replay({ recording, at }: SharedRun): void {
+/**
+ * Opens a run, and returns whether it has reached the time to show. A link from `npm run sim` has
+ * `checkRecovery` set and is expected to fail.
+ */
+function replay({ recording, at }: SharedRun): boolean {
   app.open(recording, at)
   const { source, player } = app
-  if (!source.isFinished && (at === null ? recording.checkRecovery : player.t < Math.floor(at)))
+  if (!source.isFinished && (at === null ? recording.checkRecovery : player.t < Math.floor(at))) {
     showNotice('This run is too long to load at once. Press Play to continue from here.')
-  else if (recording.checkRecovery && at === null && app.view.violation === null)
+    return false
+  }
+  if (recording.checkRecovery && at === null && app.view.violation === null)
     showNotice('The failure no longer reproduces with this build of the library')
+
+  // The timeline of a rewound run also shows its later actions.
+  source.advance(recording.script.at(-1)?.at ?? 0)
+  return true
 }
 
 function watchLive(hosts: readonly string[]): void {

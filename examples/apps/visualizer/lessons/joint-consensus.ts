@@ -70,7 +70,7 @@ export const jointConsensus: Lesson = {
       cues: [199],
       caption: [
         [
-          'So the entry starts *joint consensus*: every decision needs a majority of the old voters and one of the new.',
+          'So the entry starts *joint consensus*: every decision needs a majority of the old voters and a majority of the new.',
           holds([1, 2, 3, 4, 5], 5, 1, '+n4 +n5 −n1'),
           members([2, 3, 4, 5], [], [1, 2, 3]),
         ],

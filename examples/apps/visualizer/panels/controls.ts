@@ -2,10 +2,11 @@
 
 import type { App, Frame, Panel } from '../app.ts'
 import { formatSpeed, maxSlowdown, minSlowdown } from '../player.ts'
-import { parseCommand } from '../session/command.ts'
+import { parseCommand, trimCommand } from '../session/command.ts'
 import { faultsHint } from '../source/live.ts'
 import { byId, h, render, setAttr, setText } from './dom.ts'
 import { iconButton, icon } from './icons.ts'
+import { Recipient, recipientOf } from './recipient.ts'
 import { formatTime, Timeline } from './timeline.ts'
 
 /** A labeled range input. */
@@ -64,10 +65,14 @@ export class Controls implements Panel {
     title: 'Stop the clock of every node, and hold the messages in flight',
   })
   readonly #hint = h('span', { class: 'faults-hint' }, faultsHint)
+  readonly #reset = h('button', { id: 'reset', title: 'Start a new run. Back returns to this one.' }, 'Reset')
+  readonly #recipient: Recipient
   readonly #timeline: Timeline
 
-  constructor(app: App) {
+  constructor(app: App, onReset: () => void) {
     this.#app = app
+    this.#recipient = new Recipient(app)
+    this.#reset.addEventListener('click', onReset)
     this.#timeline = new Timeline(app)
     this.#play.id = 'play'
     this.#delay.element.id = 'delay'
@@ -91,12 +96,13 @@ export class Controls implements Panel {
         this.#skip,
         this.#clock,
         this.#speed.element,
-        h('form', { onsubmit }, this.#command, this.#submit, this.#read),
+        h('form', { onsubmit }, this.#command, this.#recipient.element, this.#submit, this.#read),
         this.#delay.element,
         this.#pauseCluster,
         this.#hint,
+        this.#timeline.element,
+        this.#reset,
       ),
-      this.#timeline.element,
     )
   }
 
@@ -109,6 +115,7 @@ export class Controls implements Panel {
     const position = Math.log(slowdown / maxSlowdown) / Math.log(minSlowdown / maxSlowdown)
     this.#speed.draw(Math.round(100 * position), formatSpeed(slowdown))
     this.#timeline.draw(frame)
+    this.#recipient.draw(frame)
 
     // A live cluster offers faults only if its nodes run with `--faults`.
     const isLive = source.kind === 'live'
@@ -116,7 +123,7 @@ export class Controls implements Panel {
     const delayMs = Math.max(view.delay / 1000, ...faults.map((item) => item.delayMs))
     this.#delay.draw(delayMs, `+${delayMs} ms delay`)
     setText(this.#pauseCluster, faults.every(({ paused }) => paused) ? 'Resume cluster' : 'Pause cluster')
-    for (const control of [this.#speed.element, this.#read]) control.hidden = isLive
+    for (const control of [this.#speed.element, this.#read, this.#reset]) control.hidden = isLive
     this.#delay.element.hidden = isLive && faults.length === 0
     this.#pauseCluster.hidden = faults.length === 0
     this.#hint.hidden = !isLive || source.faults?.length !== 0
@@ -131,7 +138,11 @@ export class Controls implements Panel {
   }
 
   #send(kind: 'submit' | 'read'): void {
-    const action = parseCommand(kind, this.#command.value)
+    const { source, view, selected } = this.#app
+    const action =
+      source.kind === 'live'
+        ? parseCommand(kind, this.#command.value)
+        : parseCommand(kind, trimCommand(this.#command.value), recipientOf(view, selected))
     setAttr(this.#command, 'aria-invalid', String(action === null))
     if (action === null) {
       const text = kind === 'read' ? 'Enter a key, as in x' : 'Enter a key and a value, as in x=1'

@@ -51,7 +51,7 @@ const renderedInputs = new WeakMap<Element, readonly unknown[]>()
 
 /**
  * Replaces the children of `element`, unless `inputs` are identical to those of the last call. Returns
- * whether it did.
+ * whether it did. The focus moves to the new control with the same `data-key`, or else in the same position.
  */
 export function render(
   element: Element,
@@ -62,6 +62,35 @@ export function render(
   if (before?.length === inputs.length && inputs.every((input, index) => input === before[index]))
     return false
   renderedInputs.set(element, inputs)
+
+  const focused = controlsOf(element).findIndex((control) => control === document.activeElement)
+  const key = document.activeElement?.getAttribute('data-key')
   element.replaceChildren(...children().filter((child) => child !== null))
+  if (focused >= 0) {
+    const controls = controlsOf(element)
+    const successor =
+      controls.find(({ dataset }) => dataset['key'] === key) ?? controls[focused] ?? controls.at(-1)
+    successor?.focus({ preventScroll: true })
+  }
   return true
+}
+
+function controlsOf(element: Element): HTMLElement[] {
+  return [...element.querySelectorAll<HTMLElement>('button, input')]
+}
+
+/**
+ * Creates a button that ignores the second click of a double click. The first click can put another button
+ * in its place, such as Restart after Crash.
+ */
+export function actionButton(
+  label: string,
+  props: Props,
+  onClick: (button: HTMLElement) => void,
+): HTMLElement {
+  const button = h('button', { ...props, 'data-key': label }, label)
+  button.addEventListener('click', ({ detail }) => {
+    if (detail <= 1) onClick(button)
+  })
+  return button
 }

@@ -1,14 +1,14 @@
-/** The Events tab: the recent events, newest first, filtered by topic and node. */
+/** The Events tab: the events, newest first, filtered by topic and node. */
 
 import type { App, Frame } from '../app.ts'
-import { describeRecord, type Topic } from '../trace/describe.ts'
+import { describeRecord, type Description, type Topic } from '../trace/describe.ts'
 import { nodeName } from '../trace/names.ts'
+import type { TraceRecord } from '../trace/record.ts'
+import type { Trace } from '../trace/trace.ts'
 import { h, render } from './dom.ts'
 import { formatTime } from './timeline.ts'
 
 const maxRows = 100
-/** Bounds the search for rows that match the filters. */
-const maxScanned = 6000
 
 const topicLabels: Readonly<Record<Topic | '', string>> = {
   '': 'All but messages',
@@ -21,8 +21,19 @@ const topicLabels: Readonly<Record<Topic | '', string>> = {
   other: 'Errors',
 }
 
+/** The records of a trace that pass the filters. Each record is examined once. */
+interface Search {
+  readonly trace: Trace
+  readonly topic: string
+  readonly node: string
+  /** The positions of the matching records in the trace. */
+  readonly matches: number[]
+  examined: number
+}
+
 export class EventList {
   readonly #app: App
+  #search: Search | null = null
   readonly #topic = h('select', { 'aria-label': 'Filter by topic' }) as HTMLSelectElement
   readonly #node = h('select', { 'aria-label': 'Filter by node' }) as HTMLSelectElement
   readonly #list = h('div', { class: 'event-list' })
@@ -33,35 +44,52 @@ export class EventList {
     this.#topic.append(...Object.entries(topicLabels).map(([value, label]) => h('option', { value }, label)))
   }
 
-  draw(frame: Frame): void {
-    const { view, source, t } = frame
-    render(
-      this.#node,
-      view.nodes.map(({ id }) => nodeName(id)),
-      () => [
-        h('option', { value: '' }, 'All nodes'),
-        ...view.nodes.map(({ id }) => h('option', { value: id }, nodeName(id))),
-      ],
-    )
-    const inputs = [source.trace, source.trace.countAt(t), this.#topic.value, this.#node.value]
-    render(this.#list, inputs, () => this.#renderRows(frame))
+  draw({ source: { trace }, t }: Frame): void {
+    // The nodes that have left the stage still have events.
+    const ids = trace.view(t).nodes.map(({ id }) => id)
+    const chosen = this.#node.value
+    render(this.#node, ids.map(nodeName), () => [
+      h('option', { value: '' }, 'All nodes'),
+      ...ids.map((id) => h('option', { value: id, selected: String(id) === chosen }, nodeName(id))),
+    ])
+
+    const count = trace.countAt(t)
+    const search = this.#searchUpTo(trace, count)
+    const end = search.matches.findLastIndex((position) => position < count) + 1
+    render(this.#list, [search, end], () => {
+      if (end === 0) return [h('p', {}, 'No matching events.')]
+      const shown = search.matches.slice(Math.max(0, end - maxRows), end).toReversed()
+      return [
+        ...shown.map((position) => this.#renderRow(trace, position)),
+        end > maxRows ? h('p', {}, 'To see earlier events, select the last one in this list.') : null,
+      ]
+    })
   }
 
-  #renderRows({ source: { trace }, t }: Frame): HTMLElement[] {
-    const [topic, node, count] = [this.#topic.value, this.#node.value, trace.countAt(t)]
-    const rows: HTMLElement[] = []
-    for (const record of trace.records.slice(Math.max(0, count - maxScanned), count).toReversed()) {
-      const description = describeRecord(record)
+  /** Extends the search to the first `count` records. It starts again if the trace or a filter has changed. */
+  #searchUpTo(trace: Trace, count: number): Search {
+    const [topic, node] = [this.#topic.value, this.#node.value]
+    if (this.#search?.trace !== trace || this.#search.topic !== topic || this.#search.node !== node)
+      this.#search = { trace, topic, node, matches: [], examined: 0 }
+
+    const search = this.#search
+    for (; search.examined < count; search.examined++) {
+      const description = describeRecord(trace.records[search.examined] as TraceRecord)
       if (description === null || (node !== '' && description.node !== Number(node))) continue
-      if (topic === '' ? description.topic === 'message' : description.topic !== topic) continue
-      const onclick = (): void => {
-        this.#app.player.isPlaying = false
-        this.#app.seek(record.at)
-      }
-      const props = { class: description.isNotable ? 'event notable' : 'event', onclick }
-      rows.push(h('button', props, h('time', {}, formatTime(record.at)), description.text))
-      if (rows.length === maxRows) break
+      if (topic === '' ? description.topic !== 'message' : description.topic === topic)
+        search.matches.push(search.examined)
     }
-    return rows.length > 0 ? rows : [h('p', {}, 'No matching events.')]
+    return search
+  }
+
+  #renderRow(trace: Trace, position: number): HTMLElement {
+    const record = trace.records[position] as TraceRecord
+    const { text, isNotable } = describeRecord(record) as Description
+    const onclick = (): void => {
+      this.#app.player.isPlaying = false
+      this.#app.seek(record.at)
+    }
+    const props = { class: isNotable ? 'event notable' : 'event', 'data-key': position, onclick }
+    return h('button', props, h('time', {}, formatTime(record.at)), text)
   }
 }

@@ -57,7 +57,8 @@ export class LessonPanel {
    */
   open(name: string, step: number): void {
     const lesson = lessons.find((item) => item.name === name)
-    if (lesson === undefined) throw new LinkError(`There is no lesson "${name}". Choose one under Lessons.`)
+    if (lesson === undefined)
+      throw new LinkError(`There is no lesson "${name.slice(0, 40)}". Choose one under Lessons.`)
     if (lesson.steps[step - 1] === undefined)
       throw new LinkError(`The lesson "${name}" has steps 1 to ${lesson.steps.length}`)
     this.#open = { lesson, pauses: runLesson(lesson), index: 0 }

@@ -3,6 +3,7 @@
 import type { Action } from '../../../../tools/sim/core/index.ts'
 import type { Frame } from '../app.ts'
 import { nodeStateOf } from '../stage/node-glyph.ts'
+import { omits } from '../trace/membership.ts'
 import type { NodeView } from '../trace/view.ts'
 
 export type NodeAction = readonly [label: string, tooltip: string, action: Action]
@@ -22,8 +23,12 @@ export function actionsOf(node: NodeView, { view, source }: Frame): NodeAction[]
 
   const state = nodeStateOf(node, view)
   const { separated } = view
+  const isRemoved = omits(view.config, id)
+  const crash: NodeAction = isRemoved
+    ? ['Shut down', 'Stop this node, which is not a member', { kind: 'crash', node: id }]
+    : ['Crash', 'Simulate a power failure; unsynced writes may be lost', { kind: 'crash', node: id }]
   const actions: NodeAction[] = isUp
-    ? [['Crash', 'Simulate a power failure; unsynced writes may be lost', { kind: 'crash', node: id }], pause]
+    ? [crash, pause]
     : [['Restart', 'Restart from the contents of the disk', { kind: 'restart', node: id }]]
   actions.push(
     separated.includes(id)
@@ -53,7 +58,7 @@ export function actionsOf(node: NodeView, { view, source }: Frame): NodeAction[]
   })
   if (state === 'learner' || state === 'non-member')
     actions.push(['Promote', 'Make this node a voter (thesis §4.2.1)', change('AddNode')])
-  if (state !== 'non-member')
+  if (!isRemoved)
     actions.push(['Remove', 'Remove this node from the configuration (§6)', change('RemoveNode')])
   return actions
 }

@@ -95,11 +95,7 @@ export class SafetyPanel {
       }),
     )
     const disabled = isLive ? null : source.recording.config.disabledRules
-    const focused = [...this.#rules.querySelectorAll('input')].findIndex(
-      (input) => input === document.activeElement,
-    )
-    if (render(this.#rules, [disabled], () => this.#renderRules(disabled)))
-      this.#rules.querySelectorAll('input')[focused]?.focus()
+    render(this.#rules, [disabled], () => this.#renderRules(disabled))
   }
 
   #renderRules(disabled: readonly Rule[] | null): HTMLElement[] {

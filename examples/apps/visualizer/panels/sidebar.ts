@@ -27,7 +27,7 @@ export class Sidebar implements Panel {
           id: `tab-${tabIndex}`,
           'aria-controls': `panel-${tabIndex}`,
           onclick: () => {
-            this.#show(tabIndex)
+            this.#open(tabIndex)
           },
         },
         name,
@@ -39,7 +39,7 @@ export class Sidebar implements Panel {
       const delta = event.key === 'ArrowRight' ? 1 : event.key === 'ArrowLeft' ? -1 : 0
       if (delta === 0) return
       event.stopPropagation()
-      this.#show((this.#activeIndex + delta + tabs.length) % tabs.length)
+      this.#open((this.#activeIndex + delta + tabs.length) % tabs.length)
       this.#buttons[this.#activeIndex]?.focus()
     })
 
@@ -57,11 +57,18 @@ export class Sidebar implements Panel {
     this.#show(0)
   }
 
-  /** Shows the top of a tab, and scrolls the sidebar into view. */
+  /** Shows the top of a tab. A phone scrolls only as far as it must, because scrolling hides the logs. */
   reveal(tabIndex: number): void {
     this.#show(tabIndex)
     this.#tabs[tabIndex]?.element.scrollTo(0, 0)
+    byId('main').scrollTo(0, 0)
     byId('side').scrollIntoView({ block: 'nearest' })
+  }
+
+  /** Shows a tab, and scrolls all of it into view. */
+  #open(tabIndex: number): void {
+    this.#show(tabIndex)
+    this.#tabs[tabIndex]?.element.scrollIntoView({ block: 'nearest' })
   }
 
   #show(tabIndex: number): void {

@@ -6,9 +6,10 @@ import {
   type Recording,
   type SimConfig,
 } from '../../../../tools/sim/core/index.ts'
+import { seedLink } from './link.ts'
 
 export const defaultSeed = 7
-export const freePlayLink = `#seed=${defaultSeed}`
+export const freePlayLink = seedLink(defaultSeed)
 
 export function emptyRecording(config: SimConfig): Recording {
   return { config, excludedFaults: [], script: [], checkRecovery: false }

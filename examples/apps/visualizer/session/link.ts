@@ -12,6 +12,10 @@ import {
 } from '../../../../tools/sim/core/index.ts'
 
 const version = 1
+/** Limits the decompression of untrusted links. */
+const maxPayloadBytes = 4_000_000
+/** The longest link that the page creates, in characters. Browsers reject much longer addresses. */
+const maxLinkLength = 64_000
 
 export interface SharedRun {
   readonly recording: Recording
@@ -53,7 +57,7 @@ export function toFragment(compressed: Uint8Array): string {
 
 /** Decodes and validates a fragment. @throws LinkError if it is invalid */
 export async function readLink(hash: string): Promise<SharedRun> {
-  const [, linkVersion = '', body = ''] = /^(\d{1,6})\.([\w-]*)$/.exec(hash) ?? []
+  const [, linkVersion = '', body = ''] = /^(\d{1,6})\.(.*)$/.exec(hash) ?? []
   if (linkVersion === '') throw new LinkError('This is not a link to a run: it should begin with "#1."')
   if (Number(linkVersion) !== version)
     throw new LinkError(`This link has version ${linkVersion}; this page supports version ${version}`)
@@ -62,6 +66,7 @@ export async function readLink(hash: string): Promise<SharedRun> {
     const bytes = await inflate(fromBase64Url(body))
     value = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
   } catch (error) {
+    if (error instanceof LinkError) throw error
     throw new LinkError('This link is damaged: it may have been truncated or altered', {
       cause: error,
     })
@@ -156,6 +161,11 @@ export async function parseRoute(hash: string): Promise<Route> {
   return { kind: 'run', run: await readLink(text) }
 }
 
+/** Returns the fragment that starts a new run. */
+export function seedLink(seed: number): string {
+  return `#seed=${seed >>> 0}`
+}
+
 /** Returns the fragment that opens a lesson at a step. */
 export function lessonLink(name: string, step = 1): string {
   return step === 1 ? `#lesson=${name}` : `#lesson=${name}&step=${step}`
@@ -169,15 +179,15 @@ function hostsOf(text: string): readonly string[] {
     .filter((host) => host !== '')
 }
 
-/** Returns the fragment that opens the recording at time `at`. */
+/** Returns the fragment that opens the recording at time `at`. @throws LinkError if it is too long */
 export async function runLink(recording: Recording, at: number): Promise<string> {
   const payload = new Uint8Array(serializeRun({ recording, at }))
   const stream = new Blob([payload]).stream().pipeThrough(new CompressionStream('deflate-raw'))
-  return `#${toFragment(await readAll(stream))}`
+  const isReadable = payload.length <= maxPayloadBytes && validateRecording(recording) === null
+  const link = `#${toFragment(await readAll(stream))}`
+  if (!isReadable || link.length > maxLinkLength) throw new LinkError('This run is too long for a link')
+  return link
 }
-
-/** Limits decompression of untrusted links. */
-const maxOutputBytes = 4_000_000
 
 /** Decompresses raw DEFLATE. Rejects if the input is invalid or the output is too large. */
 function inflate(bytes: Uint8Array<ArrayBuffer>): Promise<Uint8Array> {
@@ -185,7 +195,8 @@ function inflate(bytes: Uint8Array<ArrayBuffer>): Promise<Uint8Array> {
   const limit = new TransformStream<Uint8Array, Uint8Array>({
     transform(chunk, controller) {
       length += chunk.length
-      if (length > maxOutputBytes) throw new Error(`Output exceeds ${maxOutputBytes} bytes`)
+      if (length > maxPayloadBytes)
+        throw new LinkError(`This link is too long: its run exceeds ${maxPayloadBytes / 1e6} MB`)
       controller.enqueue(chunk)
     },
   })

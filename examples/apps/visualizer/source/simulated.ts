@@ -49,9 +49,10 @@ export class SimSource implements Source {
     return { text: `seed ${this.recording.config.seed}`, state: 'simulated' }
   }
 
-  /** Returns whether there are no records after `t`. */
+  /** Returns whether there are no records and no actions after `t`. */
   isAtEnd(t: number): boolean {
-    return this.trace.countAt(t) === this.trace.records.length
+    const { trace, recording } = this
+    return trace.countAt(t) === trace.records.length && recording.script.every(({ at }) => at <= t)
   }
 
   /**

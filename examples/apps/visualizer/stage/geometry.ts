@@ -28,8 +28,10 @@ type Margins = typeof wideMargins
 const nodeBox = { width: 104, height: 104 }
 /** The width that a column needs in addition to its nodes. */
 const wallClearance = 24
-/** Labels are illegible below this scale. */
+/** Labels are hard to read below this scale. */
 const minScale = 0.62
+/** The scales of a grid. On a very small stage, a wall matters more than the size of the labels. */
+const gridScales = [minScale, 0.56, 0.5, 0.45, 0.4, 0.35]
 
 export interface Size {
   readonly width: number
@@ -71,7 +73,8 @@ export function layout(groups: readonly (readonly number[])[], area: Box, headin
   const scale = scales.find(
     (size) => (size <= maxScale || ids.length === 1) && fits(ids.length, area, size, margins),
   )
-  const points = scale === undefined ? grid(ids.length, area) : ellipse(ids.length, area, scale, margins)
+  const points =
+    scale === undefined ? grid(ids.length, area, minScale) : ellipse(ids.length, area, scale, margins)
   const ring = {
     positions: new Map(ids.map((id, index) => [id, points[index] as Point])),
     scale: scale ?? minScale,
@@ -92,10 +95,11 @@ function sideBySide(
   const leftToRight = groups.toSorted((a, b) => meanX(a) - meanX(b))
 
   const attempts = scales.filter((scale) => scale <= ring.scale).map((scale) => ({ scale, isGrid: false }))
-  for (const { scale, isGrid } of [...attempts, { scale: minScale, isGrid: true }]) {
+  const grids = gridScales.map((scale) => ({ scale, isGrid: true }))
+  for (const { scale, isGrid } of [...attempts, ...grids]) {
     const widths = leftToRight.map(({ length }) =>
       isGrid
-        ? (Math.ceil(length / maxGridRows(body)) * nodeBox.width + wallClearance) * scale
+        ? (Math.ceil(length / maxGridRows(body, scale)) * nodeBox.width + wallClearance) * scale
         : minColumnWidth(length, body, scale),
     )
     const spare = (area.width - sum(widths)) / groups.length
@@ -110,7 +114,7 @@ function sideBySide(
     const positions = leftToRight.flatMap((ids, index) => {
       const { x, width } = columns[index] as Box
       const box = { ...body, x, width }
-      const points = isGrid ? grid(ids.length, box) : ellipse(ids.length, box, scale, columnMargins)
+      const points = isGrid ? grid(ids.length, box, scale) : ellipse(ids.length, box, scale, columnMargins)
       return assignPoints(ids, points, home)
     })
     return {
@@ -157,16 +161,16 @@ function ellipse(count: number, box: Box, scale: number, { top, bottom, side }: 
   }))
 }
 
-function maxGridRows({ height }: Box): number {
-  return Math.max(1, Math.floor(height / (nodeBox.height * minScale)))
+function maxGridRows({ height }: Box, scale: number): number {
+  return Math.max(1, Math.floor(height / (nodeBox.height * scale)))
 }
 
 /** Places points in rows. It is the last resort, because messages cross the nodes between their endpoints. */
-function grid(count: number, box: Box): readonly Point[] {
+function grid(count: number, box: Box, scale: number): readonly Point[] {
   const { x, y, width, height } = box
-  const perRow = Math.ceil(count / maxGridRows(box))
+  const perRow = Math.ceil(count / maxGridRows(box, scale))
   const rows = Math.ceil(count / perRow)
-  const pitch = (width - wallClearance * minScale) / perRow
+  const pitch = (width - wallClearance * scale) / perRow
   return Array.from({ length: count }, (_, index) => {
     const row = Math.floor(index / perRow)
     const inRow = Math.min(perRow, count - row * perRow)

@@ -84,8 +84,19 @@ describe.each([
   )
 })
 
+test.each(['1|2345', '1357|24689'])(
+  'shrinks the nodes to fit a wall in %s on a phone in landscape',
+  (text) => {
+    const groups = text.split('|').map((side) => side.split('').map(Number))
+    const area = areaOf(325, 110)
+    const result = layout(groups, area, headingHeight)
+    expect(wallsOf(result)).toHaveLength(1)
+    expect(findOverlaps(result, area)).toEqual([])
+  },
+)
+
 test('keeps one ellipse if the sides do not fit next to each other', () => {
-  const area = areaOf(386, 212)
+  const area = areaOf(286, 212)
   expect(
     layout(
       idsUpTo(9).map((id) => [id]),

@@ -32,6 +32,11 @@ describe('links', () => {
     expect(await readLink(hash)).toEqual({ recording: failing, at: null })
   })
 
+  test('creates no link that it would reject', async () => {
+    const script = Array.from({ length: 10_001 }, () => recording.script).flat()
+    await expect(runLink({ ...recording, script }, 0)).rejects.toThrow('too long for a link')
+  })
+
   test.each<[string, string, RegExp]>([
     ['no version', 'hello', /not a link to a run/],
     ['a newer version', '2.abcd', /version 2; this page supports version 1/],
@@ -41,9 +46,10 @@ describe('links', () => {
       /damaged/,
     ],
     ['a corrupt payload', '1.____', /damaged/],
+    ['punctuation after it', `${linkOf(valid)}).`, /damaged/],
     ['an empty payload', '1.', /damaged/],
     ['malformed JSON', toFragment(deflateRawSync('{')), /damaged/],
-    ['an oversized payload', linkOf({ ...valid, padding: ' '.repeat(5_000_000) }), /damaged/],
+    ['an oversized payload', linkOf({ ...valid, padding: ' '.repeat(5_000_000) }), /too long/],
     ['a non-object payload', linkOf(3), /no run/],
     ['no seed', linkOf({ base: 'faultFree' }), /no seed/],
     ['a million voters', linkOf({ ...valid, overrides: { voters: 1e6 } }), /config.voters/],

@@ -1,6 +1,7 @@
 /** The sides of a network partition, and whether each can form a quorum. */
 
 import type { ConfState } from 'quorate-raft'
+import { newestConfig } from './membership.ts'
 import type { ClusterView, NodeView } from './view.ts'
 
 /** A set of nodes that has no link to any other node. */
@@ -11,19 +12,15 @@ export interface Side {
   readonly hasMajority: boolean
 }
 
-/** Returns the sides, the separated nodes last. A cluster without a partition has one side. */
+/**
+ * Returns the sides, the separated nodes last. A cluster without a partition has one side. A side acts on the
+ * configuration that it knows, which can be older than that of another side.
+ */
 export function sidesOf({ nodes, separated, config }: ClusterView): readonly Side[] {
   return [false, true]
     .map((isSeparated) => nodes.filter(({ id }) => separated.includes(id) === isSeparated))
     .filter((side) => side.length > 0)
     .map((side) => assess(side, newestConfig(side) ?? config))
-}
-
-/** A side acts on the configuration that it knows, which can be older than that of another side. */
-function newestConfig(nodes: readonly NodeView[]): ConfState | undefined {
-  return nodes
-    .flatMap(({ status }) => (status !== null && status.confState.voters.length > 0 ? [status] : []))
-    .sort((a, b) => b.confIndex - a.confIndex)[0]?.confState
 }
 
 /** A quorum needs a majority of each voter set (§6). */

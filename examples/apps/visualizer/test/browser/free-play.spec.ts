@@ -1,5 +1,6 @@
 /** Free play: actions, time, links, panels, layout and accessibility. */
 
+import { randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { deflateRawSync, gzipSync } from 'node:zlib'
@@ -58,7 +59,7 @@ const twoCandidates = [1, 2].map((node) => ({ at: 1, action: { kind: 'campaign',
 test('plays an election, replicates a command, reads it, and replaces a crashed leader', async () => {
   await navigate(page, '#seed=7')
   expect(await waitForLeader(page)).toBe('n4')
-  await submit('Pet=Cat')
+  await submit(' Pet = Cat ')
   expect(await texts('.node .value')).toEqual(Array.from({ length: 5 }, () => 'Pet=Cat'))
   await click('Read')
   await advance(page, 300)
@@ -72,11 +73,26 @@ test('draws a partition with its majority and its old values, until it is healed
   await submit('x=1')
   await actOn(2, 'Cut off')
   await actOn(3, 'Cut off')
+  await page.getByLabel('Send to').selectOption('to leader')
   await submit('x=2')
   expect(await texts('.side text')).toEqual(['Majority', '3 of 5 voters', 'No majority', '2 of 5 voters'])
   expect(await texts('.node .value')).toEqual(['x=2', 'x=1 (old)', 'x=1 (old)', 'x=2', 'x=2'])
   await click('Heal')
   await expect.poll(() => page.locator('.wall').count()).toBe(0)
+})
+
+test('sends a request to the selected node, or to the leader if that node is down', async () => {
+  await actOn(4, 'Cut off')
+  await advance(page, 2500)
+  expect((await readHeader(page)).term).toBe(2)
+  await submit('x=1')
+  await click('Read')
+  await advance(page, 300)
+  expect(await texts('#recipient :checked, #client li')).toEqual(['set x=1 failed', 'read x failed', 'to n4'])
+
+  await click('Crash')
+  await submit('x=2')
+  expect(await texts('#recipient :checked, #client li:last-child')).toEqual(['set x=2 OK', 'to leader'])
 })
 
 test('adds a learner, promotes it, makes it the leader, and lists the events by topic and node', async () => {
@@ -135,9 +151,9 @@ test('on a phone, a tap on or near a message shows its content and selects no no
 test.each([
   [390, 750],
   [375, 550],
-  [750, 340],
+  [640, 320],
 ])(
-  'on a phone of %i by %i, all nodes stay in view while one is selected and crashed',
+  'on a phone of %i by %i, all nodes stay in view while one is crashed, and a partition has a wall',
   async (width, height) => {
     const options = {
       viewport: { width, height },
@@ -170,12 +186,14 @@ test.each([
 
     expect((await readHeader(phone)).term).toBe(2)
     expect(await countVisibleRoles()).toBe(5)
+    await tap(phone.getByRole('button', { name: 'Cut off' }))
+    await phone.locator('.wall').waitFor()
     await phone.context().close()
   },
 )
 
-test('on a phone, selecting a node shows all of its actions and leaves the logs in view', async () => {
-  const viewport = { width: 390, height: 750 }
+test('on a phone, a node’s actions leave the logs in view, and a tab opens above the footer', async () => {
+  const viewport = { width: 360, height: 640 }
   const phone = await site.open(elected, {
     viewport,
     hasTouch: true,
@@ -183,6 +201,10 @@ test('on a phone, selecting a node shows all of its actions and leaves the logs 
     reducedMotion: 'reduce',
   })
   await phone.evaluate(() => document.fonts.ready)
+
+  await phone.getByRole('tab', { name: 'Events' }).tap()
+  const panel = (await phone.getByRole('tabpanel').boundingBox())!
+  expect(panel.y + panel.height).toBeLessThanOrEqual((await phone.locator('#controls').boundingBox())!.y + 1)
 
   // n4 is the leader. A follower such as n2 has the most actions.
   for (const node of [4, 2]) {
@@ -192,7 +214,7 @@ test('on a phone, selecting a node shows all of its actions and leaves the logs 
     await advance(phone, 0)
 
     expect(await phone.locator('#main').evaluate((main) => main.scrollTop)).toBe(0)
-    const last = (await phone.locator('.actions button').last().boundingBox())!
+    const last = (await phone.locator('#panel-0 .actions button').last().boundingBox())!
     expect(last.y + last.height).toBeLessThanOrEqual((await phone.locator('#controls').boundingBox())!.y)
   }
   await phone.context().close()
@@ -214,6 +236,46 @@ test('rewinds on the timeline, shares the run, and discards the future after an 
   expect(await readLogs(page)).toEqual(logs)
 })
 
+test('keeps the run through a reload, a lesson and a reset', async () => {
+  const readRun = async (): Promise<string[]> => [...(await readLogs(page)), ...(await texts('.clock'))]
+  await navigate(page, '#seed=7')
+  await advance(page, 600)
+  await submit('x=1')
+  await actOn(2, 'Crash')
+  await advance(page, 100)
+  const run = await readRun()
+  await page.waitForFunction('history.state?.t === visualizer.player.t')
+
+  await page.reload()
+  await expect.poll(readRun).toEqual(run)
+
+  await click('Lessons')
+  await page.locator('.lesson-list a').nth(1).click()
+  await page.locator('#lesson').waitFor()
+  await page.goBack()
+  await expect.poll(readRun).toEqual(run)
+
+  await click('Reset')
+  await expect.poll(async () => (await readLogs(page)).join()).not.toContain('x=1')
+  expect(new URL(page.url()).hash).toBe('#seed=7')
+  await page.goBack()
+  await expect.poll(readRun).toEqual(run)
+})
+
+test('opens a rewound run with its future, which an action discards', async () => {
+  await navigate(page, runLink({}, [{ at: 2_000_000, action: { kind: 'crash', node: 1 } }], 1_100_000))
+  expect(await texts('.timeline .crash')).toHaveLength(1)
+  await submit('x=1')
+  expect(await texts('.timeline .crash')).toHaveLength(0)
+})
+
+test('says when a run no longer fits in the address', async () => {
+  const value = randomBytes(60_000).toString('base64')
+  await page.evaluate(`visualizer.act({ kind: 'read', node: 'leader', key: '${value}' }, document.body)`)
+  expect(await page.locator('#notice:visible').innerText()).toContain('too long for a link')
+  expect(new URL(page.url()).hash).toBe(elected)
+})
+
 test('works with the keyboard', async () => {
   await page.locator('.node[data-node="1"]').press('Enter')
   await page.getByRole('button', { name: 'Start election' }).press('Enter')
@@ -221,7 +283,7 @@ test('works with the keyboard', async () => {
   await expect
     .poll(() => texts('#caption'))
     .toEqual([expect.stringMatching(/ignores the vote request from n1/)])
-  await page.keyboard.press('Space')
+  await page.locator('#timeline').press('Space')
   await expect.poll(() => page.locator('#play').getAttribute('aria-label')).toBe('Pause')
 })
 
@@ -270,6 +332,7 @@ describe('a refusal changes nothing, and appears above its control', () => {
     await advance(page, 1500)
     await actOn(3, 'Crash')
     await page.locator('#timeline').fill('1200000')
+    await page.locator('.node[data-node="4"]').click()
 
     await page.locator('#command').fill('x=1')
     await expectRefusal(button('Submit'), 'a leadership transfer is in progress')
