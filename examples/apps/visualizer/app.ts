@@ -9,6 +9,7 @@ import { runEnded, SimSource } from './source/simulated.ts'
 import { fullScope, type Scope } from './stage/scope.ts'
 import { Stage } from './stage/stage.ts'
 import { describeRecord, formatReason } from './trace/describe.ts'
+import { withoutDepartedNodes } from './trace/membership.ts'
 import type { TraceRecord } from './trace/record.ts'
 import type { ClusterView } from './trace/view.ts'
 
@@ -54,7 +55,11 @@ export class App {
   }
 
   get view(): ClusterView {
-    return this.source.trace.view(this.player.t)
+    const { source, scope, player } = this
+    const view = source.trace.view(player.t)
+    // A lesson or a failing run can be about a node that has been removed.
+    const isFreePlay = source.kind === 'simulated' && scope === fullScope && !source.recording.checkRecovery
+    return isFreePlay && view.violation === null ? withoutDepartedNodes(view) : view
   }
 
   /**

@@ -2,8 +2,9 @@
 
 import type { App } from '../app.ts'
 import { lessons } from '../lessons/index.ts'
-import { lessonLink, runLink } from '../session/link.ts'
+import { lessonLink, LinkError, runLink } from '../session/link.ts'
 import { h } from './dom.ts'
+import { showNotice } from './notice.ts'
 
 export function lessonsDialog(): void {
   const items = lessons.map(({ name, title, summary, section }) =>
@@ -27,7 +28,7 @@ const help = {
     'Votes are orange, entries are green, and responses are dotted. Point at a message to see its content.',
   Logs: 'The color of an entry shows its term. Committed entries are solid, uncommitted ones dashed, and hatched ones are not on disk yet. The vertical line is the node’s commit index.',
   Timeline:
-    '★ marks a new leader, ✕ a crash and ↑ a restart. Drag to rewind. Acting in the past discards the future.',
+    '★ marks a new leader, ✕ a crash and ↑ a start. Drag to rewind. Acting in the past discards the future.',
   Keyboard:
     'Space plays or pauses, and the period goes to the next event. In a lesson, the arrow keys change the step.',
 }
@@ -59,7 +60,15 @@ export function helpDialog({ source }: App): void {
 export async function shareDialog({ source, player }: App): Promise<void> {
   if (source.kind === 'live') return
   player.isPlaying = false
-  const url = new URL(await runLink(source.recording, player.t), location.href).href
+  try {
+    linkDialog(new URL(await runLink(source.recording, player.t), location.href).href)
+  } catch (error) {
+    if (!(error instanceof LinkError)) throw error
+    showNotice(error.message)
+  }
+}
+
+function linkDialog(url: string): void {
   const input = h('input', { readonly: true, value: url, 'aria-label': 'Link' }) as HTMLInputElement
   const copy = h('button', {}, 'Copy')
   copy.addEventListener('click', () => {

@@ -7,7 +7,7 @@ import { nodeStateOf } from '../stage/node-glyph.ts'
 import { nodeName } from '../trace/names.ts'
 import { valuesOf } from '../trace/state-machine.ts'
 import { type ClusterView, leaderOf, nodeOf, type NodeView } from '../trace/view.ts'
-import { h, render } from './dom.ts'
+import { actionButton, h, render } from './dom.ts'
 import { actionsOf } from './node-actions.ts'
 import { StoreBrowser } from './store-browser.ts'
 
@@ -47,19 +47,15 @@ export class Inspector {
 
   #drawActions(node: NodeView | undefined, frame: Frame): void {
     const actions = node === undefined ? [] : actionsOf(node, frame)
-    const focused = [...this.#actions.children].findIndex((button) => button === document.activeElement)
-    const isChanged = render(this.#actions, [JSON.stringify(actions)], () =>
-      actions.map(([label, title, action]) => {
-        const onclick = (): void => {
+    render(this.#actions, [JSON.stringify(actions)], () =>
+      actions.map(([label, title, action]) =>
+        actionButton(label, { title }, (button) => {
           const isAccepted = this.#app.act(action, button)
           // Without a selection, the inspector would move on to the next leader.
           if (isAccepted) this.#app.selected = node?.id ?? null
-        }
-        const button = h('button', { title, onclick }, label)
-        return button
-      }),
+        }),
+      ),
     )
-    if (isChanged) this.#actions.querySelectorAll('button')[Math.min(focused, actions.length - 1)]?.focus()
   }
 }
 

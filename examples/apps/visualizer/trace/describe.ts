@@ -51,16 +51,7 @@ type RecordFormatters = {
 
 const recordFormatters: RecordFormatters = {
   traced: (record) => describeTraceEvent(record.event),
-  started: (record) =>
-    notable(
-      'node',
-      record.node,
-      record.isLive
-        ? `The page has connected to ${nodeName(record.node)}`
-        : record.at === 0
-          ? `${nodeName(record.node)} starts for the first time`
-          : `${nodeName(record.node)} restarts with the log on its disk. It has to learn again from the leader how much of it is committed.`,
-    ),
+  started: (record) => notable('node', record.node, formatStart(record)),
   stopped: (record) => notable('node', record.node, `${nodeName(record.node)} is down`),
   sent: ({ node, message }) =>
     routine(
@@ -124,6 +115,15 @@ const recordFormatters: RecordFormatters = {
 /** Describes a record. Returns `null` for records that only update the view. */
 export function describeRecord(record: TraceRecord): Description | null {
   return (recordFormatters[record.type] as (record: TraceRecord) => Description | null)(record)
+}
+
+function formatStart({ at, node, log, isLive }: Extract<TraceRecord, { type: 'started' }>): string {
+  const name = nodeName(node)
+  if (isLive) return `The page has connected to ${name}`
+  if (at === 0) return `${name} starts for the first time`
+  return log.snapshot === null && log.entries.length === 0
+    ? `${name} starts with an empty disk, and waits for the leader to send it the log`
+    : `${name} restarts with the log on its disk. It has to learn again from the leader how much of it is committed.`
 }
 
 const outcomes = {

@@ -95,6 +95,54 @@ test('sends a request to the selected node, or to the leader if that node is dow
   expect(await texts('#recipient :checked, #client li:last-child')).toEqual(['set x=2 OK', 'to leader'])
 })
 
+test('takes removed nodes off the stage, and adds nodes until there are nine', async () => {
+  await actOn(1, 'Remove')
+  await advance(page, 300)
+  expect(await texts('.node .name')).toEqual(['n2', 'n3', 'n4', 'n5'])
+
+  for (let added = 0; added < 5; added++) {
+    await button('Add node').press('Enter')
+    await advance(page, 0)
+    if (added === 0) expect(await texts('#caption')).not.toEqual([expect.stringContaining('restarts')])
+    await advance(page, 400)
+  }
+  expect(await page.locator('.node[data-state="learner"]').count()).toBe(5)
+  await page.keyboard.press('Enter')
+  expect(await page.locator('#refusal:not(:empty)').innerText()).toContain('room for 9 nodes')
+})
+
+test('keeps a node that has not learned of its removal until it is shut down', async () => {
+  await actOn(1, 'Cut off')
+  await click('Remove')
+  await advance(page, 300)
+  await click('Shut down')
+  await expect.poll(() => texts('.node .name')).toEqual(['n2', 'n3', 'n4', 'n5'])
+})
+
+test('lists old events, and keeps the focus on the one that is chosen', async () => {
+  await actOn(1, 'Crash')
+  await click('Add node')
+  await advance(page, 30_000)
+  await openTab('Events')
+  await page.getByLabel('Filter by node').selectOption('All nodes')
+  await page.getByLabel('Filter by topic').selectOption('Crashes')
+  await expect
+    .poll(() => texts('.event'))
+    .toContainEqual(expect.stringContaining('n6 starts with an empty disk'))
+  await page.locator('.event', { hasText: 'n1 is down' }).press('Enter')
+  await expect.poll(() => texts('.clock')).toEqual(['1.100 s'])
+  expect(await texts(':focus')).toEqual([expect.stringContaining('n1 is down')])
+  await page.getByLabel('Filter by topic').selectOption('All but messages')
+})
+
+test('a double click on Crash does not restart the node', async () => {
+  await page.locator('.node[data-node="1"]').click()
+  await page.locator('#side h2', { hasText: 'n1' }).waitFor()
+  await button('Crash').dblclick({ delay: 60 })
+  await advance(page, 0)
+  expect(await page.locator('.node[data-node="1"]').getAttribute('data-state')).toBe('down')
+})
+
 test('adds a learner, promotes it, makes it the leader, and lists the events by topic and node', async () => {
   await click('Add node')
   for (const action of ['Promote', 'Make leader']) {
