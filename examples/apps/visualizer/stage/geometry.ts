@@ -176,7 +176,7 @@ function grid(count: number, box: Box, scale: number): readonly Point[] {
     const inRow = Math.min(perRow, count - row * perRow)
     return {
       x: x + width / 2 + ((index % perRow) - (inRow - 1) / 2) * pitch,
-      y: y + ((row + 0.45) * height) / rows,
+      y: y + ((row + 0.43) * height) / rows,
     }
   })
 }
