@@ -3,22 +3,21 @@
  */
 
 import type { Action } from '../../../../tools/sim/core/index.ts'
-import type { Faults, Membership, Overview } from '../../kv/api.ts'
+import type { Faults } from '../../kv/api.ts'
 import { type FeedLine, parseFeedLine } from '../../kv/feed/format.ts'
-import { clearNodeNames, nodeName, setNodeName } from '../trace/names.ts'
+import { nodeName } from '../trace/names.ts'
 import type { StoreQuery } from '../trace/store.ts'
 import { formatCount } from '../trace/text.ts'
 import { Trace } from '../trace/trace.ts'
 import { leaderOf } from '../trace/view.ts'
-import { findKeyProblem, LiveApi } from './live-api.ts'
+import { findKeyProblem } from './live-api.ts'
+import { type Feed, LiveFeeds } from './live-feeds.ts'
 import { LiveNode, type LiveSink, type Untimed } from './live-node.ts'
-import { StoreReader, toStoreView } from './live-store.ts'
+import { toStoreView } from './live-store.ts'
 import { MessageTracker, type Receiver } from './message-tracker.ts'
 import type { Badge, Source } from './source.ts'
 import { isValidLine } from './validate-line.ts'
 
-/** Reconnection backoff. */
-const [minRetryMs, maxRetryMs] = [400, 2000]
 /** The trace is reset at this size, to bound memory. */
 const maxRecords = 150_000
 /** A healthy node reports heartbeats or vote requests much more often than this. */
@@ -44,41 +43,17 @@ const changeLines = new Set<FeedLine['type']>([
   'membershipChanged',
 ])
 
-interface Feed {
-  readonly host: string
-  /** Whether the host is in the page's address. The others are the addresses that members have announced. */
-  readonly isListed: boolean
-  readonly api: LiveApi
-  readonly reader: StoreReader
-  /** The cluster that the node has last reported, if any. */
-  clusterId: string | null
-  /** `null` if the node runs without `--faults`, and `undefined` until it has responded. */
-  faults: Faults | null | undefined
-  socket: WebSocket | null
-  node: LiveNode | null
-  /** `null` while connected. */
-  disconnectedAt: number | null
-  lastLineAt: number
-  retryMs: number
-  timer: ReturnType<typeof setTimeout> | null
-}
-
 /** Also true before the node has responded to `GET /faults`, so that an early click takes effect. */
 function mayAcceptFaults({ disconnectedAt, faults }: Feed): boolean {
   return disconnectedAt === null && faults !== null
 }
-
-const noMembers = { applied: 0, members: [] }
 
 export class LiveSource implements Source {
   readonly kind = 'live'
   readonly isFinished = false
   trace = new Trace()
   readonly #startMs = performance.now()
-  #feeds: readonly Feed[] = []
-  #clusterId: string | null = null
-  /** The members according to the node that has applied the most entries. */
-  #membership: Pick<Overview, 'applied' | 'members'> = noMembers
+  readonly #feeds: LiveFeeds
   #query: StoreQuery = { prefix: '', after: '' }
   readonly #onNotice: (text: string) => void
   readonly #messages: MessageTracker
@@ -104,18 +79,26 @@ export class LiveSource implements Source {
       },
     })
 
-    for (const host of hosts) this.#addFeed(host, true)
+    this.#feeds = new LiveFeeds({
+      now: () => this.endTime,
+      readStore: (feed) => this.#readStore(feed),
+      onAdded: (feed) => void this.#pollFaults(feed),
+      onLine: (feed, text) => this.#handleLine(feed, text),
+      onReset: () => (this.trace = new Trace()),
+      onNotice,
+    })
+    this.#feeds.open(hosts)
   }
 
   /** The faults of the connected nodes that run with `--faults`, or `null` until a node has responded. */
   get faults(): readonly Faults[] | null {
-    const known = this.#feeds.filter(({ faults }) => faults !== undefined)
+    const known = this.#feeds.all.filter(({ faults }) => faults !== undefined)
     return known.length === 0 ? null : known.flatMap(({ faults }) => faults ?? [])
   }
 
   /** Changes the faults of every node that runs with `--faults`. */
   async injectAll(changes: Partial<Faults>): Promise<void> {
-    await Promise.all(this.#feeds.filter(mayAcceptFaults).map((feed) => this.#syncFaults(feed, changes)))
+    await Promise.all(this.#feeds.all.filter(mayAcceptFaults).map((feed) => this.#syncFaults(feed, changes)))
   }
 
   /** The keys that are read from every node. */
@@ -125,7 +108,7 @@ export class LiveSource implements Source {
 
   search(query: StoreQuery): void {
     this.#query = query
-    for (const { reader } of this.#feeds) reader.refresh()
+    for (const { reader } of this.#feeds.all) reader.refresh()
   }
 
   /**
@@ -144,7 +127,7 @@ export class LiveSource implements Source {
     if (keyProblem !== null) return keyProblem
     const id = action.node === 'leader' ? leaderOf(this.trace.view(this.endTime))?.id : action.node
     if (id === undefined) return 'there is no leader'
-    const feed = this.#feedOf(id)
+    const feed = this.#feeds.of(id)
     if (feed === undefined) return `this page has no connection to ${nodeName(id)}`
     if (feed.disconnectedAt !== null) return `${nodeName(id)} is not connected; start its process`
     if (kind === 'submit') void this.#submit(feed, id, action.key, action.value, onFailure)
@@ -159,11 +142,11 @@ export class LiveSource implements Source {
 
   advance(): void {
     this.#messages.settle(this.endTime, (id) => this.#receiverState(id))
-    if (this.trace.records.length > maxRecords) this.#resetTrace()
+    if (this.trace.records.length > maxRecords) this.#feeds.reset()
   }
 
   badge(): Badge {
-    const feeds = this.#feeds.filter((feed) => this.#isExpected(feed))
+    const feeds = this.#feeds.all.filter((feed) => this.#feeds.isExpected(feed))
     const silent = feeds.flatMap((feed) => {
       const at = this.#silentSince(feed)
       return at === null ? [] : [{ ...feed, at }]
@@ -183,67 +166,13 @@ export class LiveSource implements Source {
   #silentSince({ disconnectedAt, lastLineAt, faults }: Feed): number | null {
     if (disconnectedAt !== null) return disconnectedAt
     if (faults?.failed || faults?.paused) return null
-    const allIdle = this.#feeds.every((other) => this.endTime - other.lastLineAt > silenceTimeout / 3)
+    const allIdle = this.#feeds.all.every((other) => this.endTime - other.lastLineAt > silenceTimeout / 3)
     return !allIdle && this.endTime - lastLineAt > silenceTimeout ? lastLineAt : null
   }
 
   close(): void {
     this.#isClosed = true
-    clearNodeNames()
-    for (const feed of this.#feeds) this.#removeFeed(feed)
-  }
-
-  #addFeed(host: string, isListed: boolean): void {
-    const feed: Feed = {
-      host,
-      isListed,
-      api: new LiveApi(host),
-      reader: new StoreReader(() => this.#readStore(feed)),
-      clusterId: null,
-      faults: undefined,
-      socket: null,
-      node: null,
-      disconnectedAt: this.endTime,
-      lastLineAt: 0,
-      retryMs: minRetryMs,
-      timer: null,
-    }
-    this.#feeds = [...this.#feeds, feed]
-    this.#connect(feed)
-    void this.#pollFaults(feed)
-  }
-
-  #removeFeed(feed: Feed): void {
-    this.#feeds = this.#feeds.filter((other) => other !== feed)
-    if (feed.timer !== null) clearTimeout(feed.timer)
-    feed.node = null
-    feed.socket?.close()
-  }
-
-  /** Returns whether the feed leads to a member that has no other feed. All do until the members are known. */
-  #isExpected(feed: Feed): boolean {
-    const { members } = this.#membership
-    const leadsTo = ({ id, http }: Membership['members'][number]): boolean => {
-      const known = this.#feedOf(id)
-      return known === undefined ? http === feed.host : known === feed
-    }
-    return members.length === 0 || members.some(leadsTo)
-  }
-
-  /** Follows the members, including those that have joined or moved since the page was opened. */
-  #followMembers({ applied, members }: Overview): void {
-    if (applied < this.#membership.applied) return
-    this.#membership = { applied, members }
-    for (const feed of this.#feeds) {
-      const isAnnounced = members.some(({ http }) => http === feed.host)
-      if (!feed.isListed && !isAnnounced && feed.disconnectedAt !== null) this.#removeFeed(feed)
-    }
-    for (const { id, name, http } of members) {
-      setNodeName(id, name)
-      const isConnected = this.#feedOf(id)?.disconnectedAt === null
-      if (http !== null && !isConnected && !this.#feeds.some(({ host }) => host === http))
-        this.#addFeed(http, false)
-    }
+    this.#feeds.close()
   }
 
   /** Returns `false` if the node is connected but has not responded. */
@@ -251,18 +180,14 @@ export class LiveSource implements Source {
     const [{ node }, query] = [feed, this.#query]
     if (node === null || feed.disconnectedAt !== null) return true
     const overview = await feed.api.overview(query)
-    if (feed.node !== node || feed.disconnectedAt !== null) return true
+    if (feed.node !== node) return true
     this.#emit({ type: 'stored', node: node.id, store: overview && toStoreView(overview, query) })
-    if (overview !== null) this.#followMembers(overview)
+    if (overview !== null) this.#feeds.followMembers(overview)
     return overview !== null
   }
 
-  #feedOf(id: number | undefined): Feed | undefined {
-    return this.#feeds.find(({ node }) => node !== null && node.id === id)
-  }
-
   #receiverState(id: number): Receiver {
-    const feed = this.#feedOf(id)
+    const feed = this.#feeds.of(id)
     if (feed === undefined || this.#silentSince(feed) !== null) return 'unknown'
     if (feed.faults?.failed) return 'failed'
     return feed.faults?.paused ? 'paused' : 'observed'
@@ -287,7 +212,7 @@ export class LiveSource implements Source {
   }
 
   async #pollFaults(feed: Feed): Promise<void> {
-    while (this.#feeds.includes(feed)) {
+    while (this.#feeds.all.includes(feed)) {
       if (mayAcceptFaults(feed)) await this.#syncFaults(feed)
       await new Promise((resolve) => setTimeout(resolve, faultPollMs))
     }
@@ -308,51 +233,15 @@ export class LiveSource implements Source {
     }
   }
 
-  #connect(feed: Feed): void {
-    const { node } = feed
-    const resumeQuery =
-      node?.incarnation === null || node?.sequence === null || node === null
-        ? ''
-        : `?incarnation=${encodeURIComponent(node.incarnation)}&after=${node.sequence}`
-    let socket: WebSocket
-    try {
-      socket = new WebSocket(`ws://${feed.host}/events${resumeQuery}`)
-    } catch {
-      this.#onNotice(`Invalid node address "${feed.host}": expected host:port, such as 127.0.0.1:8000`)
-      return
-    }
-    feed.socket = socket
-    socket.addEventListener('message', ({ data }) => {
-      this.#handleLine(feed, typeof data === 'string' ? data : '')
-    })
-    socket.addEventListener('close', () => {
-      this.#handleClose(feed)
-    })
-  }
-
-  #handleClose(feed: Feed): void {
-    if (!this.#feeds.includes(feed)) return
-    if (feed.disconnectedAt === null) {
-      feed.disconnectedAt = this.endTime
-      feed.faults = undefined
-      feed.node?.disconnected()
-    }
-    feed.timer = setTimeout(() => {
-      this.#connect(feed)
-    }, feed.retryMs)
-    feed.retryMs = Math.min(maxRetryMs, 2 * feed.retryMs)
-  }
-
   #handleLine(feed: Feed, text: string): void {
+    // `advance` is not called while the picture is paused or the tab is hidden.
+    if (this.trace.records.length > 2 * maxRecords) return this.#feeds.reset()
     const parsed = parseFeedLine(text)
     if (parsed.kind === 'line') {
       const { line } = parsed
       // Show a malformed line as raw text.
       if (!isValidLine(line)) return this.#emitRaw(line.node, text)
-      if (!this.#admit(feed, line)) return
-      feed.disconnectedAt = null
-      feed.lastLineAt = this.endTime
-      feed.retryMs = minRetryMs
+      if (!this.#feeds.admit(feed, line)) return
       feed.node ??= new LiveNode(line.node, this.#sink())
       if (line.type === 'state' || (line.type === 'hello' && line.resumed)) void this.#syncFaults(feed)
       if (changeLines.has(line.type)) feed.reader.refresh()
@@ -377,40 +266,6 @@ export class LiveSource implements Source {
     )
   }
 
-  /** Returns whether the line belongs in the current trace. Otherwise the feed reconnects. */
-  #admit(feed: Feed, line: FeedLine): boolean {
-    const { node } = feed
-    const twin = this.#feeds.find((other) => other !== feed && other.node?.id === line.node)
-    // One node can have two addresses, such as `localhost` and `127.0.0.1`, or can move to another.
-    if (twin?.disconnectedAt === null) return this.#reject(feed)
-    if (twin !== undefined) twin.node = null
-
-    if (line.type === 'state') feed.clusterId = line.status?.clusterId ?? null
-    else if (line.type === 'hello' && !line.resumed) feed.clusterId = null
-    this.#clusterId ??= feed.clusterId
-    if (feed.clusterId !== null && feed.clusterId !== this.#clusterId) {
-      // A new cluster replaces the current one once that has left the addresses that the user has listed.
-      const hasCurrent = ({ isListed, disconnectedAt, clusterId }: Feed): boolean =>
-        isListed && disconnectedAt === null && clusterId === this.#clusterId
-      if (!feed.isListed || this.#feeds.some(hasCurrent)) return this.#reject(feed)
-      this.#clusterId = feed.clusterId
-      this.#membership = noMembers
-      clearNodeNames()
-      for (const other of this.#feeds) if (!other.isListed) this.#removeFeed(other)
-    } else if (node === null || node.id === line.node) return true
-
-    // The trace would keep showing the old cluster, or the old ID of a member that has lost its disk.
-    this.#resetTrace()
-    return false
-  }
-
-  #reject(feed: Feed): false {
-    feed.node?.disconnected()
-    feed.node = null
-    feed.socket?.close()
-    return false
-  }
-
   #emitRaw(node: number | null, text: string): void {
     this.#emit({ type: 'raw', node, text: text.slice(0, 400) })
   }
@@ -421,7 +276,7 @@ export class LiveSource implements Source {
         this.#emit(record)
       },
       sent: (message) => {
-        const delayMs = this.#feedOf(message.to)?.faults?.delayMs ?? 0
+        const delayMs = this.#feeds.of(message.to)?.faults?.delayMs ?? 0
         this.#messages.sent(message, this.endTime, 1000 * delayMs)
       },
       received: (message) => {
@@ -432,14 +287,5 @@ export class LiveSource implements Source {
 
   #emit(record: Untimed): void {
     this.trace.push({ ...record, at: Math.max(this.trace.end, this.endTime) })
-  }
-
-  /** Discards the trace and reconnects, which makes each node send its full state again. */
-  #resetTrace(): void {
-    this.trace = new Trace()
-    for (const feed of this.#feeds) {
-      feed.node = null
-      feed.socket?.close()
-    }
   }
 }

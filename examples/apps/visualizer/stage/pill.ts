@@ -1,11 +1,12 @@
 import { s, setAttr, setText } from '../panels/dom.ts'
+import { widthOf } from '../trace/text.ts'
 import type { Size } from './geometry.ts'
 
 /** The average width of a character at full size. */
 export const charWidth = 6.4
 
 export function pillSize(text: string, scale: number): Size {
-  return { width: (text.length * charWidth + 12) * scale, height: 18 * scale }
+  return { width: (widthOf(text) * charWidth + 12) * scale, height: 18 * scale }
 }
 
 /** A text on a rounded background. It is hidden while it has no text. */

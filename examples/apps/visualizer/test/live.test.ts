@@ -7,7 +7,9 @@ import { LiveNode } from '../source/live-node.ts'
 import { LiveSource } from '../source/live.ts'
 import { MessageTracker } from '../source/message-tracker.ts'
 import { reduce } from '../trace/reduce.ts'
-import { emptyView } from '../trace/view.ts'
+import { formatStore, type StoreView } from '../trace/store.ts'
+import { TimeSeries } from '../trace/time-series.ts'
+import { emptyView, isStale } from '../trace/view.ts'
 
 const heartbeat = { type: 'MsgHeartbeat', from: 1, to: 2 } as PeerMessage
 const second = 1_000_000
@@ -86,6 +88,51 @@ test('shows a node that has no feed only while it is a member', () => {
   // This heartbeat was in flight during the change.
   deliverHeartbeat()
   expect(shownIds()).toEqual([])
+})
+
+const query = { prefix: '', after: '' }
+
+function storeOf(applied: number, ...pairs: [key: string, value: string, version?: number][]): StoreView {
+  const items = pairs.map(([key, value, version = 1]) => ({ key, value, version, fullLength: null }))
+  return { query, applied, keys: items.length, items, more: false }
+}
+
+test.each([
+  ['0 keys', storeOf(1)],
+  ['x=1 y=2', storeOf(1, ['x', '1'], ['y', '2'])],
+  ['2 keys', storeOf(1, ['x', '1'], ['y', 'a long value'])],
+  ['x=日本語…', storeOf(1, ['x', '日本語のテキスト'])],
+  ['x=12345…', storeOf(1, ['x', '12345👩‍👩‍👧'])],
+])('summarizes a store as "%s"', (text, store) => {
+  expect(formatStore(store, 10)).toBe(text)
+})
+
+test('marks a store as old only if a node that has applied more entries has other values', () => {
+  const stores = [storeOf(5, ['x', '1', 1]), storeOf(6, ['x', '2', 2]), storeOf(7, ['x', '2', 2])]
+  let view = emptyView
+  for (const [node, store] of stores.entries()) {
+    const log = { firstIndex: 1, entries: [], snapshot: null }
+    view = reduce(view, { type: 'started', at: 0, node, applied: store.applied, recovery: 'intact', log })
+    view = reduce(view, { type: 'stored', at: 0, node, store })
+  }
+  expect(view.nodes.map((node) => isStale(node, view))).toEqual([true, false, false])
+})
+
+test('counts one election per term, and no pre-votes', () => {
+  const series = new TimeSeries()
+  const starts = [
+    [1, true],
+    [1, true],
+    [2, false],
+    [2, false],
+    [3, false],
+    [3, true],
+  ] as const
+  for (const [at, [term, preVote]] of starts.entries()) {
+    const event = { type: 'electionStarted', node: 1, term, preVote, reason: 'timeout' } as const
+    series.add({ type: 'traced', at, node: 1, event })
+  }
+  expect([...series.elections.values()]).toEqual([2, 4])
 })
 
 test('sends faults to a connected node that has not yet reported its faults', () => {

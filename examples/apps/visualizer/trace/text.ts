@@ -2,14 +2,20 @@
 
 const segmenter = new Intl.Segmenter()
 
-/** Shortens a text to `maxLength` characters, of which the last is then an ellipsis. */
-export function shorten(text: string, maxLength: number): string {
-  const characters: string[] = []
+/** Returns the width of a text in Latin characters. Chinese, Japanese and Korean ones are twice as wide. */
+export function widthOf(text: string): number {
+  return text.replaceAll(/[\u2e80-\ud7a3\uff00-\uff60]/g, '..').length
+}
+
+/** Shortens a text to `maxWidth`, including an ellipsis. It never cuts a character. */
+export function shorten(text: string, maxWidth: number): string {
+  if (widthOf(text) <= maxWidth) return text
+  let start = ''
   for (const { segment } of segmenter.segment(text)) {
-    if (characters.length === maxLength) return `${characters.slice(0, -1).join('')}…`
-    characters.push(segment)
+    if (widthOf(start + segment) >= maxWidth) break
+    start += segment
   }
-  return text
+  return `${start}…`
 }
 
 /** Escapes the characters that would be invisible, or would reorder the text around them. */
@@ -49,8 +55,8 @@ export function formatPairs(
   const shown: string[] = []
   for (const { key, value } of pairs) {
     const pair = `${escapeControls(key)}=${value}`
-    if ([...shown, pair].join(' ').length > maxLength) {
-      if (shown.length === 0) return shorten(pairs.length > 1 ? `${pair} …` : pair, maxLength)
+    if (widthOf([...shown, pair].join(' ')) > maxLength) {
+      if (shown.length === 0) return shorten(pair, maxLength)
       break
     }
     shown.push(pair)

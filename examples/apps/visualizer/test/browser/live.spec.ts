@@ -7,8 +7,13 @@ import type { AddressInfo } from 'node:net'
 import type { Page } from 'playwright-core'
 import { expect, onTestFinished, test } from 'vitest'
 import { WebSocketServer } from 'ws'
-import { TestCluster } from '../../../kv/test/support/cluster.ts'
-import { readHeader, waitForLeader, readLogs } from './site.ts'
+import { freeBasePort } from '../../../../../tools/support/ports.ts'
+import { TestProcess } from '../../../../../tools/support/processes.ts'
+import { temporaryDirectory } from '../../../../../tools/support/temporary.ts'
+import { Rng } from '../../../../../tools/sim/common/env/rng.ts'
+import type { KeyPage } from '../../../kv/api.ts'
+import { bundle, eventually, TestCluster } from '../../../kv/test/support/cluster.ts'
+import { readHeader, readLogs, violations, waitForLeader } from './site.ts'
 import { useSite } from './use-site.ts'
 
 const site = await useSite({ allowErrors: true })
@@ -24,7 +29,9 @@ async function openLive(hosts: string): Promise<Page> {
   onTestFinished(() => page.context().close())
   // Headless Chromium paints in software. At the full frame rate, it takes the CPU time that the cluster
   // needs.
-  await page.evaluate('requestAnimationFrame = (draw) => setTimeout(() => draw(performance.now()), 200)')
+  const throttle = 'requestAnimationFrame = (draw) => setTimeout(() => draw(performance.now()), 100)'
+  await page.addInitScript(throttle)
+  await page.evaluate(throttle)
   return page
 }
 
@@ -32,6 +39,9 @@ async function openLive(hosts: string): Promise<Page> {
 const nodeNamed = (page: Page, name: string) => page.locator(`.node[aria-label^="${name},"]`)
 
 const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true })
+
+const textOf = (page: Page, selector: string) =>
+  expect.poll(() => page.locator(selector).textContent(), pollOptions)
 
 /** Submits a command, and waits until it is in `count` logs and in the state of as many nodes. */
 async function submit(page: Page, command: string, count: number): Promise<void> {
@@ -46,55 +56,146 @@ async function submit(page: Page, command: string, count: number): Promise<void>
   await expect.poll(() => page.locator('.node', { hasText: command }).count(), pollOptions).toBe(count)
 }
 
-test('follows a live cluster through a write and a leader hang, crash and restart', async () => {
-  const cluster = await TestCluster.start(3)
+/** The values of the random test, and the text that the inspector must show for each. */
+const samples = new Map<string | Buffer, string>([
+  ...['1', '', ' two  spaces ', 'The total amount due is 1000000 euros', '<img src=x onerror=alert(1)>'].map(
+    (text) => [text, text] as const,
+  ),
+  ['a\nb', String.raw`a\nb`],
+  [`x${'語'.repeat(2000)}`, `x${'語'.repeat(99)}…shortened from 6,001 bytes`],
+  [Buffer.from([0xff, 0]), '0xff00'],
+])
+
+/** Returns the number of keys and the rows that the inspector must show for a node. */
+async function readStore(cluster: TestCluster, id: number): Promise<{ count: string; rows: string[][] }> {
+  const { items } = JSON.parse(
+    (await cluster.request(id, 'GET', '/kv?prefix=&consistency=local')).text,
+  ) as KeyPage
+  const shown = new Map([...samples].map(([value, text]) => [Buffer.from(value).toString('base64'), text]))
+  return {
+    count: `${items.length} ${items.length === 1 ? 'key' : 'keys'}`,
+    rows: items.map(({ key, base64 }) => [key, shown.get(base64!)!]),
+  }
+}
+
+const readRows = (page: Page) =>
+  expect.poll(
+    () =>
+      page
+        .locator('#store tr')
+        .evaluateAll((rows) => rows.map((row) => [...row.children].map((cell) => cell.textContent))),
+    pollOptions,
+  )
+
+/** Compares the inspector's first page with each node's store. */
+async function expectStores(page: Page, cluster: TestCluster, ids: number[]): Promise<void> {
+  await cluster.converged(ids)
+  for (const id of ids) {
+    const { count, rows } = await readStore(cluster, id)
+    await nodeNamed(page, `n${id}`).dispatchEvent('click')
+    await textOf(page, '#side h2').toMatch(new RegExp(`^Node n${id}`))
+    await readRows(page).toEqual(rows.slice(0, 10))
+    await textOf(page, '#store h3 small').toBe(count)
+  }
+  await expect.poll(() => page.locator('.node .value.stale').count()).toBe(0)
+}
+
+const seed = Number(process.env['SEED'] ?? 1)
+
+test(`shows each node's store through random writes, deletions, restarts and reloads (SEED=${seed})`, async () => {
+  const rng = new Rng(seed)
+  const ids = [1, 2, 3]
+  const cluster = await TestCluster.create(3)
+  // With frequent snapshots, much of the state is in no log entry.
+  const startArg = '--snapshot-entries=20'
+  await cluster.startAll(startArg)
   const page = await openLive(cluster.endpoints)
-  const first = await waitForLeader(page)
-  expect(first).toBe(`n${await cluster.leader(1)}`)
-  await expect.poll(() => page.locator('.source').innerText()).toBe('live, 3 nodes')
-  // A write appears in every log.
-  const put = await cluster.request(1, 'PUT', '/kv/color', 'blue')
-  expect(put.status).toBeLessThan(300)
-  await expect
-    .poll(() => readLogs(page), { timeout: 10_000 })
-    .toEqual(Array.from({ length: 3 }, (): unknown => expect.stringContaining('color=blue')))
-  await expect
-    .poll(() => page.locator('.node .value').allTextContents())
-    .toEqual(['color=blue', 'color=blue', 'color=blue'])
-  // The leader's progress table shows all nodes caught up.
-  await expect
-    .poll(async () => {
-      const rows = await page.locator('#side td', { hasText: 'replicating' }).allInnerTexts()
-      return rows.length === 3 && new Set(rows).size === 1
-    })
-    .toBe(true)
-  // Suspend the leader, which leaves its connections open.
-  const id = Number(first.slice(1))
-  cluster.process(id).child.kill('SIGSTOP')
-  await expect
-    .poll(() => page.locator('.source').innerText(), { timeout: 15_000 })
-    .toMatch(new RegExp(`n${id} silent for`))
-  cluster.process(id).child.kill('SIGCONT')
-  await expect.poll(() => page.locator('.source').innerText(), { timeout: 10_000 }).toBe('live, 3 nodes')
-  await cluster.process(id).kill()
-  await expect
-    .poll(() => page.locator(`.node[data-node="${id}"]`).getAttribute('data-state'), { timeout: 10_000 })
-    .toBe('down')
-  await expect.poll(() => page.locator('.source').innerText()).toMatch(new RegExp(`n${id} silent`))
-  const second = await waitForLeader(page, first)
-  expect(second).not.toBe(first)
-  cluster.startNode(id)
-  await expect
-    .poll(() => page.locator(`.node[data-node="${id}"]`).getAttribute('data-state'), { timeout: 20_000 })
-    .not.toBe('down')
-  await expect.poll(() => page.locator('.source').innerText(), { timeout: 10_000 }).toBe('live, 3 nodes')
-  expect((await readHeader(page)).term).toBeGreaterThan(1)
+
+  const prefixes = ['customers/europe/france/', '<b>', '鍵']
+  const path = (): string => `/kv/${encodeURIComponent(`${rng.pick(prefixes)}${rng.below(4)}`)}`
+  const change = async (id: number): Promise<unknown> => {
+    const headers: Record<string, string> =
+      rng.below(3) === 0 ? { 'idempotency-key': String(rng.next()) } : {}
+    const kind = rng.below(12)
+    if (kind > 2) return cluster.request(id, 'PUT', path(), rng.pick([...samples.keys()]), headers)
+    const target = kind === 0 ? `/kv?prefix=${encodeURIComponent(rng.pick(prefixes))}` : path()
+    return cluster.request(id, 'DELETE', target, undefined, headers)
+  }
+  // Concurrent commands share an entry.
+  const write = async (running: number[]): Promise<void> => {
+    for (let i = 0; i < 4; i++)
+      await Promise.all(Array.from({ length: rng.between(1, 6) }, () => change(rng.pick(running))))
+  }
+  const restart = async (stopped: number[]): Promise<void> => {
+    await Promise.all(stopped.map((id) => cluster.process(id).kill()))
+    for (const id of stopped)
+      await expect.poll(() => nodeNamed(page, `n${id}`).getAttribute('data-state'), pollOptions).toBe('down')
+    if (stopped.length === 1) await write(ids.filter((id) => !stopped.includes(id)))
+    for (const id of stopped) cluster.startNode(id, startArg)
+    for (const id of ids) await cluster.ready(id)
+  }
+
+  await waitForLeader(page)
+  const steps = [() => write(ids), () => restart([rng.pick(ids)]), () => restart(ids), () => page.reload()]
+  while (steps.length > 0) {
+    await write(ids)
+    await steps.splice(rng.below(steps.length), 1)[0]!()
+    await expectStores(page, cluster, ids)
+  }
+
+  // A key beyond the first page is found by paging, and by its prefix.
+  await Promise.all(Array.from({ length: 11 }, (_, i) => cluster.request(1, 'PUT', `/kv/z${i + 10}`, '1')))
+  await page.getByRole('searchbox').fill('z')
+  await readRows(page).toEqual(Array.from({ length: 10 }, (_, i) => [`z${i + 10}`, '1']))
+  await button(page, 'Next keys').click()
+  await readRows(page).toEqual([['z20', '1']])
+  await page.getByRole('searchbox').fill('z13')
+  await expect.poll(() => page.locator('.node .value').allTextContents()).toEqual(ids.map(() => 'z13=1'))
+  expect(await page.locator('#main :is(img, th b)').count()).toBe(0)
 })
 
-test('submits commands and shows member names, but offers no faults without --faults', async () => {
-  const cluster = await TestCluster.start(3)
-  const page = await openLive(cluster.endpoints)
+test('opens at the address that `kv up` prints last, survives a node, and follows a new cluster', async () => {
+  const port = await freeBasePort(2)
+  const startUp = async (...program: string[]): Promise<TestProcess> => {
+    const args = ['up', '--nodes=2', `--port=${port}`, `--data=${temporaryDirectory()}`]
+    const up = new TestProcess([...program, ...args])
+    onTestFinished(async () => void (await up.kill('SIGINT')))
+    await eventually(
+      () => up.stdout.includes('dashboard'),
+      () => up.output,
+    )
+    return up
+  }
+  const first = await startUp('--import', 'tsx', 'examples/apps/kv/main.ts')
+  const [address] = /http\S+(?=\n$)/.exec(first.stdout)!
+  const page = await openLive('')
+  await page.goto(address)
   await waitForLeader(page)
+  await submit(page, 'x=old', 2)
+
+  const { pid } = (await (await fetch(`http://127.0.0.1:${port}/status`)).json()) as { pid: number }
+  process.kill(pid, 'SIGKILL')
+  await page.reload()
+  await textOf(page, '.node[data-node="2"] .value').toBe('x=old')
+
+  await first.kill('SIGINT')
+  await expect(fetch(address)).rejects.toThrow()
+  await startUp(bundle)
+  await expect
+    .poll(() => page.locator('.node .value').allTextContents(), pollOptions)
+    .toEqual(['0 keys', '0 keys'])
+  await expect.poll(() => page.locator('.node .value.stale').count()).toBe(0)
+  const { term } = (await (await fetch(`http://127.0.0.1:${port}/status`)).json()) as { term: number }
+  await expect.poll(() => readHeader(page)).toMatchObject({ term })
+  expect((await readLogs(page)).join()).not.toContain('x=old')
+})
+
+test('follows the members, explains rejected writes, and offers no faults without --faults', async () => {
+  const cluster = await TestCluster.start(3, 1)
+  // The page finds the other nodes, and recognizes this one at the address that it has announced.
+  const page = await openLive(`localhost:${cluster.httpPort(1)}`)
+  expect(await waitForLeader(page)).toBe(`n${await cluster.leader(1)}`)
+  await textOf(page, '.source').toBe('live, 3 nodes')
   await expect.poll(() => page.locator('.faults-hint').isVisible(), pollOptions).toBe(true)
   for (const control of [
     button(page, 'Fail'),
@@ -102,13 +203,33 @@ test('submits commands and shows member names, but offers no faults without --fa
     page.getByLabel('Message delay'),
   ])
     expect(await control.isVisible()).toBe(false)
-  // The caption shows its hint once the election is no longer among the latest events.
-  await expect
-    .poll(() => page.locator('#caption').innerText(), { timeout: 60_000 })
-    .toContain('Select a node to inspect it')
-  expect((await cluster.request(1, 'GET', '/faults')).status).toBe(404)
-  await submit(page, 'Greeting=Hi!', 3)
+  cluster.startNode(4)
+  await textOf(page, '.source').toBe('live, 4 nodes')
+  await submit(page, 'Greeting=Hi!', 4)
   expect((await cluster.request(2, 'GET', '/kv/Greeting')).text).toBe('Hi!')
+
+  // A suspended process leaves its connections open.
+  cluster.process(4).pause()
+  for (const [command, reason] of [
+    ['..=1', 'Refused: a browser cannot send the key ".."; write it with kv put'],
+    [`${'k'.repeat(1100)}=1`, 'Refused: the key has 1100 bytes, and the limit is 1024'],
+    [`k=${'v'.repeat(2 ** 20 + 1)}`, 'Rejected: Request body is too large'],
+  ] as const) {
+    await page.locator('#command').evaluate((input: HTMLInputElement, text) => {
+      input.value = text
+      input.form!.requestSubmit()
+      input.value = ''
+    }, command)
+    await textOf(page, '#refusal').toBe(reason)
+  }
+  await button(page, 'Help').click()
+  expect(await page.locator('dialog').innerText()).not.toMatch(/simulated|discards/)
+  await page.keyboard.press('Escape')
+  await textOf(page, '.source').toMatch(/n4 silent for/)
+
+  await cluster.process(4).kill()
+  expect(await cluster.quorate(1, 'member', 'remove', 'n4')).toMatchObject({ code: 0 })
+  await textOf(page, '.source').toBe('live, 3 nodes')
 
   // After losing its disk, the member has a random ID. With a short backoff, the page reconnects while the
   // leader still sends messages to the old ID.
@@ -129,6 +250,7 @@ test('fails, delays and pauses a cluster that runs with --faults', async () => {
   await cluster.startAll('--faults', '--election-ms=1000')
   const page = await openLive(cluster.endpoints)
   const first = await waitForLeader(page)
+  const firstTerm = (await readHeader(page)).term
   const stateOf = (name: string) => nodeNamed(page, name).getAttribute('data-state')
 
   await button(page, 'Fail').click()
@@ -136,6 +258,10 @@ test('fails, delays and pauses a cluster that runs with --faults', async () => {
   const second = await waitForLeader(page, first)
   expect(await page.locator('.faults-hint').isVisible()).toBe(false)
   await submit(page, 'x=1', 2)
+  // The failover has had pre-votes, and one election per term.
+  await page.getByRole('tab', { name: 'Dashboard' }).click()
+  await textOf(page, '.tile:has-text("Elections") b').toBe(String((await readHeader(page)).term - firstTerm))
+  await page.getByRole('tab', { name: 'Inspect' }).click()
   await button(page, 'Recover').click()
   await expect.poll(() => stateOf(first), pollOptions).toBe('follower')
   await submit(page, 'x=2', 3)
@@ -156,7 +282,12 @@ test('fails, delays and pauses a cluster that runs with --faults', async () => {
   const { term } = await readHeader(page)
   await button(page, 'Pause cluster').click()
   await expect.poll(() => page.locator('.node[data-state="paused"]').count(), pollOptions).toBe(3)
-  await page.waitForTimeout(2500)
+  const pause = page.waitForTimeout(2500)
+  // A paused node still reports its store.
+  await page.getByRole('searchbox').fill('x')
+  await readRows(page).toEqual([['x', '2']])
+  expect(await violations(page, '#side')).toEqual([])
+  await pause
   await button(page, 'Resume cluster').click()
   await expect.poll(() => page.locator('.node[data-state="paused"]').count(), pollOptions).toBe(0)
   await submit(page, 'x=3', 3)
