@@ -35,7 +35,7 @@ const steps = [
       'src/tsconfig.json',
       'src/tsconfig.web.json',
       'src/tsconfig.core.json',
-      'test/support/browser/tsconfig.json',
+      'tools/support/browser/tsconfig.json',
       'examples/browser-counter/tsconfig.json',
       'examples/custom-storage/tsconfig.json',
       'examples/apps/visualizer/tsconfig.json',

@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { lessons } from '../../examples/apps/visualizer/lessons/index.ts'
+import { lessons } from '../../tools/docs/lessons.ts'
 import { findBrokenLinks } from '../../tools/docs/links.ts'
 import { collectPages, lessonsPage, pathOf } from '../../tools/docs/pages.ts'
 import { repository, repositoryFiles } from '../../tools/support/repository.ts'

@@ -72,7 +72,7 @@ type Job = (() => void)[]
 export type CrashPoint = 'idle' | 'before-write' | 'after-write'
 
 /** Returns the commands in a snapshot. The bootstrap snapshot has no data. */
-export function snapshotCommands({ data }: Snapshot): string[] {
+function snapshotCommands({ data }: Snapshot): string[] {
   return data.length === 0 ? [] : (JSON.parse(text(data)) as string[])
 }
 

@@ -2,7 +2,7 @@
 
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { extname, posix } from 'node:path'
-import { lessons } from '../../examples/apps/visualizer/lessons/index.ts'
+import { lessons } from './lessons.ts'
 import { slugify } from './links.ts'
 
 /** The Markdown of pages by their paths on the site, such as `/guide/locks.md`. */

@@ -12,7 +12,7 @@ export async function buildVisualizer(outDir: string): Promise<string[]> {
   const customLogger = createLogger('warn')
   const variants: Record<string, (html: string) => string> = {
     visualizer: (html) => html.replace('</head>', '<link rel="help" href="../index.html" /></head>'),
-    cluster: (html) => html.replace('./main.ts', '../../../tools/docs/embed.ts'),
+    cluster: (html) => html.replace('./main.ts', './embed.ts'),
   }
   for (const [folder, handler] of Object.entries(variants))
     await build({

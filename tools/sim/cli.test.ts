@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { readLink } from '../../examples/apps/visualizer/session/link.ts'
 import { bundle, root } from '../support/bundle.ts'
 import { addTotals, emptyTotals, runSeed, minSeedsForCoverage, missingCoverage } from './batch.ts'
 import { reportLines } from './report.ts'
+import { readLink } from './run-link.ts'
 
 const run = async (...args: string[]): Promise<string> =>
   (await promisify(execFile)(process.execPath, ['--import', 'tsx', 'tools/sim/main.ts', ...args])).stdout

@@ -1,8 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { deflateRawSync } from 'node:zlib'
-import { toFragment, serializeRun } from '../../examples/apps/visualizer/session/link.ts'
-import { pageAddress } from '../../examples/apps/visualizer/url.ts'
 import type { FailedSeed, SeedOptions } from './batch.ts'
 import { randomConfig } from './core/config.ts'
 import { shrink } from './core/shrink.ts'
@@ -10,6 +8,8 @@ import { simulateRawNode } from './core/simulate.ts'
 import { configOf, faultKinds } from './node/config.ts'
 import { builtInApplication } from './node/counters.ts'
 import * as fullStack from './node/run.ts'
+import { toFragment, serializeRun } from './run-link.ts'
+import { pageAddress } from './visualizer-address.ts'
 
 /** The number of trailing events written to the trace file. */
 const maxTraceLines = 2000

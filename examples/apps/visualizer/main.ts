@@ -1,5 +1,6 @@
 /** Entry point: builds the page and opens the route in the URL fragment. */
 
+import { LinkError, type SharedRun } from '../../../tools/sim/run-link.ts'
 import { App } from './app.ts'
 import { Address, type Position } from './panels/address.ts'
 import { Controls } from './panels/controls.ts'
@@ -15,7 +16,7 @@ import { restoreTheme } from './panels/theme.ts'
 import { Tools } from './panels/tools.ts'
 import { initTooltip } from './panels/tooltip.ts'
 import { defaultRecording, defaultSeed, firstElectionTime } from './session/default-run.ts'
-import { LinkError, parseRoute, type Route, seedLink, type SharedRun } from './session/link.ts'
+import { parseRoute, type Route, seedLink } from './session/link.ts'
 import { LiveSource } from './source/live.ts'
 
 restoreTheme()

@@ -1,5 +1,5 @@
 import { defineConfig } from 'vite'
-import { pagePort as port } from './url.ts'
+import { pagePort as port } from '../../../tools/sim/visualizer-address.ts'
 
 export default defineConfig({
   root: import.meta.dirname,

@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { context } from 'esbuild'
 import type { Browser, Page } from 'playwright-core'
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
-import { chromiumPath, launch } from '../../../test/support/browser/chromium.ts'
+import { chromiumPath, launch } from '../../../tools/support/browser/chromium.ts'
 import type { run } from './suites.ts'
 
 let browser: Browser

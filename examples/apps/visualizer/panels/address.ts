@@ -1,7 +1,7 @@
 /** Keeps the run of free play in the address, so that it survives a reload and a visit to another page. */
 
+import { LinkError, runLink } from '../../../../tools/sim/run-link.ts'
 import type { App, Frame, Panel } from '../app.ts'
-import { LinkError, runLink } from '../session/link.ts'
 import type { SimSource } from '../source/simulated.ts'
 import { showNotice } from './notice.ts'
 

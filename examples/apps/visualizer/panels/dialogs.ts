@@ -1,8 +1,9 @@
 /** The dialogs: the list of lessons, the help and the link to a run. */
 
+import { LinkError, runLink } from '../../../../tools/sim/run-link.ts'
 import type { App } from '../app.ts'
 import { lessons } from '../lessons/index.ts'
-import { lessonLink, LinkError, runLink } from '../session/link.ts'
+import { lessonLink } from '../session/link.ts'
 import { h } from './dom.ts'
 import { showNotice } from './notice.ts'
 

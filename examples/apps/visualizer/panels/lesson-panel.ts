@@ -1,11 +1,12 @@
 /** Shows the caption and buttons of the open lesson, and pauses playback at each of its steps. */
 
+import { LinkError, runLink } from '../../../../tools/sim/run-link.ts'
 import type { App } from '../app.ts'
 import { lessons } from '../lessons/index.ts'
 import { type Lesson, type Pause, runLesson, scopeAt, type Step, textOf } from '../lessons/lesson.ts'
 import { defaultSlowdown } from '../player.ts'
 import { freePlayLink } from '../session/default-run.ts'
-import { lessonLink, LinkError, runLink } from '../session/link.ts'
+import { lessonLink } from '../session/link.ts'
 import { fullScope } from '../stage/scope.ts'
 import { byId, h, render, setAttr, setText } from './dom.ts'
 import { ruleSwitch, safetyBadge } from './safety.ts'

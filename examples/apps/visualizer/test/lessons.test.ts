@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, test } from 'vitest'
+import { lessons as siteLessons } from '../../../../tools/docs/lessons.ts'
 import type { Scene } from '../lessons/checks.ts'
 import { restart, traced } from '../lessons/cues.ts'
 import { lessons } from '../lessons/index.ts'
@@ -108,4 +109,8 @@ describe('runLesson', () => {
   test('reports a rewind to an unknown step', () => {
     expect(run({ rewindTo: 'Other' })).toThrow('there is no earlier step "Other"')
   })
+})
+
+test('the documentation site knows every lesson', () => {
+  expect(siteLessons).toEqual(lessons.map(({ name, title }) => ({ name, title })))
 })

@@ -1,7 +1,8 @@
 import { deflateRawSync } from 'node:zlib'
 import { describe, expect, test } from 'vitest'
 import { faultFreeConfig, randomConfig, type Recording } from '../../../../tools/sim/core/index.ts'
-import { lessonLink, parseRoute, readLink, runLink, serializeRun, toFragment } from '../session/link.ts'
+import { readLink, runLink, serializeRun, toFragment } from '../../../../tools/sim/run-link.ts'
+import { lessonLink, parseRoute } from '../session/link.ts'
 
 const recording: Recording = {
   config: { ...faultFreeConfig(41), voters: 3, disabledRules: ['one-vote'] },

@@ -2,7 +2,7 @@
 
 // oxlint-disable-next-line no-restricted-imports -- This runs Vitest itself, whose tests have timeouts.
 import { spawnSync } from 'node:child_process'
-import { chromiumPath } from '../../../../test/support/browser/chromium.ts'
+import { chromiumPath } from '../../../../tools/support/browser/chromium.ts'
 
 try {
   if (chromiumPath() === null) throw new Error('Chromium was not found. Install it or set CHROMIUM_PATH')

@@ -7,7 +7,7 @@ import { deflateRawSync, gzipSync } from 'node:zlib'
 import type { Locator, Page } from 'playwright-core'
 import { beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { faultFreeConfig, type ScheduledAction, type SimConfig } from '../../../../../tools/sim/core/index.ts'
-import { toFragment } from '../../session/link.ts'
+import { toFragment } from '../../../../../tools/sim/run-link.ts'
 import {
   advance,
   elected,

@@ -5,10 +5,10 @@ import { fileURLToPath } from 'node:url'
 import { deflateRawSync } from 'node:zlib'
 import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core'
 import { build, preview, type PreviewServer } from 'vite'
-import { chromiumPath, launch } from '../../../../../test/support/browser/chromium.ts'
 import type { Recording } from '../../../../../tools/sim/core/index.ts'
+import { serializeRun, toFragment } from '../../../../../tools/sim/run-link.ts'
+import { chromiumPath, launch } from '../../../../../tools/support/browser/chromium.ts'
 import { defaultRecording, defaultSeed } from '../../session/default-run.ts'
-import { serializeRun, toFragment } from '../../session/link.ts'
 
 const configFile = fileURLToPath(new URL('../../vite.config.ts', import.meta.url))
 

@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { describe, expect, test } from 'vitest'
-import { chromiumPath, launch } from '../../../../../test/support/browser/chromium.ts'
+import { chromiumPath, launch } from '../../../../support/browser/chromium.ts'
 import { randomConfig, simulateRawNode } from '../../index.ts'
 
 const seeds = Array.from({ length: 4 }, (_, i) => i + 100)

@@ -3,11 +3,11 @@
  * button.
  */
 
-import { App } from '../../examples/apps/visualizer/app.ts'
-import { byId, h } from '../../examples/apps/visualizer/panels/dom.ts'
-import { restoreTheme } from '../../examples/apps/visualizer/panels/theme.ts'
-import { defaultRecording, firstElectionTime } from '../../examples/apps/visualizer/session/default-run.ts'
-import { leaderOf } from '../../examples/apps/visualizer/trace/view.ts'
+import { App } from './app.ts'
+import { byId, h } from './panels/dom.ts'
+import { restoreTheme } from './panels/theme.ts'
+import { defaultRecording, firstElectionTime } from './session/default-run.ts'
+import { leaderOf } from './trace/view.ts'
 
 const style = `
   body > :not(#main, #refusal), #side { display: none }
