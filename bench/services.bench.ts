@@ -14,19 +14,29 @@ import {
   measureIdle,
   measureOutage,
   measureRates,
+  measureRegistered,
   measureWatch,
   type Plan,
 } from './services/measurements.ts'
 import { workloads } from './services/workloads.ts'
 
-const parts = { rates: measureRates, watch: measureWatch, idle: measureIdle, outage: measureOutage }
+const parts = {
+  rates: measureRates,
+  watch: measureWatch,
+  idle: measureIdle,
+  registered: measureRegistered,
+  outage: measureOutage,
+}
 export const servicesPartNames: readonly string[] = Object.keys(parts)
 
 export interface ServicesOptions {
-  readonly parts: readonly ('rates' | 'watch' | 'idle' | 'outage')[]
+  readonly parts: readonly ('rates' | 'watch' | 'idle' | 'registered' | 'outage')[]
   /** Selects the workloads whose names contain one of these strings. */
   readonly rows?: readonly string[]
+  /** Omits the workloads whose names contain this string. */
+  readonly without?: string
   readonly turnMs?: number
+  readonly registeredKeys: number
   /** The commit to measure instead of the working tree. */
   readonly commit?: string
   /** The path of an etcd server, which then is not built. */
@@ -43,8 +53,13 @@ export function servicesBenchmark(options: ServicesOptions): Benchmark<ServicesR
   return {
     async run(report) {
       const plan = planOf(options)
-      if (process.platform !== 'linux' && options.parts.includes('idle'))
-        throw new UnavailableError(`The part idle reads /proc, which ${process.platform} does not have`)
+      if (
+        process.platform !== 'linux' &&
+        options.parts.some((part) => part === 'idle' || part === 'registered')
+      )
+        throw new UnavailableError(
+          `The parts idle and registered read /proc, which ${process.platform} does not have`,
+        )
       if (options.commit !== undefined)
         bundleAt(options.commit, 'embedded-process', 'bench/services/embedded-process.ts', true)
       installEtcd3()
@@ -71,14 +86,16 @@ export function servicesBenchmark(options: ServicesOptions): Benchmark<ServicesR
 
 function planOf(options: ServicesOptions): Plan {
   const schedule = options.quick ? quick : full
-  const { rows = [''], turnMs = schedule.turnMs } = options
+  const { rows = [''], without, turnMs = schedule.turnMs, registeredKeys } = options
   if (!(turnMs > 0)) throw new RangeError('--turn-ms must be a positive number')
+  if (!(registeredKeys > 0)) throw new RangeError('--registered-keys must be a positive number')
   const names = workloads.map(({ name }) => name)
   const unknown = rows.find((row) => !names.some((name) => name.includes(row)))
   if (unknown !== undefined)
     throw new RangeError(`No row contains "${unknown}". The rows are:\n${names.join('\n')}`)
   const selected = workloads.filter(({ name }) => rows.some((row) => name.includes(row)))
-  return { ...schedule, turnMs, workloads: selected }
+  const kept = selected.filter(({ name }) => without === undefined || !name.includes(without))
+  return { ...schedule, turnMs, registeredKeys, workloads: kept }
 }
 
 function rowOf({ name, member, client, etcd = [] }: Measurement): Row {

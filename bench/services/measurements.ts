@@ -23,6 +23,7 @@ export interface Plan {
   readonly events: number
   readonly settleMs: number
   readonly idleMs: number
+  readonly registeredKeys: number
 }
 
 /** The application is a member of quorate, a client of quorate, or a client of etcd. */
@@ -41,6 +42,7 @@ export interface Measurement extends Turns {
 
 /** Longer than an election timeout, during which a restarted member may refuse to vote. */
 const rejoinMs = 1500
+const registeringClients = 10
 
 export async function* measureRates(clusters: Clusters, plan: Plan): AsyncGenerator<Measurement> {
   const [ours, theirs] = [(await roles(clusters.quorate)).follower, (await roles(clusters.etcd)).follower]
@@ -99,6 +101,32 @@ export async function* measureIdle({ quorate, etcd }: Clusters, plan: Plan): Asy
   const [member, other] = [perInstance(ours.cpu), perInstance(theirs.cpu)]
   yield { name: 'idle CPU, % of a core', member, etcd: other, maxRatio: 1.5 }
   yield { name: 'idle memory, MB', member: perInstance(ours.memory), etcd: perInstance(theirs.memory) }
+}
+
+/** Ten clients keep keys alive. With etcd, each key has its own lease. */
+export async function* measureRegistered(clusters: Clusters, plan: Plan): AsyncGenerator<Measurement> {
+  const keysPerClient = Math.ceil(plan.registeredKeys / registeringClients)
+  const total = keysPerClient * registeringClients
+  const register = async ({ instances, startClient }: Deployment): Promise<Worker[]> => {
+    const starts = Array.from({ length: registeringClients }, (_, i) =>
+      startClient(instances[i % instances.length] as Instance),
+    )
+    const clients = await Promise.all(starts)
+    await Promise.all(clients.map((client) => client.request(`register ${keysPerClient}`, parseObject)))
+    return [...instances.map(({ member }) => member), ...clients]
+  }
+  const [ours, theirs] = await idleUsage(
+    [await register(clusters.quorate), await register(clusters.etcd)],
+    plan,
+  )
+
+  // A service that had let its keys expire would have less to do.
+  for (const cluster of [clusters.quorate, clusters.etcd]) {
+    const keys = await (await roles(cluster)).leader.application.request('registered', field('keys'))
+    if (keys !== total) throw new WorkerError(`Only ${keys} of ${total} registered keys are left`)
+  }
+  const name = `idle CPU of all processes with ${total.toLocaleString('en-US')} registered keys, % of a core`
+  yield { name, client: ours.cpu, etcd: theirs.cpu, maxRatio: 1 }
 }
 
 /** The totals of a group of processes, for each turn. */

@@ -8,6 +8,8 @@
  *     run INDEX MILLISECONDS              Turn (../node/protocol.ts), for that workload
  *     set MILLISECONDS IN_FLIGHT          Turn, for sets
  *     offer MILLISECONDS RATE LEAD_IN     Offered (../node/protocol.ts), for sets
+ *     register COUNT                      {}, once that many keys live for as long as the process
+ *     registered                          keys: the number of such keys of all processes
  *     watch                               {}, once the process watches its member
  *     publish COUNT                       {}, after that many writes to the watched key through its member
  *     delay COUNT                         ms: the median delay of that many events. Ends the watch.
@@ -23,6 +25,8 @@ import { type Store, type Workload, workloads } from './workloads.ts'
 
 export interface Service extends Store {
   isLeader(): boolean | Promise<boolean>
+  /** Keeps a key while this process lives, with a lease of ten seconds. */
+  register(key: string, value: string): Promise<unknown>
   /** Like `set`, but always through the member of this process. */
   setOnMember(key: string, value: string): Promise<unknown>
   /** Watches a key on the member of this process. Resolves with a function that ends the watch. */
@@ -50,6 +54,11 @@ export function serveApplication(hello: Hello, service: Service): Promise<void> 
       const { inFlight, run } = workloads[index] as Workload
       return runFor(ms, inFlight, () => run(service))
     },
+    async register(count) {
+      for (let i = 0; i < count; i++) await service.register(`registered/${process.pid}/${i}`, value)
+      return {}
+    },
+    registered: async () => ({ keys: await service.load('registered/') }),
     async watch() {
       endWatch = await service.watch('watched', (sentAt) => delays.push(nowMs() - Number(sentAt)))
       return {}
