@@ -32,7 +32,8 @@ export function bundleAt(ref: string, name: string, path: string, isCurrent = fa
   try {
     extract(ref, directory)
     const filter = (source: string): boolean => basename(source) !== 'node_modules'
-    if (isCurrent) cpSync('bench', join(directory, 'bench'), { recursive: true, filter })
+    for (const folder of isCurrent ? ['bench', 'tools/support'] : [])
+      cpSync(folder, join(directory, folder), { recursive: true, filter })
     buildSync({
       entryPoints: [join(directory, path)],
       outfile: bundlePath(name),
