@@ -43,6 +43,16 @@ test('a cluster that starts with a later version skips before it activates that 
   expect((await node.propose('a')).revision).toBeGreaterThan(1e15)
 })
 
+test('a new cluster skips before it closes a session of an earlier cluster', async () => {
+  await using earlier = await openNode({ ...alone(), stateMachine: new ListMachine() })
+  const session = await earlier.sessions.open()
+  const { revision } = await earlier.propose('a')
+
+  await using node = await openNode({ ...alone(), stateMachine: new ListMachine() })
+  await node.sessions.close(session)
+  expect((await node.propose('a')).revision).toBeGreaterThan(revision)
+})
+
 test('a leader with a wrong clock starts from the time of the majority', async () => {
   const network = new MemNetwork()
   const open = (name: string, offsetMs = 0) =>

@@ -11,7 +11,7 @@ import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
 import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
-import { decodeEnvelopes, encodeEnvelope, hasTime, setTime } from '../state/envelope.ts'
+import { decodeEnvelopes, encodeEnvelope, hasTime, type Operation, setTime } from '../state/envelope.ts'
 
 type Options = Config<'id' | 'clock' | 'maxPendingBytes' | 'startsRevisionsFromTime'>
 
@@ -50,10 +50,10 @@ export class Appender {
    */
   append(raw: CoreRequests, entries: readonly Uint8Array[], term: Term, time?: ClusterTime): LogIndex {
     this.assertCanAppend(term)
-    const isChange =
-      time !== undefined ||
-      entries.some((data) => decodeEnvelopes(data).some(({ operation }) => hasTime(operation)))
-    if (isChange && this.mustStartRevisions(term)) this.startRevisions(raw, term)
+    const isChange = time !== undefined || hasOperation(entries, hasTime)
+    // Closing a session has no time, but takes a revision, even if the session is from an earlier cluster.
+    if (this.mustStartRevisions(term) && (isChange || hasOperation(entries, closesSession)))
+      this.startRevisions(raw, term)
     if (isChange) setTime(entries, time ?? this.#parts.timekeeper.stamp(term))
     return this.#propose(raw, entries, term, isChange)
   }
@@ -128,4 +128,12 @@ export class Appender {
       )
     }
   }
+}
+
+function hasOperation(entries: readonly Uint8Array[], matches: (operation: Operation) => boolean): boolean {
+  return entries.some((data) => decodeEnvelopes(data).some(({ operation }) => matches(operation)))
+}
+
+function closesSession({ type }: Operation): boolean {
+  return type === 'closeSession'
 }
