@@ -17,6 +17,9 @@ export type PemPaths = Readonly<Partial<Record<PemOption, string | undefined>>>
  */
 const block = /(?:^[^\S\r\n]*|(?<=-----)\s*)-----BEGIN ([A-Z\d ]+)-----((?:(?!-----)[^])*)-----END \1-----/gm
 
+/** What remains of a BEGIN or END line. A word in a comment, such as the subject `FRONT-END`, is not one. */
+const boundary = /(?<![\p{L}\p{N}])[-–—](?:BEGIN|END)\b/u
+
 /** Returns each certificate, or for `key` each private key, as a block of its own. Skips other blocks. */
 export function readPem(option: PemOption, contents: string | Buffer, paths: PemPaths = {}): string[] {
   const refuse = (problem: string): never => {
@@ -29,7 +32,7 @@ export function readPem(option: PemOption, contents: string | Buffer, paths: Pem
   }
   const text = String(contents)
   if (text.includes('\0')) refuse('is UTF-16 or binary, such as DER. Save it as PEM in UTF-8')
-  if (/[-–—](?:BEGIN|END)\b/.test(text.replaceAll(block, '')))
+  if (boundary.test(text.replaceAll(block, '\n')))
     refuse('has a damaged block: a BEGIN or END line is missing or altered')
 
   const type = option === 'key' ? 'PRIVATE KEY' : 'CERTIFICATE'

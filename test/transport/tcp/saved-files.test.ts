@@ -49,6 +49,7 @@ test.each([
   ['no newline between the blocks', tls.ca.trim() + next.ca],
   ['byte order marks and CRLF', `\uFEFF${tls.ca.trim()}\uFEFF${next.ca}`.replaceAll('\n', '\r\n')],
   ['indentation and comments', `# old\n${tls.ca}\nsubject=next\n${next.ca}`.replaceAll(/^/gm, '  ')],
+  ['-END in a comment', `subject=CN = FRONT-END CA\n${tls.ca}# O=RE-BEGIN Ltd\n${next.ca}`],
   ['blocks of other types', parameters + tls.ca + tls.key + next.ca],
 ])('passes on both certificates of a CA file with %s', (_, ca) => {
   expect(readTls({ ...tls, ca }).ca).toEqual([tls, next].flatMap((one) => readTls(one).ca))
@@ -63,6 +64,7 @@ test.each([
   ['ca', 'has a damaged block', tls.ca + next.ca.slice(0, 200)],
   ['ca', 'has a damaged block', tls.ca + next.ca.slice(3)],
   ['ca', 'has a damaged block', `${tls.ca}\n# ${next.ca}`],
+  ['ca', 'has a damaged block', tls.ca.trim() + next.ca.replaceAll('-----', '—')],
   ['cert', 'has a damaged block (number 2', tls.cert + next.ca.replace(/\n.*\n/, '\n')],
   ['cert', 'has no CERTIFICATE', tls.key],
   ['key', 'is UTF-16', utf16(tls.key)],
