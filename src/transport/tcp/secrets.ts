@@ -29,7 +29,10 @@ export function parseSecrets(option: string | readonly string[]): string[] {
   // `trim` also removes a byte order mark.
   const secrets = text.split(/[\r\n]/).flatMap((line) => line.trim() || [])
   if (secrets.some((line) => comment.test(line)))
-    refuse('only secrets', 'A line has a comment, which anyone could guess. Delete that comment')
+    refuse(
+      'only secrets',
+      'A line has a comment, which anyone could guess. Delete it, or replace a secret that looks like one',
+    )
   if (secrets.length === 0 || secrets.some((secret) => secret.length < 16))
     refuse('at least 16 characters for each secret', generate)
   if (secrets.length > maxSecrets) refuse(`1 to ${maxSecrets} secrets`, 'Delete those that are not in use')

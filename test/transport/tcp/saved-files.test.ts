@@ -30,6 +30,7 @@ test.each([
   [`// Managed by Puppet\n${secrets[0]}`, 'comment'],
   [`; Managed by Puppet\n${secrets[0]}`, 'comment'],
   [`${secrets[0]} # the old one`, 'comment'],
+  [`#${secrets[0]}`, 'replace a secret that looks like one'],
   [utf16(`${secrets[0]}\r\n`), 'UTF-16'],
   [' \n', 'at least 16'],
 ])('refuses the secret file %j', (text, cause) => {
