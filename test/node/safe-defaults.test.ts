@@ -8,7 +8,15 @@ import { restoreBackup } from 'quorate-raft/node'
 import { WalStorage } from 'quorate-raft/wal'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { concatChunks } from '../../src/common/chunks.ts'
+import { TestCa } from '../../tools/support/certificates.ts'
 import { Member, secret } from './nodes.ts'
+
+test('a node without any address refuses `tls`, because its peers are probably missing', async () => {
+  const { ca, cert, key } = await (await TestCa.create('ca')).issue('URI:quorate://quorate/a')
+  const a = await Member.create('a', { listen: undefined })
+  const tls = { ca: String(ca), cert: String(cert), key: String(key) }
+  await expect(a.open({ tls })).rejects.toThrow('`tls` to be omitted on a node without any address')
+})
 
 test('a node without any address opens no port, and gives a backup', async () => {
   const [a, b] = [await Member.create('a', { listen: undefined }), await Member.create('b')]
