@@ -3,6 +3,7 @@
 import { type Deferred, deferred } from '../common/async.ts'
 import type { Clock } from '../common/clock.ts'
 import { parseValue } from '../common/codecs.ts'
+import type { Encoded } from '../common/encoded.ts'
 import { RefusedError } from '../common/errors.ts'
 import {
   type Channel,
@@ -31,7 +32,7 @@ interface Header {
   readonly revision?: number
 }
 
-type Responder = (outcome: Outcome, value: string) => void
+type Responder = (outcome: Outcome, value: Encoded) => void
 
 /**
  * How long a client stays with a member that is `electing`. If all clients left their members at each
@@ -58,7 +59,7 @@ export class MemberConnection {
   onSplit: () => void = () => {}
   /** Called for each status of a member that is ready. */
   onReady: () => void = () => {}
-  onEvents: (text: string) => void = () => {}
+  onEvents: (batch: Encoded) => void = () => {}
   onProgress: (text: string) => void = () => {}
   readonly #clock: Clock
   readonly #channel: Channel
@@ -85,7 +86,7 @@ export class MemberConnection {
   }
 
   /** Returns the id of the request. */
-  send(request: Request, value: string, onResponse: Responder): number {
+  send(request: Request, value: Encoded, onResponse: Responder): number {
     const id = this.#nextId++
     this.#responders.set(id, onResponse)
     this.#channel.send(encodeMessage({ id, ...request }, value))
@@ -115,14 +116,14 @@ export class MemberConnection {
     this.onEnd(error)
   }
 
-  #receive(message: string): void {
+  #receive(message: Encoded): void {
     try {
       const { header, value } = decodeMessage(message)
       const { type, id, outcome, revision = 0 } = header as Header
       this.revision = Math.max(this.revision, revision)
       if (type === 'status') return this.#setStatus(value)
       if (type === 'events') return this.onEvents(value)
-      if (type === 'progress') return this.onProgress(value)
+      if (type === 'progress') return this.onProgress(value as string)
       const respond = this.#responders.get(id)
       this.#responders.delete(id)
       respond?.(outcome, value)
@@ -132,7 +133,7 @@ export class MemberConnection {
   }
 
   /** @throws RefusedError if the member cannot serve the client. `#receive` then ends the connection */
-  #setStatus(text: string): void {
+  #setStatus(text: Encoded): void {
     const wasSplit = this.status?.health === 'split'
     this.status = parseValue(text) as MemberStatus
     this.statusAt = this.#clock.now()

@@ -5,10 +5,9 @@
 
 import { onAbort } from '../common/async.ts'
 import type { Clock } from '../common/clock.ts'
-import { parseValue } from '../common/codecs.ts'
 import { withoutBarrier, type Watched, type WatchOptions } from '../machines/api/watch.ts'
 import { convertEvent, type EventVersions } from '../machines/watch/conversion.ts'
-import { type CallTime, revisionAt } from '../machines/watch/history.ts'
+import { type CallTime, eventOf, revisionAt } from '../machines/watch/history.ts'
 import { WatchStream } from '../machines/watch/watch-stream.ts'
 import { checkWatchOptions } from '../machines/watch/watchers.ts'
 import type { Calls } from './calls.ts'
@@ -94,12 +93,13 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
       const item = this.#queue.shift()
       if (item === undefined) await this.#wait()
       else {
-        const [[position, data, version], isLast] = item
-        this.#queuedCharacters -= position.length + data.length
+        const [event, isLast] = item
+        const [position, data, version, row] = event
+        this.#queuedCharacters -= lengthOf(event)
         if (this.#isPaused && this.#queue.length === 0) this.#subscribe(position)
         try {
           const revision = revisionAt(position)
-          const watched = { event: parseValue(data), position, revision, isLast, version }
+          const watched = { event: eventOf({ data, row }), position, revision, isLast, version }
           return { done: false, value: convertEvent(this.#definition, watched) }
         } catch (error) {
           this.end(error)
@@ -115,12 +115,11 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
   }
 
   #enqueue(event: PushedEvent, isLast: boolean): void {
-    const [position, data] = event
     // The new event is not counted yet, because one large event is no sign of a slow consumer.
     this.#isPaused = this.#queuedCharacters > maxQueuedCharacters
     if (this.#isPaused) this.#source.subscription.delete(this.#subscriber)
     this.#queue.push([event, isLast])
-    this.#queuedCharacters += position.length + data.length
+    this.#queuedCharacters += lengthOf(event)
     this.notify()
   }
 
@@ -131,4 +130,8 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
     const cancel = this.#source.clock.setTimer(stalenessCheckMs, () => this.notify())
     return this.changed().finally(cancel)
   }
+}
+
+function lengthOf([position, data, , row = '']: PushedEvent): number {
+  return position.length + data.length + row.length
 }

@@ -3,6 +3,7 @@
  * position.
  */
 
+import { detach, type Encoded, fromReference } from '../common/encoded.ts'
 import type { CallTime } from '../machines/watch/history.ts'
 import type { MemberConnection } from './member-connection.ts'
 import {
@@ -74,7 +75,7 @@ export class Subscription {
     this.#byId.clear()
     this.#unacknowledgedLength = 0
     if (connection === null) return
-    connection.onEvents = (text) => this.#deliver(text)
+    connection.onEvents = (batch) => this.#deliver(batch)
     connection.onProgress = (text) => this.#advancePositions(JSON.parse(text) as Progress)
     for (const [subscriber, { id, after, since }] of this.#registrations) {
       // A new start from the applied state would silently skip the events since the first start.
@@ -85,9 +86,14 @@ export class Subscription {
     }
   }
 
-  #deliver(text: string): void {
-    const { events, deliveries } = JSON.parse(text) as EventBatch
-    for (const [id, index, continues] of deliveries as [number, number, true?][]) {
+  #deliver(batch: Encoded): void {
+    const [text, attachments] = detach(batch)
+    const { events: sent, deliveries } = JSON.parse(text) as EventBatch
+    const events = sent.map(([position, data, version, row]): PushedEvent => {
+      const event = [position, fromReference(data, attachments), version] as const
+      return row === undefined ? event : [...event, fromReference(row, attachments)]
+    })
+    for (const [id, index, continues] of deliveries) {
       const subscriber = this.#byId.get(id)
       if (subscriber === undefined) continue
       const registration = this.#registrations.get(subscriber) as Registration
@@ -96,7 +102,7 @@ export class Subscription {
       registration.since = undefined
       subscriber.onEvent(event, continues !== true)
     }
-    this.#unacknowledgedLength += text.length
+    this.#unacknowledgedLength += batch.length
     if (this.#unacknowledgedLength < eventWindow / 4) return
     this.#connection?.acknowledge(this.#unacknowledgedLength)
     this.#unacknowledgedLength = 0

@@ -26,8 +26,13 @@ export function toBytes(encoded: Encoded): Uint8Array {
   return textEncoder.encodeInto(encoded, bytes).read === encoded.length ? bytes : encodeText(encoded)
 }
 
-export function isContainer(bytes: Uint8Array): boolean {
-  return bytes[0] === containerMark
+export function prefixed(prefix: string, encoded: Encoded): Encoded {
+  if (typeof encoded === 'string') return prefix + encoded
+  const head = toBytes(prefix)
+  const bytes = new Uint8Array(head.length + encoded.length)
+  bytes.set(head)
+  bytes.set(encoded, head.length)
+  return bytes
 }
 
 export function isSameEncoding(a: Encoded | undefined, b: Encoded | undefined): boolean {
@@ -68,7 +73,7 @@ export function attach(text: string, attachments: readonly Uint8Array[]): Encode
  */
 export function detach(encoded: Encoded): [text: string, attachments: Uint8Array[]] {
   if (typeof encoded === 'string') return [encoded, []]
-  if (!isContainer(encoded)) return [decodeText(encoded), []]
+  if (encoded[0] !== containerMark) return [decodeText(encoded), []]
   const reader = new ByteReader(encoded.subarray(1), RangeError)
   const text = reader.text()
   const attachments: Uint8Array[] = []

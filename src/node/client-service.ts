@@ -17,7 +17,8 @@ import {
 } from '../client/protocol.ts'
 import type { StartedNode } from '../cluster/operations/start.ts'
 import type { RaftNode } from '../cluster/raft-node.ts'
-import { parseValue, stringifyValue } from '../common/codecs.ts'
+import { parseValue, serialize, stringifyValue } from '../common/codecs.ts'
+import type { Encoded } from '../common/encoded.ts'
 import { overloadedError, withoutFix } from '../common/errors.ts'
 import type { VersionRange } from '../common/version-range.ts'
 import { argumentError, describeCause, describeValue } from '../core/errors.ts'
@@ -45,7 +46,6 @@ export interface Caller {
   readonly authorize: () => void
 }
 
-const maxHeaderLength = 2 ** 20
 /** A longer list could overflow the stack when it is spread, on some members but not on others. */
 const maxArguments = 256
 /** Applies to requests and results. At three bytes per character, such a value still fits into a frame. */
@@ -80,7 +80,7 @@ export class ClientConnection implements ChannelListener {
     return this.#events.bytes
   }
 
-  onMessage(message: string): void {
+  onMessage(message: Encoded): void {
     try {
       if (this.#state !== 'closed') this.#receive(message)
     } catch (error) {
@@ -110,9 +110,8 @@ export class ClientConnection implements ChannelListener {
    * repeat that request on each member in turn, and the client's other calls would fail too.
    * @throws if the client has been revoked, or the message has no id
    */
-  #receive(message: string): void {
+  #receive(message: Encoded): void {
     this.#caller.authorize()
-    if (!message.slice(0, maxHeaderLength).includes('\n')) throw new RangeError('a message has no header')
     const { header, value } = decodeMessage(message)
     const { id, type } = header as { readonly id: number; readonly type: unknown }
     if (!Number.isSafeInteger(id)) throw new RangeError('a message has no id')
@@ -134,7 +133,7 @@ export class ClientConnection implements ChannelListener {
     return Math.min(this.#member.config.maxCommandBytes + 65_536, maxValueLength)
   }
 
-  #watch(id: number, request: Request, value: string): void {
+  #watch(id: number, request: Request, value: Encoded): void {
     try {
       const call = this.#parse(value) as readonly unknown[]
       this.#checkCall(request, call)
@@ -144,7 +143,7 @@ export class ClientConnection implements ChannelListener {
     }
   }
 
-  async #serve(id: number, request: Request, value: string): Promise<void> {
+  async #serve(id: number, request: Request, value: Encoded): Promise<void> {
     const kind = kindOf(request)
     const pending = this.#pending.get(kind) as { count: number; length: number }
     if (pending.count >= maxRequests[kind] || pending.length >= maxPendingLength) {
@@ -174,7 +173,7 @@ export class ClientConnection implements ChannelListener {
     const mayWait = !isUrgent(request)
     if (mayWait && request.type !== 'command' && this.#isBusy) return this.#respond(id, 'busy', '')
     try {
-      const text = checkLength(outcome === 'result' ? stringifyValue(value) : encodeError(value))
+      const text = checkLength(outcome === 'result' ? serialize(value) : encodeError(value))
       if (!mayWait || this.#channel.offer === undefined) return this.#respond(id, outcome, text)
       const isAccepted = this.#channel.offer(this.#encode({ id, outcome }, text))
       if (!isAccepted) this.#respond(id, 'busy', '')
@@ -183,19 +182,19 @@ export class ClientConnection implements ChannelListener {
     }
   }
 
-  #respond(id: number, outcome: Outcome, value: string): void {
+  #respond(id: number, outcome: Outcome, value: Encoded): void {
     if (this.#state !== 'closed') this.#channel.send(this.#encode({ id, outcome }, value))
   }
 
   /** Adds the revision of the latest event. The client's next watcher starts after it. */
-  #encode(header: object, value: string): string {
+  #encode(header: object, value: Encoded): Encoded {
     let revision = 0
     for (const { history } of this.#member.machines.instances.values())
       revision = Math.max(revision, history.at(history.last)?.revision ?? 0)
     return encodeMessage({ ...header, revision }, value)
   }
 
-  #run(request: Request, value: string, signal: AbortSignal): Promise<unknown> {
+  #run(request: Request, value: Encoded, signal: AbortSignal): Promise<unknown> {
     const { machines, node } = this.#member
     const { type, timeoutMs, consistency, priority, idempotencyKey, requestId } = request
     if (type === 'open' && this.#state === 'new') return this.#open(signal)
@@ -237,7 +236,7 @@ export class ClientConnection implements ChannelListener {
   }
 
   /** Returns the value of a request. */
-  #parse(text: string): unknown {
+  #parse(text: Encoded): unknown {
     if (this.#state !== 'open') throw argumentError('Cannot serve a request before `open`', '', undefined)
     try {
       return text === '' ? null : parseValue(checkLength(text, this.#maxRequestLength))
@@ -327,7 +326,7 @@ function isUrgent(request: Request): boolean {
   return kind === 'urgent' || kind === 'session'
 }
 
-function checkLength(text: string, maxLength = maxValueLength): string {
+function checkLength(text: Encoded, maxLength = maxValueLength): Encoded {
   if (text.length <= maxLength) return text
   throw new RangeError(`it has ${text.length} characters, and the limit for a client is ${maxLength}`)
 }

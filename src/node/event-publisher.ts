@@ -11,6 +11,7 @@ import {
   eventWindow,
   type Progress,
 } from '../client/protocol.ts'
+import { attach, toReference } from '../common/encoded.ts'
 import { overloadedError } from '../common/errors.ts'
 import type { TimeSlice } from '../common/time-slice.ts'
 import type { WatchOptions } from '../machines/api/watch.ts'
@@ -119,6 +120,7 @@ export class EventPublisher {
   /** Takes one event of each watcher in turn, so that a busy watcher does not delay a quiet one. */
   #sendBatch(): void {
     const batch: EventBatch = { events: [], deliveries: [] }
+    const attachments: Uint8Array[] = []
     const indexes = new Map<StoredEvent, number>()
     let room = eventWindow - this.#unacknowledged
     // The iterator of a set also visits the ids that are added again.
@@ -130,19 +132,21 @@ export class EventPublisher {
         const event = history.at(sequence) as StoredEvent
         if (!indexes.has(event)) {
           indexes.set(event, batch.events.length)
-          batch.events.push([history.positionOf(sequence), event.data, event.version])
-          room -= itemLength + event.data.length
+          const { data, row, version } = event
+          const pushed = [history.positionOf(sequence), toReference(data, attachments), version] as const
+          batch.events.push(row === undefined ? pushed : [...pushed, toReference(row, attachments)])
+          room -= itemLength + data.length + (row?.length ?? 0)
         }
         const index = indexes.get(event) as number
-        batch.deliveries.push(cursor.isLast(event) ? [id, index] : ([id, index, true] as never))
+        batch.deliveries.push(cursor.isLast(event) ? [id, index] : [id, index, true])
         room -= itemLength
       }
       if (room <= 0 || this.#slice.isOver()) break
     }
     if (batch.events.length === 0) return
-    const text = JSON.stringify(batch)
-    this.#unacknowledged += text.length
-    this.#channel.send(encodeMessage({ type: 'events' }, text))
+    const value = attach(JSON.stringify(batch), attachments)
+    this.#unacknowledged += value.length
+    this.#channel.send(encodeMessage({ type: 'events' }, value))
   }
 
   #take(id: number, cursor: Cursor): number | null {

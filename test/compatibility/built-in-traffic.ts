@@ -88,7 +88,8 @@ export function replayTraffic(recorded: readonly Message[]): Promise<Message[]> 
       const { network } = networkOf(cluster)
       network.route = () => 0
       const channel = network.dial('host-1', {
-        onMessage: (text) => void responses.push(toMessage(cluster.time.now, client, 'response', text)),
+        onMessage: (text) =>
+          void responses.push(toMessage(cluster.time.now, client, 'response', text as string)),
         onClose() {},
       })
 
@@ -145,5 +146,5 @@ function isMessage(text: string): boolean {
 
 function toMessage(at: number, client: string, direction: Message['direction'], text: string): Message {
   const { header, value } = decodeMessage(text)
-  return { at: Math.floor(at), client, direction, header: JSON.stringify(header), value }
+  return { at: Math.floor(at), client, direction, header: JSON.stringify(header), value: value as string }
 }

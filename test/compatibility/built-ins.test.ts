@@ -5,8 +5,9 @@
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
-import type { EventBatch } from '../../src/client/protocol.ts'
+import type { EventBatch, PushedEvent } from '../../src/client/protocol.ts'
 import { parseValue, stringifyValue } from '../../src/common/codecs.ts'
+import { eventOf } from '../../src/machines/watch/history.ts'
 import { accessOf, running } from '../machines/cluster.ts'
 import { clusterTest } from '../support/node-cluster.ts'
 import { builtIns } from './built-in-calls.ts'
@@ -59,8 +60,8 @@ function eventsIn(messages: readonly Message[]) {
     .flatMap(({ client, value }) => {
       const { events, deliveries } = JSON.parse(value) as EventBatch
       return deliveries.map(([watcher, i]) => {
-        const [position, data] = events[i]!
-        return { client, watcher, position, event: parseValue(data) }
+        const [position, data, , row] = events[i]! as PushedEvent
+        return { client, watcher, position, event: eventOf({ data, row }) }
       })
     })
 }

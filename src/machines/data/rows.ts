@@ -5,6 +5,7 @@
 
 import { parseValue, stringifyValue } from '../../common/codecs.ts'
 import { argumentError, OptionsError } from '../../core/errors.ts'
+import { splitMapRow } from './map-row.ts'
 import type { Store } from './store.ts'
 import { BufferedTable, type TableRange } from './table.ts'
 import { isTable } from './transaction.ts'
@@ -63,7 +64,7 @@ export function readRows(store: Store, table: string, { limit = 0, ...bounds }: 
   let length = 0
   for (const key of new BufferedTable(table, stored).keys(bounds)) {
     if (rows.length === limit || length >= maxPageLength) return { rows, more: true }
-    const row = stored.get(key) ?? ''
+    const row = splitMapRow(stored.get(key) ?? '').value
     const text = typeof row === 'string' ? row : stringifyValue(parseValue(row))
     rows.push({ key, text: text.slice(0, maxPageLength), isTruncated: text.length > maxPageLength })
     length += key.length + text.length

@@ -24,12 +24,17 @@ export interface StoredMachines {
   readonly requiredVersion: number | null
 }
 
+type EventWith<Data> = Omit<StoredEvent, 'data' | 'row'> & {
+  readonly data: Data
+  readonly row?: Data | undefined
+}
+
 type SnapshotRecord =
   | readonly ['format', format: number]
   | readonly ['required', version: number]
   | readonly ['machine', name: string, lastEvent: number]
   | readonly ['rows' | 'staged', table: string, rows: [key: string, row: Reference][]]
-  | readonly ['events', events: StoredEvent[]]
+  | readonly ['events', events: EventWith<Reference>[]]
   | readonly ['end']
 
 /** The approximate size of a record, which takes about a millisecond to write. */
@@ -58,7 +63,8 @@ function* recordsOf(
     yield ['machine', name, lastEvent]
     yield* rowsOf('rows', store, attachments)
     if (staged !== null) yield* rowsOf('staged', staged, attachments)
-    for (const batch of batches(events, ({ key, data }) => key.length + data.length)) yield ['events', batch]
+    for (const batch of batches(events, ({ key, data, row = '' }) => key.length + data.length + row.length))
+      yield ['events', batch.map((event) => convertData(event, (data) => toReference(data, attachments)))]
   }
   yield ['end']
 }
@@ -71,6 +77,18 @@ function* rowsOf(
   for (const table of store.tables)
     for (const rows of batches(store.rows(table).entries(), ([key, text]) => key.length + text.length))
       yield [type, table, rows.map(([key, row]) => [key, toReference(row, attachments)])]
+}
+
+function convertData<From, To>(event: EventWith<From>, convert: (data: From) => To): EventWith<To> {
+  const { key, data, row, revision, timestamp, version } = event
+  return {
+    key,
+    data: convert(data),
+    row: row === undefined ? undefined : convert(row),
+    revision,
+    timestamp,
+    version,
+  }
 }
 
 function* batches<T>(items: Iterable<T>, sizeOf: (item: T) => number): Generator<T[]> {
@@ -117,7 +135,8 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<St
       const store = type === 'rows' ? machine.store : (machine.staged ??= new Store())
       store.apply(rows.map(([key, row]) => [table, key, fromReference(row, attachments)]))
     } else if (machine !== undefined && record[0] === 'events') {
-      machine.events.push(...record[1])
+      for (const event of record[1])
+        machine.events.push(convertData(event, (data) => fromReference(data, attachments)))
     } else if (!isFirst) {
       throw unsupportedFormatError(
         `Cannot restore the machines: their snapshot has the unknown record ${describeValue(record[0])}`,

@@ -1,19 +1,20 @@
 /** The interface between the transport and the code that serves clients. */
 
+import type { Encoded } from '../../common/encoded.ts'
 import type { TransportError } from './errors.ts'
 
 export interface Channel {
   readonly queuedBytes: number
-  send(message: string): void
+  send(message: Encoded): void
   /** Sends a result that other messages may overtake. Returns `false` if there is no room for it. */
-  offer?(message: string): boolean
+  offer?(message: Encoded): boolean
   close(): void
 }
 
 export interface Listener {
   /** The memory that a member uses for the watchers of the client. */
   readonly watcherBytes?: number
-  onMessage(message: string): void
+  onMessage(message: Encoded): void
   onClose(error: TransportError): void
 }
 

@@ -1,9 +1,11 @@
 /**
  * Both ends of a `client` connection (docs/reference/transport.md). Each `data` frame carries one message of
- * a client or of its member, as UTF-8.
+ * a client or of its member.
  */
 
+import { isUtf8 } from 'node:buffer'
 import type { Socket } from 'node:net'
+import type { Encoded } from '../../common/encoded.ts'
 import type { PeerAddress } from './address.ts'
 import type { Channel, Listener, Serve } from './client-handler.ts'
 import { Connection } from './connection.ts'
@@ -169,13 +171,13 @@ class ClientChannel implements Channel {
     return this.queuedBytes + this.connection.partialBytes + (this.#listener.watcherBytes ?? 0)
   }
 
-  send(message: string): void {
-    this.connection.send(FrameType.data, [Buffer.from(message)])
+  send(message: Encoded): void {
+    this.connection.send(FrameType.data, [toPayload(message)])
     this.#flush()
   }
 
-  offer(message: string): boolean {
-    const isAccepted = this.#held.add(Buffer.from(message), this.#clients.roomForResults)
+  offer(message: Encoded): boolean {
+    const isAccepted = this.#held.add(toPayload(message), this.#clients.roomForResults)
     this.#flush()
     return isAccepted
   }
@@ -195,7 +197,7 @@ class ClientChannel implements Channel {
   }
 
   #onFrame(type: number, payload: Buffer): void {
-    if (type === FrameType.data) return this.#listener.onMessage(payload.toString())
+    if (type === FrameType.data) return this.#listener.onMessage(toMessage(payload))
     // `Connection` handles pings and pongs, so this frame is a receipt that the client has echoed.
     this.#held.acknowledge(payload)
     this.#flush()
@@ -210,6 +212,15 @@ class ClientChannel implements Channel {
     this.#held.flush()
     this.#clients.enforceLimits(this.connection)
   }
+}
+
+function toPayload(message: Encoded): Uint8Array {
+  return typeof message === 'string' ? Buffer.from(message) : message
+}
+
+/** A message with attachments is never valid UTF-8. */
+function toMessage(payload: Buffer): Encoded {
+  return isUtf8(payload) ? payload.toString() : payload
 }
 
 /** Connects to a member. Messages are queued until the handshake has completed. */
@@ -233,7 +244,7 @@ export function dialMember(
       {
         onFrame(type, payload) {
           // The only other frame is a receipt. Its echo lets the member send more results.
-          if (type === FrameType.data) listener.onMessage(payload.toString())
+          if (type === FrameType.data) listener.onMessage(toMessage(payload))
           else connection?.send(FrameType.receipt, [payload])
         },
         onProtocolError() {},
@@ -250,8 +261,8 @@ export function dialMember(
       return connection?.queuedBytes ?? queued.bytes
     },
     send(message) {
-      if (connection === null) queued.add(FrameType.data, [Buffer.from(message)])
-      else connection.send(FrameType.data, [Buffer.from(message)])
+      if (connection === null) queued.add(FrameType.data, [toPayload(message)])
+      else connection.send(FrameType.data, [toPayload(message)])
     },
     close() {
       connection?.close()

@@ -5,6 +5,7 @@
 
 import type { ClientTransport } from '../../../../src/client/member-connection.ts'
 import type { Channel, ChannelListener } from '../../../../src/client/protocol.ts'
+import type { Encoded } from '../../../../src/common/encoded.ts'
 import { ClientConnection, type ServingMember } from '../../../../src/node/client-service.ts'
 import type { VirtualClock, VirtualTime } from '../../common/env/virtual-clock.ts'
 
@@ -58,8 +59,9 @@ export class ClientNetwork implements ClientTransport {
     const pipe = (direction: 'request' | 'response', to: () => End) => {
       const sender = direction === 'request' ? this.#clock : server.clock
       let arrivesAt = 0
-      return (message: string): void => {
-        const delayMs = isBroken ? 'cut' : this.route(message, direction)
+      return (message: Encoded): void => {
+        const text = typeof message === 'string' ? message : Buffer.from(message).toString()
+        const delayMs = isBroken ? 'cut' : this.route(text, direction)
         const { scheduler } = this.#time
         if (delayMs === 'reset') for (const end of [near, far]) scheduler.after(1000, () => end.receive(fin))
         if (typeof delayMs === 'string') return void (isBroken = true)
@@ -89,19 +91,19 @@ const fin = 'FIN'
 class End implements Channel {
   queuedBytes = 0
   readonly #clock: VirtualClock
-  readonly #write: (message: string) => void
+  readonly #write: (message: Encoded) => void
   readonly #listener: () => ChannelListener
   #silentPings = 0
   #isClosed = false
 
-  constructor(clock: VirtualClock, write: (message: string) => void, listener: () => ChannelListener) {
+  constructor(clock: VirtualClock, write: (message: Encoded) => void, listener: () => ChannelListener) {
     this.#clock = clock
     this.#write = write
     this.#listener = listener
     clock.setTimer(pingIntervalMs, () => this.#tick())
   }
 
-  send(message: string): void {
+  send(message: Encoded): void {
     if (!this.#isClosed) this.#write(message)
   }
 
@@ -110,7 +112,7 @@ class End implements Channel {
     this.#isClosed = true
   }
 
-  receive(message: string): void {
+  receive(message: Encoded): void {
     this.#clock.dispatch(() => {
       this.#silentPings = 0
       if (message === fin) this.#fail('the other end has closed the connection')

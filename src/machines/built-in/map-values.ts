@@ -1,0 +1,86 @@
+/**
+ * The values in the calls and results of a map. The caller encodes a large value, and only a reader or a
+ * comparison decodes it again. In between, the value is packed: a byte array stands for the value that it
+ * encodes. A small value travels as itself, unless it is a byte array.
+ */
+
+import { encodeRow, largeLength, parseValue } from '../../common/codecs.ts'
+import { type Encoded, toBytes } from '../../common/encoded.ts'
+import { withoutFix } from '../../common/errors.ts'
+import { PlainData, valueLimits } from '../../common/plain-data.ts'
+import { isBytes, isObject } from '../../core/validate.ts'
+
+/** The values that this process has packed, which are therefore valid. */
+const packedHere = /* @__PURE__ */ new WeakSet<Uint8Array>()
+
+/** Returns an unsupported value as it is, so that the schema of the call reports it. */
+export function pack<Value>(value: Value): Value {
+  if (typeof value === 'string' ? value.length < largeLength : !isObject(value)) return value
+  try {
+    const encoded = encodeRow(value)
+    if (typeof encoded === 'string' && !isBytes(value)) return value
+    const bytes = toBytes(encoded)
+    packedHere.add(bytes)
+    return bytes as Value
+  } catch {
+    return value
+  }
+}
+
+/** Returns malformed updates as they are, so that the schema of the call reports them. */
+export function packUpdates<Updates>(updates: Updates): Updates {
+  try {
+    return Array.isArray(updates) ? (updates.map(packUpdate) as Updates) : updates
+  } catch {
+    return updates
+  }
+}
+
+function packUpdate<Update>(update: Update): Update {
+  let result = update
+  for (const name of ['value', 'expected']) {
+    const value = (update as Record<string, unknown>)[name]
+    const packed = pack(value)
+    if (isBytes(packed)) result = { ...result, [name]: packed }
+  }
+  return result
+}
+
+export function unpack<Value>(packed: Value): Value {
+  return isBytes(packed) ? (parseValue(packed) as Value) : packed
+}
+
+/** Returns the encoding in which a packed value is stored. */
+export function toStored(packed: unknown): Encoded {
+  return isBytes(packed) && packed.length >= largeLength ? packed : encodeRow(unpack(packed))
+}
+
+/** Returns a stored value as a packed one. */
+export function fromStored(encoded: Encoded): unknown {
+  if (typeof encoded !== 'string') return encoded
+  const value = parseValue(encoded)
+  return isBytes(value) ? pack(value) : value
+}
+
+/**
+ * Returns why a map cannot hold a packed value, or `null`. The leader would refuse such a row too, but with a
+ * `HandlerError`, which reports a bug in the machine instead of an invalid argument.
+ *
+ * The bytes of a client are decoded once here. If a malformed value were stored, every watcher of its key
+ * would fail.
+ */
+export function validateValue(packed: unknown): string | null {
+  try {
+    if (packedHere.has(packed as Uint8Array)) return null
+    const isLarge = isBytes(packed) && packed.length >= largeLength
+    const value = isLarge ? unpack(packed) : new PlainData(unpack(packed), valueLimits.row).value
+    return value === undefined ? 'expected a value other than undefined' : null
+  } catch (error) {
+    return `${withoutFix(error)}. Pass plain data`
+  }
+}
+
+/** Any value may be expected, even one that a map cannot hold. */
+export function validateExpected(packed: unknown): string | null {
+  return isBytes(packed) ? validateValue(packed) : null
+}

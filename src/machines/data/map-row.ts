@@ -1,0 +1,29 @@
+/**
+ * The row of a map's key: `@`, the revision of the key's last write, a space and the encoded value. No
+ * encoded value starts with `@`.
+ */
+
+import { decodeText } from '../../codec/bytes.ts'
+import { type Encoded, prefixed } from '../../common/encoded.ts'
+
+/**
+ * Version 1.0.0-rc.1 stored only the value. A replica must not take the revision from its log, because a
+ * replica that starts from a snapshot could not do the same.
+ */
+const unknownRevision = 1
+const space = 0x20
+const atSign = 0x40
+
+export function toMapRow(revision: number, value: Encoded): Encoded {
+  return prefixed(`@${revision} `, value)
+}
+
+/** The value shares its memory with the row. A row without a revision is returned as the value. */
+export function splitMapRow(row: Encoded): { readonly revision: number; readonly value: Encoded } {
+  const isText = typeof row === 'string'
+  if ((isText ? row.charCodeAt(0) : row[0]) !== atSign) return { revision: unknownRevision, value: row }
+  const end = isText ? row.indexOf(' ') : row.indexOf(space)
+  return isText
+    ? { revision: Number(row.slice(1, end)), value: row.slice(end + 1) }
+    : { revision: Number(decodeText(row.subarray(1, end))), value: row.subarray(end + 1) }
+}
