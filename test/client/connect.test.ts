@@ -260,7 +260,7 @@ describe("a client's certificate", async () => {
 })
 
 describe('a member', () => {
-  const frame = (message: string): Buffer => {
+  const frame = (message: string | Uint8Array): Buffer => {
     const payload = Buffer.from(message)
     return Buffer.concat([encodeHeader(FrameType.data, [payload]), payload])
   }

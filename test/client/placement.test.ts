@@ -123,7 +123,7 @@ clusterTest('commands continue if the move cannot start in time', async (cluster
   const memberEnd = network.memberEnd as Channel
   const send = memberEnd.send.bind(memberEnd)
   memberEnd.send = (message) => {
-    if (message.includes('"outcome"')) memberEnd.send = send
+    if (String(message).includes('"outcome"')) memberEnd.send = send
     else send(message)
   }
   const stuck = Promise.allSettled([values.set('stuck', 1)])

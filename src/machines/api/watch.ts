@@ -52,7 +52,7 @@ export interface Watched<Event> {
 export interface HistoryOptions {
   /**
    * The approximate maximum memory of the events: 200 bytes for each event, and one byte per character of the
-   * event and of its key, or two if that text has a character outside Latin-1.
+   * event and of its key, or two if that text is short and has a character outside Latin-1.
    * @defaultValue 16 MiB
    */
   readonly maxBytes?: number | undefined

@@ -24,7 +24,7 @@ const bytesPerReceipt = 2 ** 18
 export class HeldResults {
   readonly #connection: Connection
   /** Oldest first. Unlike strings, buffers do not take heap from the data of the machines. */
-  readonly #messages: Buffer[] = []
+  readonly #messages: Uint8Array[] = []
   #bytes = 0
   #bytesInFlight = 0
   #bytesSinceReceipt = 0
@@ -38,7 +38,7 @@ export class HeldResults {
   }
 
   /** Returns false if the message would have to wait, but exceeds `room` or the limit of the connection. */
-  add(message: Buffer, room: number): boolean {
+  add(message: Uint8Array, room: number): boolean {
     const mustWait = this.#bytes > 0 || !this.#canSend
     if (mustWait && message.length > Math.min(room, maxHeldBytes - this.#bytes)) return false
     this.#messages.push(message)
@@ -57,7 +57,7 @@ export class HeldResults {
   /** Sends the results for which the connection has room. */
   flush(): void {
     while (this.#messages.length > 0 && this.#canSend) {
-      const message = this.#messages.shift() as Buffer
+      const message = this.#messages.shift() as Uint8Array
       this.#bytes -= message.length
       this.#connection.send(FrameType.data, [message])
       this.#bytesInFlight += message.length
