@@ -4,6 +4,7 @@
  */
 
 import { crc32 } from '../../codec/crc32.ts'
+import { isPlainObject } from '../../common/plain-data.ts'
 import { argumentError } from '../../core/errors.ts'
 import { isBytes, isObject } from '../../core/validate.ts'
 
@@ -29,10 +30,10 @@ export class Aliases {
   add(table: string, row: unknown): RowObjects {
     const objects = collect(row, new Map())
     for (const [object, contents] of objects) {
-      const [command, first] = origins.get(object) ?? []
-      if (first === undefined) origins.set(object, [this.#command, contents])
+      const origin = origins.get(object)
+      if (origin === undefined) origins.set(object, [this.#command, contents])
       // A constant date or byte array cannot be frozen, so it is accepted until it changes.
-      else if (command !== this.#command && !(isLeaf(object) && isSame(first, contents))) {
+      else if (origin[0] !== this.#command && !(isLeaf(object) && isSame(origin[1], contents))) {
         const summary = `Cannot store an object in ${table} that an earlier command has stored`
         const fix = 'Create each default with a function, or store a copy from structuredClone()'
         throw argumentError(summary, fix, undefined)
@@ -63,16 +64,17 @@ function collect(value: unknown, objects: Map<object, readonly unknown[]>): RowO
   if (!isObject(value) || objects.has(value)) return objects
   const contents = contentsOf(value)
   // Freezing does not protect the contents of a collection or a date.
-  const isCollection = !Array.isArray(value) && Symbol.iterator in value
-  if (isCollection || isLeaf(value) || !Object.isFrozen(value)) objects.set(value, contents)
-  for (const item of contents) collect(item, objects)
+  const isImmutable = Object.isFrozen(value) && (Array.isArray(value) || isPlainObject(value))
+  if (!isImmutable) objects.set(value, contents)
+  for (const item of contents) if (isObject(item)) collect(item, objects)
   return objects
 }
 
 function contentsOf(object: object): unknown[] {
+  if (Array.isArray(object)) return [...(object as unknown[])]
+  if (isPlainObject(object)) return (Object.values(object) as unknown[]).concat(Object.keys(object))
   if (isBytes(object)) return [crc32(object)]
-  if (isLeaf(object)) return [Number(object)]
-  if (!(Symbol.iterator in object)) return [...Object.keys(object), ...(Object.values(object) as unknown[])]
+  if (isLeaf(object)) return [Date.prototype.getTime.call(object)]
   const items = [...(object as Iterable<unknown>)]
   return tagOf(object) === '[object Map]' ? items.flat() : items
 }
