@@ -41,6 +41,11 @@ const pingIntervalMs = 500
  * only one request.
  */
 const maxBytesPerTurn = 64 * 1024
+/**
+ * A byte of a large request takes far less time, so it counts only by this share. Otherwise each large write
+ * would take a turn of its own, and could not share a batch with the next.
+ */
+const largeRequest = { minBytes: 8 * 1024, share: 1 / 8 }
 
 interface Usage {
   /** The latest result of `measure`. */
@@ -190,13 +195,17 @@ class ClientChannel implements Channel {
   #onData(socket: Socket, bytes: number): void {
     this.#clients.enforceLimits(this.connection)
     this.#bytesSincePause += bytes
-    if (this.#bytesSincePause < maxBytesPerTurn) return
-    this.#bytesSincePause = 0
+    // An incomplete frame counts once it has been handled.
+    const { partialBytes } = this.connection
+    if (this.#bytesSincePause - partialBytes < maxBytesPerTurn) return
+    this.#bytesSincePause = partialBytes
     socket.pause()
     setImmediate(() => socket.resume())
   }
 
   #onFrame(type: number, payload: Buffer): void {
+    if (payload.length >= largeRequest.minBytes)
+      this.#bytesSincePause -= (1 - largeRequest.share) * payload.length
     if (type === FrameType.data) return this.#listener.onMessage(toMessage(payload))
     // `Connection` handles pings and pongs, so this frame is a receipt that the client has echoed.
     this.#held.acknowledge(payload)
