@@ -90,8 +90,10 @@ export class Subscription {
     const [text, attachments] = detach(batch)
     const { events: sent, deliveries } = JSON.parse(text) as EventBatch
     const events = sent.map(([position, data, version, row]): PushedEvent => {
-      const event = [position, fromReference(data, attachments), version] as const
-      return row === undefined ? event : [...event, fromReference(row, attachments)]
+      const event = fromReference(data, attachments)
+      return row === undefined
+        ? [position, event, version]
+        : [position, event, version, fromReference(row, attachments)]
     })
     for (const [id, index, continues] of deliveries) {
       const subscriber = this.#byId.get(id)

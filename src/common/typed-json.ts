@@ -42,7 +42,7 @@ export function toTypedJson(root: unknown, attachments: Uint8Array[] | null): un
     if (value instanceof Map) return replaceItems(mark('Map', [...value]), convert)
     if (value instanceof Set) return replaceItems(mark('Set', [...value]), convert)
     // JSON writes the time of an invalid date as `null`.
-    if (!isBytes(value)) return mark('Date', (value as object as Date).getTime())
+    if (!isBytes(value)) return mark('Date', (value as Date).getTime())
     const isAttached = attachments !== null && value.length >= minAttachmentBytes
     if (isAttached) attachments.push(value)
     return mark(

@@ -17,11 +17,14 @@ const machines = { values: map<unknown>() }
 
 /** The lengths lie on both sides of those at which the encoding changes. */
 const length = fc.constantFrom(0, 3, 255, 256, 2047, 2048, 5000)
-const unit = fc.oneof(fc.string({ unit: 'binary' }), fc.constantFrom(...`!~'@"\n\ufeff\ud800`))
+const unit = fc.oneof(
+  fc.string({ unit: 'binary' }),
+  fc.constantFrom('!', '~', "'", '@', '"', '\n', '\ufeff', '\ud800'),
+)
 const text = fc.oneof(
   unit,
   fc.constant('__proto__'),
-  fc.tuple(unit, length).map(([start, size]) => start.padEnd(size, 'x')),
+  fc.tuple(unit, length).map(([first, size]) => first.padEnd(size, 'x')),
 )
 const bytes = fc
   .tuple(fc.nat(255), length)
@@ -114,7 +117,7 @@ clusterTest('a row and its event share a large value', async (cluster) => {
 clusterTest('a malformed value from a client is refused, and is not stored', async (cluster) => {
   await start(cluster, machines)
   // This definition sends its arguments without packing them.
-  const send = (_: unknown, ..._args: unknown[]): void => {}
+  const send = (_context: unknown, ..._args: unknown[]): void => {}
   const unpacked = defineMachine({
     state: () => ({}),
     commands: { set: send, compareAndSet: send, update: send },

@@ -37,13 +37,12 @@ export function packUpdates<Updates>(updates: Updates): Updates {
 }
 
 function packUpdate<Update>(update: Update): Update {
-  let result = update
-  for (const name of ['value', 'expected']) {
-    const value = (update as Record<string, unknown>)[name]
-    const packed = pack(value)
-    if (isBytes(packed)) result = { ...result, [name]: packed }
-  }
-  return result
+  return packProperty(packProperty(update, 'value'), 'expected')
+}
+
+function packProperty<Update>(update: Update, name: string): Update {
+  const packed = pack((update as Record<string, unknown>)[name])
+  return isBytes(packed) ? { ...update, [name]: packed } : update
 }
 
 export function unpack<Value>(packed: Value): Value {
