@@ -2,10 +2,11 @@
  * The specification of machines: each command runs on a copy of the whole state, which replaces the state if
  * the command returns. All replicas have the same bugs in their tables, transactions and timers, so comparing
  * them cannot reveal those. The model must therefore share no code with them. It imports `BufferedTable` only
- * to recognize the result of `table()`.
+ * to recognize the result of `table()`, and `splitMapRow` only to read the events of a map.
  */
 
-import { jsonCodec } from '../../../../src/common/codecs.ts'
+import { jsonCodec, parseValue } from '../../../../src/common/codecs.ts'
+import type { Encoded } from '../../../../src/common/encoded.ts'
 import { CommandRejectedError, HandlerError } from '../../../../src/common/errors.ts'
 import type { ApplyContext } from '../../../../src/common/state-machine.ts'
 import { describeCause } from '../../../../src/core/errors.ts'
@@ -13,7 +14,9 @@ import type { MachineCall } from '../../../../src/machines/api/call.ts'
 import type { CommandContext, Machines, ResolvedMachine } from '../../../../src/machines/api/definition.ts'
 import type { AnyMigration, StepContext } from '../../../../src/machines/api/migration.ts'
 import { validateArguments } from '../../../../src/machines/api/schema.ts'
+import { splitMapRow } from '../../../../src/machines/data/map-row.ts'
 import { BufferedTable, type Table, type TableRange } from '../../../../src/machines/data/table.ts'
+import { sharedRow } from '../../../../src/machines/watch/history.ts'
 
 /** The replicated data of one machine. A table is a `Map`. */
 export interface MachineData {
@@ -212,7 +215,7 @@ export class SerialModel {
       ...entry,
       version: before.version,
       state,
-      emit: (event) => void events.push([machine.eventKey?.(event) ?? '', codec.decode(codec.encode(event))]),
+      emit: (event) => void events.push([machine.eventKey?.(event) ?? '', copyEvent(event)]),
       setTimer: (key, { afterMs, at }) =>
         void timers.set(
           key,
@@ -345,6 +348,12 @@ function decodeState(
   return state
 }
 
+function copyEvent(event: unknown): unknown {
+  const { [sharedRow]: row, ...rest } = Object(event) as { [sharedRow]?: Encoded }
+  if (row === undefined) return codec.decode(codec.encode(event))
+  return { ...rest, value: parseValue(splitMapRow(row).value) }
+}
+
 function compare(a: string, b: string): number {
   return Number(a > b) - Number(a < b)
 }
@@ -377,6 +386,15 @@ class ModelTable implements Table<unknown> {
     // Throws for a value that cannot be stored.
     codec.encode(value)
     this.#rows.set(key, value)
+  }
+
+  /** The model of a map holds each row in its encoding. */
+  getEncoded(key: string): unknown {
+    return this.get(key)
+  }
+
+  setEncoded(key: string, row: Encoded): void {
+    this.set(key, row)
   }
 
   delete(key: string): boolean {
