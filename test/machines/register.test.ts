@@ -1,5 +1,7 @@
 import { map, type MapClient, type MapEvent } from 'quorate-raft/machines'
-import { expect } from 'vitest'
+import { openNode, restoreBackup } from 'quorate-raft/node'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { callerTest } from './callers.ts'
@@ -181,6 +183,17 @@ clusterTest(
     expect([types.lastIndexOf('expire'), (await on(1).values.list()).entries.length]).toEqual([1099, 1100])
   },
 )
+
+test('a backup has the registered keys, which expire in the restored cluster', async () => {
+  await using node = await openNode({ name: 'a', directory: temporaryDirectory(), machines })
+  await node.machines.values.register('a', 1, { ttlMs: 100 })
+  const member = { name: 'b', directory: temporaryDirectory() }
+  await restoreBackup({ ...member, backup: node.backup() })
+
+  await using restored = await openNode({ ...member, machines })
+  const events = await take(restored.machines.values.watch({ after: '0' }), 2)
+  expect(events.map(({ event }) => event.type)).toEqual(['set', 'expire'])
+})
 
 clusterTest('a key may have the name of the timer of a lease', async (cluster) => {
   const { values } = (await startMembers(cluster, machines))(1)

@@ -1,7 +1,9 @@
-import { map } from 'quorate-raft/machines'
+import { type MachineNode, map } from 'quorate-raft/machines'
 import { expect } from 'vitest'
+import type { MachineSet } from '../../src/machines/machine-set.ts'
+import { clusterTest } from '../support/node-cluster.ts'
 import { callerTest } from './callers.ts'
-import { take } from './cluster.ts'
+import { running, take } from './cluster.ts'
 
 const machines = { values: map<unknown>() }
 
@@ -26,6 +28,22 @@ callerTest('expectedRevision notices a value that was changed back', async (_, s
     await expect(values.update([{ key: 'a', expectedRevision } as never])).rejects.toMatchObject({
       code: 'ERR_INVALID_OPTION',
     })
+})
+
+// The fixtures of rc.1 have such a key in a snapshot, where it has the same revision.
+clusterTest('a key from the log of rc.1 has revision 1 until its next write', async (cluster) => {
+  const node = await cluster.bootstrap(1, running(machines))
+  const { values } = (node as unknown as MachineNode<typeof machines>).machines
+  await values.set('other', 1)
+  const effect =
+    '[4,"",["values","write",[["state.values","a","7"]],["a"]]]\n{"type":"set","key":"a","value":7}'
+  const entry = { revision: 5, term: 1, version: 1, elapsed: 0, timestamp: 0 }
+  const set = cluster.host(1).machine as unknown as MachineSet
+  await set['quorate:effects'].apply(new TextEncoder().encode(effect), entry)
+
+  expect(await values.getEntry('a')).toEqual({ value: 7, revision: 1 })
+  const replace = () => values.update([{ key: 'a', value: 7, expectedRevision: 1 }])
+  expect([await replace(), await replace()]).toEqual([true, false])
 })
 
 callerTest('increment adds atomically, and keeps the time to live', async (cluster, start) => {

@@ -39,11 +39,17 @@ export interface Registration extends AsyncDisposable {
 /** The commands and the query of a map that only this module calls. */
 export interface LeaseCalls {
   /** Sets and registers the key. Returns false if the key was taken over, or exists despite `ifMissing`. */
-  register(key: string, value: unknown, lease: string, id: number, ifMissing: boolean): Promise<boolean>
+  readonly register: (
+    key: string,
+    value: unknown,
+    lease: string,
+    id: number,
+    ifMissing: boolean,
+  ) => Promise<boolean>
   /** Returns a number that changes with the lease's registrations, or `null` if the lease has ended. */
-  renew(lease: string): Promise<number | null>
-  unregister(lease: string, id: number): Promise<void>
-  registrations(lease: string, afterId?: number): Promise<RegistrationPage>
+  readonly renew: (lease: string) => Promise<number | null>
+  readonly unregister: (lease: string, id: number) => Promise<void>
+  readonly registrations: (lease: string, afterId?: number) => Promise<RegistrationPage>
 }
 
 type Calls = LeaseCalls & { with(options: MachineCallOptions): LeaseCalls }
