@@ -1,6 +1,6 @@
 /**
  * Encodes messages, entries and state as etcd's raftpb protobuf, for custom transports and storages.
- * See docs/reference/wire-format.md.
+ * See docs/reference/formats.md.
  *
  * @example
  * ```ts

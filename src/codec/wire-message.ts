@@ -1,6 +1,6 @@
 /**
  * Encoding of raftpb.Message. Field numbers above 1000 are quorate extensions
- * (docs/reference/wire-format.md). Hex literals are field tags; see `wireType` in bytes.ts.
+ * (docs/reference/formats.md). Hex literals are field tags; see `wireType` in bytes.ts.
  */
 
 import { bytesSize, contentSize, entrySize, varintSize } from '../core/entry-size.ts'

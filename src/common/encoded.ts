@@ -1,5 +1,5 @@
 /**
- * Encoded values, and the container in which they travel (docs/reference/wire-format.md). A large value is
+ * Encoded values, and the container in which they travel (docs/reference/formats.md). A large value is
  * bytes, which are copied without escaping or conversion. A small value is a string, which takes less memory.
  */
 

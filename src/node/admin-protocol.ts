@@ -1,5 +1,5 @@
 /**
- * The requests of the `quorate-raft` command, and their responses (docs/reference/transport.md). Both are
+ * The requests of the `quorate-raft` command, and their responses (docs/reference/formats.md). Both are
  * JSON.
  */
 

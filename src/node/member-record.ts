@@ -1,5 +1,5 @@
 /**
- * A small file beside the log that names a member's cluster and its peers (docs/reference/storage-format.md).
+ * A small file beside the log that names a member's cluster and its peers (docs/reference/formats.md).
  * A member whose log is corrupt needs it to find that cluster again, because its options may be obsolete.
  */
 

@@ -16,7 +16,7 @@ function declaredEvents(): EventFields[] {
 
 /** Returns the events in the table of the reference. A row may list several types with the same fields. */
 function documentedEvents(): EventFields[] {
-  const rows = readSource('docs/reference/events.md').match(/^\| `.*/gm) ?? []
+  const rows = readSource('docs/reference/errors.md').match(/^\| `.*/gm) ?? []
   return rows.flatMap((row) => {
     const [, types = [], fields = []] = row.split('|').map((cell): string[] => cell.match(/\w+/g) ?? [])
     return types.map((type): EventFields => [type, fields.toSorted()])

@@ -16,8 +16,8 @@ import { Member } from '../node/nodes.ts'
 import { heartbeat, until } from '../support/recorder.ts'
 import { startNode, startPair } from '../transport/tcp/nodes.ts'
 
-test('the openssl commands in docs/reference/transport.md produce working certificates', async () => {
-  const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource('docs/reference/transport.md')) ?? []
+test('the openssl commands in docs/reference/formats.md produce working certificates', async () => {
+  const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource('docs/reference/formats.md')) ?? []
   expect(commands).toContain('subjectAltName=URI:quorate://orders/')
   const folder = temporaryDirectory()
   execFileSync('sh', ['-e'], { cwd: folder, input: commands, stdio: 'pipe' })
@@ -38,9 +38,9 @@ test('the openssl commands in docs/reference/transport.md produce working certif
   expect([...node1.errors, ...node2.errors]).toEqual([])
 })
 
-test('the openssl commands in docs/reference/client.md produce a working certificate', async () => {
+test('the openssl commands in docs/guide/client.md produce a working certificate', async () => {
   const folder = temporaryDirectory()
-  for (const page of ['docs/reference/transport.md', 'docs/reference/client.md']) {
+  for (const page of ['docs/reference/formats.md', 'docs/guide/client.md']) {
     const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource(page)) ?? []
     execFileSync('sh', ['-e'], { cwd: folder, input: commands, stdio: 'pipe' })
   }
@@ -57,8 +57,8 @@ test('the openssl commands in docs/reference/client.md produce a working certifi
 })
 
 // OpenSSL 1.1.1 adds no key identifiers, so only the subject tells the CAs apart during a rotation.
-test('each run of the commands in docs/reference/transport.md gives the CA another subject', () => {
-  const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource('docs/reference/transport.md')) ?? []
+test('each run of the commands in docs/reference/formats.md gives the CA another subject', () => {
+  const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource('docs/reference/formats.md')) ?? []
   const [first, second] = [temporaryDirectory(), temporaryDirectory()].map((cwd) => {
     execFileSync('sh', ['-e'], { cwd, input: commands, stdio: 'pipe' })
     return new X509Certificate(readFileSync(join(cwd, 'ca.crt'))).subject
@@ -78,8 +78,8 @@ function extensionsOf(pem: unknown): string[] {
 }
 
 // Otherwise the other tests could pass on a runtime that refuses the certificates that users have.
-test('the certificates of the tests have the extensions of those in docs/reference/transport.md', async () => {
-  const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource('docs/reference/transport.md')) ?? []
+test('the certificates of the tests have the extensions of those in docs/reference/formats.md', async () => {
+  const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource('docs/reference/formats.md')) ?? []
   const folder = temporaryDirectory()
   execFileSync('sh', ['-e'], { cwd: folder, input: commands, stdio: 'pipe' })
   const documented = (name: string): string[] => extensionsOf(readFileSync(join(folder, name)))

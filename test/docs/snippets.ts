@@ -1,5 +1,5 @@
 /**
- * Extracts the code blocks of the Markdown files and of the doc comments in src. docs/internals/testing.md
+ * Extracts the code blocks of the Markdown files and of the doc comments in src. docs/CONTRIBUTING.md
  * has the rules.
  */
 

@@ -1,4 +1,4 @@
-/** Runs that take long or hang, and the ways to end them that docs/guide/operating-jobs.md describes. */
+/** Runs that take long or hang, and the ways to end them that docs/guide/jobs.md describes. */
 
 import { type JobRun, type ScheduleOptions, scheduler } from 'quorate-raft/machines'
 import { startTestCluster } from 'quorate-raft/testing'

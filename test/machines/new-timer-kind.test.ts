@@ -1,5 +1,5 @@
 /**
- * The two ways in which docs/guide/changing-machines.md adds a kind of timer without losing one during the
+ * The two ways in which docs/guide/migrations.md adds a kind of timer without losing one during the
  * rollout.
  */
 

@@ -1,6 +1,6 @@
 /**
  * Runs three processes on another runtime. They must keep their writes when the leader is killed. With TLS,
- * they use certificates from the commands in docs/reference/transport.md, and must reload renewed ones.
+ * they use certificates from the commands in docs/reference/formats.md, and must reload renewed ones.
  */
 
 import assert from 'node:assert/strict'
@@ -20,7 +20,7 @@ export async function checkFailover(
   security: 'tls' | 'plaintext',
 ): Promise<void> {
   const cwd = mkdtempSync(join(project, 'failover-'))
-  const page = readFileSync(join(project, 'node_modules/quorate-raft/docs/reference/transport.md'), 'utf8')
+  const page = readFileSync(join(project, 'node_modules/quorate-raft/docs/reference/formats.md'), 'utf8')
   const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(page) ?? []
   if (security === 'tls') await run('sh', ['-ec', commands], cwd)
 

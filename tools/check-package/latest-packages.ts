@@ -96,7 +96,7 @@ const checks: Record<string, (project: ReaderProject) => unknown> = {
     project.save('app.ts')
   },
   'docs/guide/machines.md': (project) => project.checkOutput('holds.ts'),
-  async 'docs/guide/schedules.md'(project) {
+  async 'docs/guide/jobs.md'(project) {
     // The guide's job is weekly, so a cluster in virtual time takes the place of the guide's member.
     const member = `
       import { scheduler } from 'quorate-raft/machines'
@@ -113,7 +113,7 @@ const checks: Record<string, (project: ReaderProject) => unknown> = {
     const nextSlot = new Date(Number(await project.sh('npx tsx invoices.ts')))
     assert.match(nextSlot.toUTCString(), /^Mon, .* 0[78]:00:00 GMT$/)
   },
-  async 'docs/guide/core-testing.md'(project) {
+  async 'docs/guide/testing.md'(project) {
     const test = 'raw-cluster.test.ts'
     project.save('raw-cluster.ts', 'docs/guide/raw-node.md')
     project.save(test)

@@ -14,32 +14,19 @@ const under = (folder: string, names: string): string[] =>
  */
 export const sidebars: Readonly<Record<string, Sidebar>> = {
   Guide: {
-    Introduction: ['README.md', ...under('docs/guide', 'getting-started local-development concepts')],
-    'The core': under(
-      'docs/guide',
-      'raw-node core-service core-snapshots core-on-disk-state core-reads core-membership core-testing raft-node custom-storage custom-transport coming-from-go',
-    ),
-    'Common jobs': under(
-      'docs/guide',
-      'locks leader-election schedules map machines changing-machines migrations client testing coming-from-redis-or-etcd',
-    ),
-    Operations: under(
-      'docs/guide',
-      'deployment security monitoring operations operating-jobs membership backup-and-recovery tuning troubleshooting',
-    ),
+    Start: ['README.md', ...under('docs/guide', 'getting-started concepts guarantees coming-from')],
+    'The library': under('docs/guide', 'raw-node storage-and-transport raft-node requests testing'),
+    Machines: under('docs/guide', 'map locks jobs client machines migrations'),
+    Operations: under('docs/guide', 'deployment operations backup-and-recovery troubleshooting'),
     Recipes: under('docs/recipes', 'nextjs nestjs processes'),
-    'In depth': under(
-      'docs/guide',
-      'guarantees retries reads machine-or-state-machine tutorial state-machine leader-tasks state-machine-versions on-disk-state scaling',
-    ),
   },
   Reference: {
-    Reference: under(
-      'docs/reference',
-      'errors events command requests cluster machines client core contracts transport storage-format wire-format compatibility',
-    ),
-    Project: [...under('docs', 'performance glossary SECURITY CONTRIBUTING'), 'CHANGELOG.md'],
-    Internals: under('docs/internals', 'architecture simulator testing adr/README'),
+    Reference: [...under('docs/reference', 'errors command compatibility formats'), 'docs/performance.md'],
+    Project: [
+      ...under('docs/internals', 'architecture decisions'),
+      ...under('docs', 'CONTRIBUTING SECURITY'),
+      'CHANGELOG.md',
+    ],
   },
   Examples: {
     Services: under(
@@ -90,9 +77,9 @@ export const optionGroups: Readonly<Record<string, string>> = {
 
 /** Queries, with the result that the search must show first. Every error code is checked too. */
 export const searches: Readonly<Record<string, string>> = {
-  'remove a member': 'guide/membership.html#removing-a-member',
-  'leader election': 'guide/leader-election.html#leader-election',
+  'remove a member': 'guide/operations.html#removing-a-member',
+  'leader election': 'guide/locks.html#leader-election',
   lock: 'guide/locks.html#locks',
-  snapshot: 'guide/core-snapshots.html#snapshots-with-rawnode',
+  snapshot: 'guide/raw-node.html#snapshots-with-rawnode',
   openNode: 'api/quorate-raft/node/functions/openNode.html#opennode',
 }

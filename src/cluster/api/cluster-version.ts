@@ -1,5 +1,5 @@
 /**
- * The two numbers that decide what members may replicate (docs/internals/adr/0024-application-versions.md).
+ * The two numbers that decide what members may replicate (ADR 0019).
  */
 
 import { VersionError } from '../../common/errors.ts'

@@ -1,4 +1,4 @@
-/** The ids of named nodes that are not initial members (docs/internals/adr/0017-named-members.md). */
+/** The ids of named nodes that are not initial members (ADR 0016). */
 
 import type { Random } from '../../core/random.ts'
 import type { NodeId } from '../../core/types.ts'

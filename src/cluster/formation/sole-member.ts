@@ -14,7 +14,7 @@ import { type Cluster, formatClusterId, isSameCluster } from '../peers/cluster-r
 import type { Identity } from '../peers/identity.ts'
 import { discover } from './discovery.ts'
 
-export const growthGuide = 'quorate-raft/docs/guide/membership.md#growing-a-cluster-of-one'
+export const growthGuide = 'quorate-raft/docs/guide/operations.md#growing-a-cluster-of-one'
 
 /**
  * A standalone node cannot tell a lost disk from its first start. If it had peers, it would then create a

@@ -1,5 +1,5 @@
 /**
- * The leader's management of the membership (docs/internals/adr/0017-named-members.md). The autopilot
+ * The leader's management of the membership (ADR 0016). The autopilot
  * observes the members, carries out the plan of `voter-plan.ts`, tells members when they may start or leave,
  * and evicts dead learners.
  *

@@ -1,5 +1,5 @@
 /**
- * Lets empty members find a recovered or restored node (docs/internals/adr/0017-named-members.md).
+ * Lets empty members find a recovered or restored node (ADR 0016).
  *
  * The `members` or `join` option of the empty members may not list that node, for example because the node
  * has replaced an initial member. The empty members would then assume that no cluster exists, and bootstrap

@@ -1,5 +1,5 @@
 /**
- * How a named node gets its id and its place in the membership (docs/internals/adr/0017-named-members.md). A
+ * How a named node gets its id and its place in the membership (ADR 0016). A
  * name may be reused, but an id never is. See `runtime/states.ts`.
  */
 

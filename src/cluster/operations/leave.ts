@@ -1,5 +1,5 @@
 /**
- * How a member leaves its cluster, and returns after an eviction (docs/internals/adr/0017-named-members.md).
+ * How a member leaves its cluster, and returns after an eviction (ADR 0016).
  */
 
 import { RefusedError, withoutFix } from '../../common/errors.ts'

@@ -1,5 +1,5 @@
 /**
- * Chooses the voters of a cluster (docs/internals/adr/0017-named-members.md). No other module chooses voters.
+ * Chooses the voters of a cluster (ADR 0016). No other module chooses voters.
  * The plan is a pure function of what the leader has observed; `autopilot.ts` makes the observations and
  * carries out the plan.
  */

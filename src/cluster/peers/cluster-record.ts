@@ -1,6 +1,6 @@
 /**
  * Cluster identity, which keeps separate histories from merging
- * (docs/internals/adr/0016-cluster-identity.md).
+ * (ADR 0015).
  *
  * Each storage gets a random id when it is first used. A cluster is identified by the storage ids of its
  * initial members, and starts once all of them are known. Two clusters with the same initial members but

@@ -1,5 +1,5 @@
 /**
- * One run of a member, and the relations between two runs (docs/internals/adr/0028-copies-of-a-member.md).
+ * One run of a member, and the relations between two runs (ADR 0020).
  */
 
 import type { Fields } from '../../common/fields.ts'

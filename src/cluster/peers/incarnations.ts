@@ -1,5 +1,5 @@
 /**
- * Keeps cloned and rolled-back storages out of the cluster (docs/internals/adr/0028-copies-of-a-member.md).
+ * Keeps cloned and rolled-back storages out of the cluster (ADR 0020).
  *
  * Raft assumes that a member remembers its vote and its entries (figure 2). Two processes with one id could
  * vote for two leaders of one term, or complete a quorum on each side of a partition. A process on an old

@@ -1,4 +1,4 @@
-/** What each member periodically tells the others about itself (docs/reference/wire-format.md). */
+/** What each member periodically tells the others about itself (docs/reference/formats.md). */
 
 import type { Fields } from '../../common/fields.ts'
 import type { Health } from '../../common/health.ts'

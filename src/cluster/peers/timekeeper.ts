@@ -1,5 +1,5 @@
 /**
- * Determines the time that a leader writes into its entries (docs/internals/adr/0022-cluster-time.md).
+ * Determines the time that a leader writes into its entries (ADR 0018).
  *
  * Elapsed time continues from the last applied command by this node's monotonic clock. That command was
  * stamped before this node applied it, so elapsed time can fall behind real time, but never runs ahead of

@@ -1,6 +1,6 @@
 /**
  * Runs submitted commands on the leader, and appends their effects
- * (docs/internals/adr/0033-leader-evaluation.md).
+ * (ADR 0023).
  *
  * A command must see the effects of all earlier commands, including the commands in flight, so the commands
  * run in one order on a draft of the state. Each time slice is evaluated and appended in one synchronous

@@ -1,6 +1,6 @@
 /**
  * Decides which requests are refused at the two ends of a queue: when they arrive, and when they are about to
- * start (docs/internals/overload.md). The decision needs only the throughput, regardless of whether the state
+ * start (docs/internals/architecture.md). The decision needs only the throughput, regardless of whether the state
  * machine, a disk or a link is the bottleneck.
  *
  * A request is never refused while it waits in between. The throughput is an estimate, and a single pause of

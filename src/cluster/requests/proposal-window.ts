@@ -1,6 +1,6 @@
 /**
  * Counts this node's submitted proposals until they are applied, and decides how much the next batch may add
- * (docs/internals/overload.md).
+ * (docs/internals/architecture.md).
  */
 
 import type { Config } from '../runtime/config.ts'

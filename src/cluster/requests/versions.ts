@@ -1,6 +1,6 @@
 /**
  * Raises the version of the application and quorate's own format level through the log
- * (docs/internals/adr/0024-application-versions.md).
+ * (ADR 0019).
  *
  * A new cluster first activates the version that its initial members share. After that, the leader activates
  * a version once every member has confirmed that it runs that version. The leader reverts a version of

@@ -7,7 +7,7 @@
  *
  * 1. A node has no core, so it neither votes nor acknowledges entries, until it has durably recorded its
  *    cluster. That record and the log bind each member's id to the random id of one storage
- *    (docs/internals/adr/0016-cluster-identity.md).
+ *    (ADR 0015).
  * 2. A node never takes part under an id that is bound to another storage. Until rule 1 is met, nothing
  *    depends on the node's id, so a named node that finds such a conflict draws a new id. A node with a
  *    numeric id stops with a `LogLostError` instead.

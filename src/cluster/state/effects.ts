@@ -1,7 +1,7 @@
 /**
  * The contract of a state machine whose commands only the leader runs. The log stores the effect of each
  * command, so a replica never runs the application's code again
- * (docs/internals/adr/0033-leader-evaluation.md).
+ * (ADR 0023).
  */
 
 import type { Clock } from '../../common/clock.ts'

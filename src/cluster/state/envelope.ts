@@ -1,6 +1,6 @@
 /**
  * The encoding of normal log entries, each of which holds one or more envelopes
- * (docs/reference/wire-format.md).
+ * (docs/reference/formats.md).
  */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'

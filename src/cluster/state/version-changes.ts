@@ -1,7 +1,7 @@
 /**
  * Changes the version of the replicated state on behalf of the applier, and keeps the stored version current.
  *
- * A node deals with four versions of the application (docs/internals/adr/0024-application-versions.md):
+ * A node deals with four versions of the application (ADR 0019):
  *
  * - The version in effect (`state.version`) is replicated state. Commands and queries run under it.
  * - The required version (`requiredVersion`) is the earliest version whose code can run on the state. It

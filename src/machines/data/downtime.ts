@@ -1,6 +1,6 @@
 /**
  * Measures the time that `elapsed` omits, so that the keys of a map can expire by it: the time in which no
- * member ran, and the idle time before a crash (docs/internals/adr/0022-cluster-time.md).
+ * member ran, and the idle time before a crash (ADR 0018).
  *
  * Such time increases the offset of `timestamp` from `elapsed`, and so does a step of the clocks. To tell them
  * apart, each leader keeps the offset and its own term in a row. A process that has known the leader of that

@@ -1,5 +1,5 @@
 /**
- * The on-disk format of records, segment headers and the manifest. See docs/reference/storage-format.md.
+ * The on-disk format of records, segment headers and the manifest. See docs/reference/formats.md.
  *
  * Records are aligned to 8 bytes. Integers are little-endian.
  *

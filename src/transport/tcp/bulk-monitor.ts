@@ -4,7 +4,7 @@
  * With a wrong MTU, small packets pass and full packets are lost. Heartbeats then arrive and entries do not,
  * so no election starts, and every node looks healthy while writes time out. A firewall that admits no new
  * connection has the same effect, and so has a peer with a smaller `maxMessageBytes`. The transport only
- * reports the fault (docs/internals/adr/0013-connections-between-nodes.md).
+ * reports the fault (ADR 0012).
  */
 
 import type { NodeId } from '../../core/types.ts'

@@ -1,5 +1,5 @@
 /**
- * Both ends of a `client` connection (docs/reference/transport.md). Each `data` frame carries one message of
+ * Both ends of a `client` connection (docs/reference/formats.md). Each `data` frame carries one message of
  * a client or of its member.
  */
 

@@ -1,5 +1,5 @@
 /**
- * The rule for source addresses, for members and clients (docs/reference/transport.md#source-addresses).
+ * The rule for source addresses, for members and clients (docs/reference/formats.md#source-addresses).
  *
  * After a member has moved, a DNS cache may return its former IP address for a while. The source address of
  * the member's connections is then the only way to find the member. A source is just a guess, because the

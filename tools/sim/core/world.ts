@@ -13,7 +13,7 @@ import type { Disk, DiskRecovery } from './env/disk.ts'
 import type { ApplyResult, SimStateMachine } from './env/state-machine.ts'
 import type { Faults } from './faults/faults.ts'
 
-/** A property that the simulator checks. docs/internals/simulator.md defines each one. */
+/** A property that the simulator checks. docs/CONTRIBUTING.md defines each one. */
 export type Invariant =
   | RaftInvariant
   | 'AckedEntriesSurvive'

@@ -1,5 +1,5 @@
 /**
- * Runs the named nodes as the replicas of a service (docs/internals/simulator.md#the-orchestrator). Like a
+ * Runs the named nodes as the replicas of a service (docs/CONTRIBUTING.md#the-orchestrator). Like a
  * real orchestrator, it acts only on processes, readiness and zones, and does not know which replicas vote.
  */
 

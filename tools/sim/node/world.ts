@@ -13,7 +13,7 @@ import { type Config, type FaultKind, faultSpecs } from './config.ts'
 import { Identifiers } from './identifiers.ts'
 import type { Evaluated } from './machines/evaluations.ts'
 
-/** A property that a run checks. docs/internals/simulator.md defines each one. */
+/** A property that a run checks. docs/CONTRIBUTING.md defines each one. */
 export type Invariant =
   | RaftInvariant
   | 'DeterministicApply'

@@ -1,6 +1,6 @@
 import type { EntryId, HardState, LogIndex, NodeId, Term } from '../../../../src/core/types.ts'
 
-/** A property of Raft that both simulators check. docs/internals/simulator.md defines each one. */
+/** A property of Raft that both simulators check. docs/CONTRIBUTING.md defines each one. */
 export type RaftInvariant =
   | 'ElectionSafety'
   | 'LeaderAppendOnly'
