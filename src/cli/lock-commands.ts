@@ -5,6 +5,7 @@ import type { Commands } from './command.ts'
 import { CommandError, usageError } from './errors.ts'
 import { findMachine, findMachines, machineOptions, type RemoteMachine } from './remote-machine.ts'
 import { formatDuration, plural, printable, table } from './terminal.ts'
+import { toJson } from './to-json.ts'
 
 export const lockCommands: Commands = {
   'lock list': {
@@ -12,7 +13,7 @@ export const lockCommands: Commands = {
     options: machineOptions,
     summary: 'List the holders of locks, and the waiting requests',
     details:
-      'The requests for each lock are in the order of its queue. AGE is the time for which a request has held the lock or has been waiting, by the clock of this host.',
+      'The requests for each lock are in the order of its queue. AGE is the time for which a request has held the lock or has been waiting, by the clock of this host. LIMIT is the maximum number of holders of a semaphore, and VALUE is what the candidate of an election publishes.',
     example: 'lock list import',
     async run(invocation) {
       const machines = await findMachines(invocation, 'locks')
@@ -28,7 +29,7 @@ export const lockCommands: Commands = {
         .sort(
           (a, b) => a.machine.localeCompare(b.machine) || Number(a.name > b.name) - Number(a.name < b.name),
         )
-        .map(({ machine, name, mode, member, token, ageMs }) => [
+        .map(({ machine, name, mode, member, token, ageMs, limit, value }) => [
           printable(machine),
           printable(name),
           token === null ? 'waiting' : 'held',
@@ -36,9 +37,11 @@ export const lockCommands: Commands = {
           printable(member),
           String(token ?? '-'),
           formatDuration(ageMs),
+          String(limit ?? '-'),
+          value === undefined ? '-' : printable(typeof value === 'string' ? value : JSON.stringify(value)),
         ])
 
-      const header = ['MACHINE', 'LOCK', 'STATE', 'MODE', 'MEMBER', 'TOKEN', 'AGE']
+      const header = ['MACHINE', 'LOCK', 'STATE', 'MODE', 'MEMBER', 'TOKEN', 'AGE', 'LIMIT', 'VALUE']
       return {
         json: { held, pending },
         lines:
@@ -103,6 +106,11 @@ export const lockCommands: Commands = {
   },
 }
 
-function query(machine: RemoteMachine, name: string | undefined): Promise<LockSnapshot> {
-  return readLocks((after) => machine.query('list', name, after), Date.now)
+async function query(machine: RemoteMachine, name: string | undefined): Promise<LockSnapshot> {
+  const { held, pending } = await readLocks((after) => machine.query('list', name, after), Date.now)
+  return { held: held.map(withJsonValue), pending: pending.map(withJsonValue) }
+}
+
+function withJsonValue(request: LockInfo): LockInfo {
+  return 'value' in request ? { ...request, value: toJson(request.value) } : request
 }

@@ -1,5 +1,6 @@
 /** Creates `client.machines`, whose methods send their calls to a member. */
 
+import type { CallDetails } from '../cluster/operations/node-calls.ts'
 import type { MachineCall } from '../machines/api/call.ts'
 import { type ClientContext, createClient, type MachineCallOptions } from '../machines/api/client.ts'
 import type { MachineClients, Machines } from '../machines/api/definition.ts'
@@ -16,9 +17,9 @@ export function createMachineClients<M extends Machines>(
   for (const [name, { resolved }] of Object.entries(machines)) {
     const { minVersion, version } = resolved
     const caller = {
-      async propose(call: MachineCall, given: MachineCallOptions) {
+      async propose(call: MachineCall, given: MachineCallOptions, { condition }: CallDetails) {
         const { priority, idempotencyKey } = given
-        const request = { type: 'command', priority, idempotencyKey, minVersion, version } as const
+        const request = { type: 'command', priority, idempotencyKey, condition, minVersion, version } as const
         return { result: await calls.call(request, call, given) }
       },
       read: (call: MachineCall, given: MachineCallOptions) =>

@@ -71,6 +71,17 @@ test('lists locks, and takes one from its holders after a confirmation', async (
   await vi.waitFor(() => expect(first.signal.reason).toMatchObject({ code: 'ERR_LOCK_LOST' }), 30_000)
   await Promise.all([(await next).release(), other.release()])
   expect((await run('lock release import --yes')).error).toContain('Nobody holds the lock import')
+
+  await a.acquire('moves', { limit: 3 })
+  const value = { port: 80n, host: '\u009B2J' }
+  await new Promise((resolve) => void b.election('leader', { value }).run(resolve))
+  const rows = (await run('lock list')).out.trimEnd().split('\n')
+  expect(rows.map((line) => line.split(/ {2,}/).slice(6))).toEqual([
+    ['LIMIT', 'VALUE'],
+    ['-', String.raw`$'{"port":"80","host":"\302\2332J"}'`],
+    ['3', '-'],
+  ])
+  expect(await json('lock list')).toMatchObject({ held: [{ value: { port: '80' } }, { limit: 3 }] })
 })
 
 test('removes the first waiter of a lock that nobody holds, and says so', async () => {

@@ -57,6 +57,7 @@ export async function callBuiltIns(connect: Connect, cluster: NodeCluster): Prom
   await operator.machines.locks.list(undefined, '"b"')
 
   await callMapAdditions(first.machines, cluster)
+  await callLockAdditions(first.machines)
 
   await first.close({ timeoutMs: 0 })
   await operator.close()
@@ -132,6 +133,24 @@ async function callLocks(first: Caller, second: Caller, cluster: NodeCluster): P
 
   await Promise.all([aborted(shared), second.locks.forceRelease('b', { token: shared.token })])
   await second.locks.forceRelease('b')
+}
+
+async function callLockAdditions({ locks: named, values }: Caller): Promise<void> {
+  const fence = await named.acquire('semaphore', { limit: 2 })
+  await values.with({ fence }).set('fenced', 1)
+  await named.query('semaphore')
+  await fence.release()
+  await Promise.allSettled([values.with({ fence }).set('fenced', 2)])
+
+  const resigned = new AbortController()
+  const election = named.election('election', { value: 'address', signal: resigned.signal })
+  const leaders = named.election('election').observe()
+  await leaders.next()
+  await Promise.all([
+    take(leaders, 2),
+    election.run(() => named.query('election').then(() => resigned.abort())),
+  ])
+  await leaders.return?.()
 }
 
 async function callScheduler(first: Caller, second: Caller, cluster: NodeCluster): Promise<void> {

@@ -308,7 +308,12 @@ export class Evaluator {
     }
     this.#parts.keyAdmission.admit(operation)
     const context = { revision, term, timestamp, elapsed, version }
-    const effect = draft.evaluate(this.#decode(operation.command), context, operation.caller)
+    const effect = draft.evaluate(
+      this.#decode(operation.command),
+      context,
+      operation.caller,
+      operation.condition,
+    )
     const counter = ++this.#effectCounter
     prediction.revision = revision
     prediction.head = [term, counter]

@@ -40,7 +40,7 @@ export interface Effects {
   draft(limits: EvaluationLimits): Draft
   /**
    * Applies an effect, and returns the result of its command.
-   * @throws HandlerError if the command has failed
+   * @throws HandlerError if the command has failed, or RefusedError if its condition did not hold
    */
   apply(effect: Uint8Array, context: ApplyContext): EffectResult | Promise<EffectResult>
   /** Returns the name of the machine whose migration is in progress, as of the applied state. */
@@ -91,7 +91,7 @@ export interface Draft {
    * @throws HandlerError if the command has exceeded `maxCommandMs`, or its schema has thrown
    * @throws UsageError with `issues`, if a schema rejects an argument
    */
-  evaluate(command: unknown, context: ApplyContext, caller?: VersionRange): Uint8Array
+  evaluate(command: unknown, context: ApplyContext, caller?: VersionRange, condition?: string): Uint8Array
 }
 
 export interface EvaluationLimits {

@@ -1,6 +1,7 @@
 /** The application's function that runs under a lease: the callback of a lock or an election, or a job. */
 
 import { argumentError } from '../../core/errors.ts'
+import { copyFence } from '../api/fence.ts'
 
 const advice = 'Pass an async function with one parameter, and return from it when the work is done'
 
@@ -33,6 +34,7 @@ function isGenerator(value: unknown): boolean {
 /**
  * Calls `callback` with `fields` and `signal`. A callback that has taken its signal, and returns after the
  * abort, may have given up, so its return is no success. Any other callback cannot have noticed the abort.
+ * @param fields - a fence, which the callback's argument then is too
  * @param isAborted - tells whether the signal counts as aborted once the callback has returned
  * @throws the reason of `signal` if the callback may have given up
  */
@@ -51,7 +53,7 @@ export async function runCallback<Fields extends object>(
     },
   }
 
-  const result = await refuseGenerator(callback(argument))
+  const result = await refuseGenerator(callback(copyFence(argument, fields)))
   if (hasTakenSignal && isAborted()) throw signal.reason
   return result
 }

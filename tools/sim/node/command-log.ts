@@ -15,6 +15,7 @@ import { type Application, codec, execute, type Machine } from './application.ts
 import { Database } from './database.ts'
 import { describe, excerpt, showDifference } from './describe.ts'
 import { type Evaluated, withInputs } from './machines/evaluations.ts'
+import { checkFence, isLockLost } from './machines/fences.ts'
 import { isQuotaFailure } from './machines/quota.ts'
 import { type EmittedEvents, SerialModel } from './machines/serial-model.ts'
 import type { World } from './world.ts'
@@ -339,6 +340,10 @@ export class CommandLog {
           requiredVersion: evaluated.requiredVersion,
           exceedsQuota: outcome === '"failed"' && isQuotaFailure(JSON.stringify(changes)),
         }
+        const isFencedOff =
+          typeof outcome === 'object' && 'reason' in outcome && outcome.reason === 'lock-lost'
+        checkFence(this.#world, call, isFencedOff, () => model.data(evaluated.machines, version))
+        if (isFencedOff) continue
         expected = withInputs(evaluated, () => model.apply(evaluated.machines, call, entry, choices))
       }
       compare('another result for', expected.result, result)
@@ -405,7 +410,8 @@ export class CommandLog {
         { revision, term, timestamp, elapsed, version },
       )
     } catch (error) {
-      if (!(error instanceof CommandRejectedError || error instanceof HandlerError)) throw error
+      if (!(error instanceof CommandRejectedError || error instanceof HandlerError || isLockLost(error)))
+        throw error
       result = error
     }
     await durable?.commit(new Map(), index)

@@ -12,12 +12,15 @@ import { sequenceOf } from '../../../../src/machines/watch/history.ts'
 import { mix } from '../../common/env/rng.ts'
 import type { Application } from '../application.ts'
 import type { World } from '../world.ts'
+import { electionCoverage, runElection } from './elections.ts'
+import { fenceCoverage, guarded } from './fences.ts'
 import { followMap } from './followers.ts'
 import { checkJobResumes, jobMachines, runJob } from './jobs.ts'
 import { callLedger, ledger, ledgerVersions } from './ledger.ts'
 import { lockCoverage, takeLocks } from './locks.ts'
 import { quotaCoverage } from './quota.ts'
 import { marks, serveClients } from './remote-clients.ts'
+import { semaphoreCoverage, takeSemaphores } from './semaphores.ts'
 import {
   type MemberProcess,
   type OnNodeStarted,
@@ -32,6 +35,9 @@ export const machineCoverage: readonly string[] = [
   'retry applied after an exception',
   'job followed wrong clocks and their correction',
   ...lockCoverage,
+  ...semaphoreCoverage,
+  ...electionCoverage,
+  ...fenceCoverage,
   ...quotaCoverage,
   'schedule changed',
   'slot failed',
@@ -62,6 +68,7 @@ function createMachines(maxBytes: number) {
     values: map<number>({ history: { maxBytes: 250 } }),
     ledger: ledger('previous'),
     locks: locks(),
+    guarded: guarded(),
     marks: marks(),
     ...jobMachines(),
   }
@@ -99,7 +106,9 @@ function run(member: Member, process: MemberProcess): Promise<unknown> {
   // Members start earlier and have shorter round trips, so a client that competes with them rarely gets a
   // lease.
   const isLeftToClients = rng.fork('leases of clients').below(2) === 0
-  const leases = isLeftToClients && process.client === undefined ? [] : [takeLocks, runJob]
+  // One use of locks for each run keeps the runs short.
+  const useLocks = rng.fork('use of locks').pick([takeLocks, takeLocks, takeSemaphores, runElection])
+  const leases = isLeftToClients && process.client === undefined ? [] : [useLocks, runJob]
   return Promise.all([watchFromStart, watch, followMap, ...leases].map((task) => task(member, process)))
 }
 

@@ -21,9 +21,9 @@ export function isQuotaFailure(text: string): boolean {
 
 export function observeQuota(world: World, draft: Draft): Draft {
   return {
-    evaluate(call, context, caller) {
+    evaluate(call, ...rest) {
       try {
-        return draft.evaluate(call, context, caller)
+        return draft.evaluate(call, ...rest)
       } catch (error) {
         if (error instanceof RefusedError && error.reason === 'quota-exceeded') {
           const [machine, method] = call as MachineCall

@@ -1,0 +1,72 @@
+/**
+ * Fences: the condition that a lock, a leadership or the lease of a job is still held. A fence travels beside
+ * its command as text, so that a retry under another grant is the same command.
+ */
+
+import { argumentError, OptionsError, redacted } from '../../core/errors.ts'
+
+/**
+ * The object that a lock, an election or a job gives to its callback, or a lock from `acquire`. A copy of that
+ * object is not a fence.
+ */
+export interface Fence {
+  readonly token: number
+  readonly signal: AbortSignal
+}
+
+/** @param key - identifies the lease within the machine that has granted it */
+export type FenceCondition = readonly [machine: string, key: string, token: number]
+
+/** These are registered symbols, because the ESM and the CommonJS build may run in one process. */
+const machineName: unique symbol = /* @__PURE__ */ Symbol.for('quorate:machineName')
+const condition: unique symbol = /* @__PURE__ */ Symbol.for('quorate:fence')
+
+/** The fence is part of the header of a client's request, which has a limit. */
+const maxFenceLength = 65_536
+
+/** Records the name under which a machine runs, which its definition does not know. */
+export function withMachineName<Client extends object>(client: Client, name: string): Client {
+  return Object.defineProperty(client, machineName, { value: name })
+}
+
+/** Makes `grant` a fence, which holds while `machine` has this token for `key`. */
+export function makeFence<Grant extends object>(
+  grant: Grant,
+  machine: object,
+  key: string,
+  token: number,
+): Grant {
+  return Object.defineProperty(grant, condition, { value: [Reflect.get(machine, machineName), key, token] })
+}
+
+/** Makes `target` the same fence as `source`. */
+export function copyFence<Target extends object>(target: Target, source: object): Target {
+  return Object.defineProperty(target, condition, { value: Reflect.get(source, condition) })
+}
+
+/** @throws OptionsError unless `fence` is a grant */
+export function encodeFence(fence: unknown): string {
+  const value: unknown = Reflect.get(Object(fence) as object, condition)
+  if (value === undefined) {
+    throw new OptionsError(
+      'fence',
+      'the object that a lock, an election or a job gives to its callback',
+      fence === undefined ? undefined : redacted,
+      'Pass that object itself, not a copy or its token. Omit `fence` only if the command needs no lock',
+    )
+  }
+  const text = JSON.stringify(value)
+  if (text.length <= maxFenceLength) return text
+  throw argumentError('Cannot use a lock with such a long name as a fence', 'Shorten the name', text.length)
+}
+
+/** Returns `null` if the text is malformed, because a client may send any text. */
+export function decodeFence(text: string): FenceCondition | null {
+  try {
+    const [machine, key, token] = JSON.parse(text) as unknown[]
+    const isValid = typeof machine === 'string' && typeof key === 'string' && typeof token === 'number'
+    return isValid ? [machine, key, token] : null
+  } catch {
+    return null
+  }
+}
