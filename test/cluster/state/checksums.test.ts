@@ -92,6 +92,19 @@ describe('an outvoted member', () => {
     },
   )
 
+  clusterTest('compares again although its own comparisons are disabled', async (cluster) => {
+    const leader = await cluster.bootstrap(3, { machine, checksumIntervalMs: 1000 })
+    const node = await cluster.restart(3, { machine, checksumIntervalMs: Infinity })
+    await node.propose('a')
+    cluster.host(3).machine.items[0] = 'corrupt'
+    await leader.propose('b')
+    await cluster.until(() => node.health() === 'diverged')
+    await cluster.sleep(3000)
+    cluster.host(3).machine.items[0] = 'a'
+    await cluster.until(() => node.health() === 'ready')
+    expect(await node.read(null)).toEqual(['a', 'b'])
+  })
+
   clusterTest('hands over the leadership, does not take it again, and keeps its vote', async (cluster) => {
     const first = await cluster.bootstrap(3, { machine, checksumIntervalMs: 1000 })
     await cluster.join(4, 'learner')
