@@ -19,9 +19,17 @@ const node =
 const { values } = node.machines
 const lock = (key: string): Promise<void> => node.machines.locks.request(key, () => {})
 
+let fenced: Promise<typeof values.set> | undefined
+
+async function fencedSet(): Promise<typeof values.set> {
+  const fence = await node.machines.locks.acquire(`fence/${process.pid}`)
+  return values.with({ fence }).set
+}
+
 await serveApplication(versions, {
   isLeader: () => 'leader' in node && node.leader === node.name,
   set: values.set,
+  setFenced: async (key, value) => (await (fenced ??= fencedSet()))(key, value),
   register: (key, value) => values.register(key, value),
   get: (key) => values.get(key),
   update: (entries) => values.update(entries.map(([key, value]) => ({ key, value }))),

@@ -65,12 +65,22 @@ async function entriesOf(prefix: string): Promise<[string, unknown][]> {
 }
 
 const leaseSeconds = 10
+const fenceKey = `fence/${process.pid}`
+let fence: ReturnType<Put['exec']> | undefined
+
+/** As with etcd's mutex, the lock is held while its key has the revision at which it was created. */
+async function setFenced(key: string, value: Value): Promise<void> {
+  const { header } = await (fence ??= client.lease(leaseSeconds).put(fenceKey).value('').exec())
+  const guarded = client.if(fenceKey, 'Create', '==', header.revision).then(put(key, value))
+  if (!(await guarded.commit()).succeeded) throw new Error('The lock was lost')
+}
 
 await serveApplication(
   { ...versions, version },
   {
     isLeader: () => member.maintenance.status().then(({ leader, header }) => leader === header.member_id),
     set: (key, value) => put(key, value).exec(),
+    setFenced,
     register: (key, value) => client.lease(leaseSeconds).put(key).value(JSON.stringify(value)).exec(),
     get: (key, isBytes) => (isBytes ? client.get(key).buffer() : client.get(key).json()),
     // A transaction of etcd3 needs a condition. This one always holds.

@@ -8,6 +8,8 @@ export type Entry = readonly [key: string, value: string]
 /** Takes and returns JavaScript values, so each service pays for its own encoding. */
 export interface Store {
   set(key: string, value: Value): Promise<unknown>
+  /** Sets a key only if this process still holds its lock, which the first call acquires. */
+  setFenced(key: string, value: Value): Promise<unknown>
   /** A linearizable read. etcd does not store the type of a value, so the caller passes `isBytes`. */
   get(key: string, isBytes: boolean): Promise<Value | null | undefined>
   /** Sets all entries atomically. */
@@ -60,6 +62,11 @@ export const workloads: readonly Workload[] = [
     setting(label, value, 1),
     getting(label, value, 4),
   ]),
+  ...[16, 1].map((inFlight) => ({
+    name: `fenced write, ${inFlight} in flight`,
+    inFlight,
+    run: (store: Store) => store.setFenced(`fenced/${serial % inFlight}`, variantOf(small)),
+  })),
   { name: 'update 100 keys', inFlight: 1, run: (store) => fill(store, 'update/', batchSize) },
   {
     name: 'list 1,000 keys',
