@@ -16,6 +16,7 @@ import { Database } from './database.ts'
 import { describe, excerpt, showDifference } from './describe.ts'
 import { type Evaluated, withInputs } from './machines/evaluations.ts'
 import { checkFence, isLockLost } from './machines/fences.ts'
+import { MapChecks, recordedDowntimes } from './machines/map-checks.ts'
 import { isQuotaFailure } from './machines/quota.ts'
 import { type EmittedEvents, SerialModel } from './machines/serial-model.ts'
 import type { World } from './world.ts'
@@ -318,6 +319,7 @@ export class CommandLog {
    */
   #checkSerialModel(): void {
     const model = new SerialModel()
+    const mapChecks = new MapChecks(this.#world)
     for (const [i, command] of this.#commands.entries()) {
       const { bytes, evaluated, result, events, revision, term, timestamp, elapsed, version } = command
       if (result.machines === undefined || events === undefined) return
@@ -337,6 +339,7 @@ export class CommandLog {
         const choices = {
           outcome,
           machines: changes.map(([name]) => name),
+          downtimes: recordedDowntimes(changes),
           requiredVersion: evaluated.requiredVersion,
           exceedsQuota: outcome === '"failed"' && isQuotaFailure(JSON.stringify(changes)),
         }
@@ -345,6 +348,7 @@ export class CommandLog {
         checkFence(this.#world, call, isFencedOff, () => model.data(evaluated.machines, version))
         if (isFencedOff) continue
         expected = withInputs(evaluated, () => model.apply(evaluated.machines, call, entry, choices))
+        mapChecks.step(call, entry, expected.result, expected.events)
       }
       compare('another result for', expected.result, result)
       // A history may retain only the last event of a command. The state has the number of all events.

@@ -34,6 +34,8 @@ export type Invariant =
   | 'LockLimit'
   | 'ObservedLeader'
   | 'Fencing'
+  | 'Registration'
+  | 'Increment'
   | 'GapFreeWatch'
   | 'NoLostSlot'
   | 'JobAttempts'

@@ -18,7 +18,9 @@ import { followMap } from './followers.ts'
 import { checkJobResumes, jobMachines, runJob } from './jobs.ts'
 import { callLedger, ledger, ledgerVersions } from './ledger.ts'
 import { lockCoverage, takeLocks } from './locks.ts'
+import { mapCoverage } from './map-checks.ts'
 import { quotaCoverage } from './quota.ts'
+import { registerKeys } from './registrations.ts'
 import { marks, serveClients } from './remote-clients.ts'
 import { semaphoreCoverage, takeSemaphores } from './semaphores.ts'
 import {
@@ -38,6 +40,7 @@ export const machineCoverage: readonly string[] = [
   ...semaphoreCoverage,
   ...electionCoverage,
   ...fenceCoverage,
+  ...mapCoverage,
   ...quotaCoverage,
   'schedule changed',
   'slot failed',
@@ -89,10 +92,11 @@ export function machinesApplication(seed: number): Application {
       const { random } = client
       const machines = workloadClients(next, client)
       const key = `key-${random.between(0, 2)}`
-      const choice = random.between(0, 7)
+      const choice = random.between(0, 8)
       if (choice === 0) await machines.values.get(key)
       else if (choice === 1)
         await machines.values.set(key, random.between(0, 99), { ttlMs: random.between(1, 2000) })
+      else if (choice === 8) await machines.values.increment(key, random.between(-5, 5))
       else if (choice > 4) await callLedger(machines.ledger, random)
       else await machines.chain.append(random.between(0, 2 ** 30))
     },
@@ -109,7 +113,9 @@ function run(member: Member, process: MemberProcess): Promise<unknown> {
   // One use of locks for each run keeps the runs short.
   const useLocks = rng.fork('use of locks').pick([takeLocks, takeLocks, takeSemaphores, runElection])
   const leases = isLeftToClients && process.client === undefined ? [] : [useLocks, runJob]
-  return Promise.all([watchFromStart, watch, followMap, ...leases].map((task) => task(member, process)))
+  return Promise.all(
+    [watchFromStart, watch, followMap, registerKeys, ...leases].map((task) => task(member, process)),
+  )
 }
 
 interface Cursor {

@@ -5,9 +5,17 @@
 import type { Machine } from '../../../../src/machines/api/definition.ts'
 import type { MapClient } from '../../../../src/machines/built-in/map.ts'
 import { isTemporary } from '../../../../src/machines/built-in/waiting.ts'
+import { keysWithoutTtl } from './registrations.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 
-const contentsByCluster = new WeakMap<object, Map<string, string>>()
+/**
+ * The value of each key, or `null` for a missing key. A read hides a key whose timer is overdue, before the
+ * event of its expiry. A key that may have a time to live is therefore omitted while it has been missing
+ * since the read.
+ */
+type Contents = Map<string, number | null>
+
+const contentsByCluster = new WeakMap<object, Map<string, Contents>>()
 
 export async function followMap(
   { machines, signal, sleep, random }: SimulatedMember<{ values: Machine<MapClient<number>> }>,
@@ -17,15 +25,24 @@ export async function followMap(
   if (!('values' in machines)) return
   while (!signal.aborted) {
     try {
-      for await (const { entries, position } of machines.values.follow({ signal, failIfStale: true })) {
-        const known = contentsByCluster.get(cluster()) ?? new Map<string, string>()
-        const contents = JSON.stringify([...entries].sort(([a], [b]) => a.localeCompare(b)))
-        if (contents !== (known.get(position) ?? contents))
-          world.violated(
-            'GapFreeWatch',
-            `follow() yielded ${known.get(position)} and ${contents} at ${position}`,
-          )
-        contentsByCluster.set(cluster(), known.set(position, contents))
+      const changed = new Set<string>()
+      for await (const item of machines.values.follow({ signal, failIfStale: true })) {
+        const { entries, change, position } = item
+        if (change === null) changed.clear()
+        else changed.add(change.key)
+
+        const byPosition = contentsByCluster.get(cluster()) ?? new Map<string, Contents>()
+        const known = byPosition.get(position) ?? new Map<string, number | null>()
+        contentsByCluster.set(cluster(), byPosition.set(position, known))
+        for (const key of [...entries.keys(), ...changed, ...keysWithoutTtl]) {
+          const value = entries.get(key) ?? null
+          if (known.has(key) && known.get(key) !== value)
+            world.violated(
+              'GapFreeWatch',
+              `follow() yielded ${known.get(key)} and ${value} for ${key} at ${position}`,
+            )
+          known.set(key, value)
+        }
         if (random.between(0, 4) === 0) await sleep(random.between(0, 800))
       }
     } catch (error) {

@@ -50,6 +50,11 @@ interface Choices {
   readonly outcome: unknown
   /** The machine of each change in the effect. */
   readonly machines: readonly string[]
+  /**
+   * The total downtime that the effect records, by map. It depends on which leaders the process has known. An
+   * effect of timers has one change for each of these maps, before the changes of its timers.
+   */
+  readonly downtimes: ReadonlyMap<string, number>
   /** It depends on how far the leader had applied its log. */
   readonly requiredVersion: number
   /** Whether a migration has failed because of the leader's `maxDataBytes`. */
@@ -64,6 +69,8 @@ export class SerialModel {
   readonly #migrationTerms = new Map<string, number>()
   /** The machines whose pending migration has thrown. */
   readonly #failed = new Set<string>()
+  /** By map: the time that its timers add to `elapsed`. */
+  readonly #downtimes = new Map<string, number>()
   #events = new Map<string, (readonly [string, unknown])[]>()
   /** The highest version that the leader of the current command may record without a migration. */
   #recordable = 1
@@ -84,11 +91,21 @@ export class SerialModel {
     const [name, method, ...args] = call
     const machineOf = (one: string): ResolvedMachine => machines[one]?.resolved as ResolvedMachine
     let result: unknown
-    if (name === undefined)
-      result = choices.machines.filter((one) => this.#fireTimer(one, machineOf(one), entry)).length
-    else if (method === undefined)
+    for (const [one, ms] of choices.downtimes) {
+      if (ms < (this.#downtimes.get(one) ?? 0)) throw new Error(`The downtime of ${one} has decreased`)
+      this.#downtimes.set(one, ms)
+    }
+    const entryOf = (one: string): ApplyContext => ({
+      ...entry,
+      elapsed: entry.elapsed + (this.#downtimes.get(one) ?? 0),
+    })
+    if (name === undefined) {
+      const { size } = choices.downtimes
+      const timers = choices.machines.slice(size)
+      result = size + timers.filter((one) => this.#fireTimer(one, machineOf(one), entryOf(one))).length
+    } else if (method === undefined)
       result = name in machines ? this.#migrate(name, machineOf(name), entry, choices) : 'idle'
-    else result = this.#call(name, machineOf(name), method, args, entry)
+    else result = this.#call(name, machineOf(name), method, args, entryOf(name))
     return { result, events: this.#events }
   }
 
@@ -211,7 +228,7 @@ export class SerialModel {
     const state = open(before)
     const timers = new Map(before.timers)
     const events: [string, unknown][] = []
-    const result = handler({
+    const context: CommandContext<unknown> & { isOverdue(key: string): boolean } = {
       ...entry,
       version: before.version,
       state,
@@ -222,7 +239,9 @@ export class SerialModel {
           afterMs === undefined ? ['timestamp', at, 0] : ['elapsed', entry.elapsed + afterMs, 0],
         ),
       clearTimer: (key) => void timers.delete(key),
-    })
+      isOverdue: (key) => (before.timers.get(key)?.[1] ?? Infinity) <= entry.elapsed,
+    }
+    const result = handler(context)
     const lastEvent = before.lastEvent + events.length
     this.#stored.set(name, { ...before, state: encodeState(state), timers, lastEvent })
     if (events.length > 0) this.#events.set(name, [...(this.#events.get(name) ?? []), ...events])
