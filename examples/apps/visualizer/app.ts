@@ -57,8 +57,9 @@ export class App {
   get view(): ClusterView {
     const { source, scope, player } = this
     const view = source.trace.view(player.t)
+    if (source.kind === 'live') return withoutDepartedNodes(view)
     // A lesson or a failing run can be about a node that has been removed.
-    const isFreePlay = source.kind === 'simulated' && scope === fullScope && !source.recording.checkRecovery
+    const isFreePlay = scope === fullScope && !source.recording.checkRecovery
     return isFreePlay && view.violation === null ? withoutDepartedNodes(view) : view
   }
 

@@ -193,7 +193,7 @@ export class LiveNode {
         })
       case 'membershipChanged': {
         const confState = event.confState
-        this.#updateStatus({ confState })
+        this.#updateStatus({ confState, confIndex: event.index })
         return this.#sink.emit({ type: 'configured', node, index: event.index, confState })
       }
     }

@@ -4,9 +4,8 @@ import type { Overview } from '../../kv/api.ts'
 import type { StoreQuery, StoreView } from '../trace/store.ts'
 import { formatBytes, fromBase64 } from '../trace/text.ts'
 
-/** The pause after a read, which bounds the load on a busy node. */
-const readIntervalMs = 100
-const retryMs = 500
+/** The pause after a read bounds the load on the node. It grows with the time of the read, up to the maximum. */
+const [minPauseMs, maxPauseMs] = [100, 1000]
 
 /** Runs one read at a time. All changes during a read lead to one further read. */
 export class StoreReader {
@@ -28,9 +27,11 @@ export class StoreReader {
     this.#isReading = true
     while (this.#isOutdated) {
       this.#isOutdated = false
+      const start = performance.now()
       const isDone = await this.#read()
       if (!isDone) this.#isOutdated = true
-      await new Promise((resolve) => setTimeout(resolve, isDone ? readIntervalMs : retryMs))
+      const pauseMs = isDone ? Math.min(minPauseMs + 5 * (performance.now() - start), maxPauseMs) : maxPauseMs
+      await new Promise((resolve) => setTimeout(resolve, pauseMs))
     }
     this.#isReading = false
   }

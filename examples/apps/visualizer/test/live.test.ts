@@ -167,3 +167,14 @@ test.each([
   expect(await new LiveApi('node').put(action.key, action.value)).toEqual({ status: 'done' })
   expect(fetch).toHaveBeenCalledWith(`http://node${path}`, { method: 'PUT', body })
 })
+
+test.each([
+  [413, {}, 'lost'],
+  [503, { applied: 'no' }, 'lost'],
+  [504, { applied: 'unknown' }, 'unknown'],
+])('reports the reason of a write that gets %i', async (code, details, status) => {
+  const response = Response.json({ error: 'the reason', ...details }, { status: code })
+  const fetch = vi.spyOn(globalThis, 'fetch').mockResolvedValue(response)
+  onTestFinished(() => fetch.mockRestore())
+  expect(await new LiveApi('node').put('x', '1')).toEqual({ status, reason: 'the reason' })
+})

@@ -30,8 +30,9 @@ export class PausableClock implements Clock {
     }
   }
 
+  /** Also runs during a pause, because the dashboard's local reads depend on it. */
   defer(callback: () => void): void {
-    setImmediate(() => (this.#pausedAt === null ? callback() : this.setTimer(0, callback)))
+    setImmediate(callback)
   }
 
   pause(): void {

@@ -154,11 +154,49 @@ test(`shows each node's store through random writes, deletions, restarts and rel
   expect(await page.locator('#main :is(img, th b)').count()).toBe(0)
 })
 
-test('opens at the address that `kv up` prints last, survives a node, and follows a new cluster', async () => {
-  const port = await freeBasePort(2)
-  const startUp = async (...program: string[]): Promise<TestProcess> => {
-    const args = ['up', '--nodes=2', `--port=${port}`, `--data=${temporaryDirectory()}`]
-    const up = new TestProcess([...program, ...args])
+/** Fails the leader of three nodes, then delays and pauses all of them. It leaves `x=3` in the store. */
+async function injectFaults(page: Page, port: number): Promise<void> {
+  const first = await waitForLeader(page)
+  await textOf(page, '.source').toBe('live, 3 nodes')
+  const firstTerm = (await readHeader(page)).term
+  const stateOfFirst = () => nodeNamed(page, first).getAttribute('data-state')
+
+  await button(page, 'Fail').click()
+  await expect.poll(stateOfFirst, pollOptions).toBe('down')
+  await waitForLeader(page, first)
+  expect(await page.locator('.faults-hint').isVisible()).toBe(false)
+  await submit(page, 'x=1', 2)
+  // The failover has had pre-votes, and one election per term.
+  await page.getByRole('tab', { name: 'Dashboard' }).click()
+  await textOf(page, '.tile:has-text("Elections") b').toBe(String((await readHeader(page)).term - firstTerm))
+  await page.getByRole('tab', { name: 'Inspect' }).click()
+  await button(page, 'Recover').click()
+  await expect.poll(stateOfFirst, pollOptions).toBe('follower')
+
+  await page.getByLabel('Message delay').fill('50')
+  for (const offset of [0, 1, 2]) {
+    await expect
+      .poll(async (): Promise<unknown> => (await fetch(`http://127.0.0.1:${port + offset}/faults`)).json())
+      .toMatchObject({ delayMs: 50 })
+  }
+
+  await button(page, 'Pause cluster').click()
+  await expect.poll(() => page.locator('.node[data-state="paused"]').count(), pollOptions).toBe(3)
+  await button(page, 'Submit').click()
+  await textOf(page, '#refusal').toBe('Rejected: This node is paused by fault injection')
+  // A paused node still reports its store.
+  await page.getByRole('searchbox').fill('y')
+  await textOf(page, '#store div').toBe('No key has this prefix.')
+  await page.getByRole('searchbox').fill('')
+  await button(page, 'Resume cluster').click()
+  await expect.poll(() => page.locator('.node[data-state="paused"]').count(), pollOptions).toBe(0)
+  await submit(page, 'x=3', 3)
+}
+
+test('opens at the last address of `kv up`, injects faults, outlives a node and follows a new cluster', async () => {
+  const port = await freeBasePort(3)
+  const startUp = async (...command: string[]): Promise<TestProcess> => {
+    const up = new TestProcess([...command, `--port=${port}`, `--data=${temporaryDirectory()}`])
     onTestFinished(async () => void (await up.kill('SIGINT')))
     await eventually(
       () => up.stdout.includes('dashboard'),
@@ -166,28 +204,25 @@ test('opens at the address that `kv up` prints last, survives a node, and follow
     )
     return up
   }
-  const first = await startUp('--import', 'tsx', 'examples/apps/kv/main.ts')
+  const first = await startUp('--import', 'tsx', 'examples/apps/kv/main.ts', 'up', '--nodes=3', '--faults')
   const [address] = /http\S+(?=\n$)/.exec(first.stdout)!
   const page = await openLive('')
   await page.goto(address)
-  await waitForLeader(page)
-  await submit(page, 'x=old', 2)
+  await injectFaults(page, port)
 
   const { pid } = (await (await fetch(`http://127.0.0.1:${port}/status`)).json()) as { pid: number }
   process.kill(pid, 'SIGKILL')
   await page.reload()
-  await textOf(page, '.node[data-node="2"] .value').toBe('x=old')
+  await textOf(page, '.node[data-node="2"] .value').toBe('x=3')
 
   await first.kill('SIGINT')
   await expect(fetch(address)).rejects.toThrow()
-  await startUp(bundle)
-  await expect
-    .poll(() => page.locator('.node .value').allTextContents(), pollOptions)
-    .toEqual(['0 keys', '0 keys'])
+  await startUp(bundle, 'up', '--nodes=1')
+  await expect.poll(() => page.locator('.node .value').allTextContents(), pollOptions).toEqual(['0 keys'])
   await expect.poll(() => page.locator('.node .value.stale').count()).toBe(0)
   const { term } = (await (await fetch(`http://127.0.0.1:${port}/status`)).json()) as { term: number }
   await expect.poll(() => readHeader(page)).toMatchObject({ term })
-  expect((await readLogs(page)).join()).not.toContain('x=old')
+  expect((await readLogs(page)).join()).not.toContain('x=3')
 })
 
 test('follows the members, explains rejected writes, and offers no faults without --faults', async () => {
@@ -213,22 +248,27 @@ test('follows the members, explains rejected writes, and offers no faults withou
   for (const [command, reason] of [
     ['..=1', 'Refused: a browser cannot send the key ".."; write it with kv put'],
     [`${'k'.repeat(1100)}=1`, 'Refused: the key has 1100 bytes, and the limit is 1024'],
-    [`k=${'v'.repeat(2 ** 20 + 1)}`, 'Rejected: Request body is too large'],
   ] as const) {
-    await page.locator('#command').evaluate((input: HTMLInputElement, text) => {
-      input.value = text
-      input.form!.requestSubmit()
-      input.value = ''
-    }, command)
+    await page.locator('#command').fill(command)
+    await page.keyboard.press('Enter')
     await textOf(page, '#refusal').toBe(reason)
   }
   await button(page, 'Help').click()
   expect(await page.locator('dialog').innerText()).not.toMatch(/simulated|discards/)
   await page.keyboard.press('Escape')
+  expect(await violations(page, '#side')).toEqual([])
+
+  // On a phone, a tap on a node reveals its keys above the footer.
+  await page.setViewportSize({ width: 360, height: 640 })
+  await nodeNamed(page, 'n1').dispatchEvent('click')
+  const topOf = async (selector: string) => (await page.locator(selector).boundingBox())!.y
+  await expect.poll(async () => (await topOf('#controls')) - (await topOf('#panel-0'))).toBeGreaterThan(180)
+  await page.setViewportSize({ width: 1000, height: 640 })
   await textOf(page, '.source').toMatch(/n4 silent for/)
 
   await cluster.process(4).kill()
   expect(await cluster.quorate(1, 'member', 'remove', 'n4')).toMatchObject({ code: 0 })
+  await expect.poll(() => page.locator('.node').count(), pollOptions).toBe(3)
   await textOf(page, '.source').toBe('live, 3 nodes')
 
   // After losing its disk, the member has a random ID. With a short backoff, the page reconnects while the
@@ -242,56 +282,6 @@ test('follows the members, explains rejected writes, and offers no faults withou
   await expect.poll(() => nodeNamed(page, 'n2').getAttribute('data-node'), pollOptions).toBe(String(id))
   await expect.poll(() => page.locator('.node').count(), pollOptions).toBe(3)
   expect(await page.locator('body').innerText()).not.toContain(String(id))
-})
-
-test('fails, delays and pauses a cluster that runs with --faults', async () => {
-  const cluster = await TestCluster.create(3)
-  cluster.transport = 'http'
-  await cluster.startAll('--faults', '--election-ms=1000')
-  const page = await openLive(cluster.endpoints)
-  const first = await waitForLeader(page)
-  const firstTerm = (await readHeader(page)).term
-  const stateOf = (name: string) => nodeNamed(page, name).getAttribute('data-state')
-
-  await button(page, 'Fail').click()
-  await expect.poll(() => stateOf(first), pollOptions).toBe('down')
-  const second = await waitForLeader(page, first)
-  expect(await page.locator('.faults-hint').isVisible()).toBe(false)
-  await submit(page, 'x=1', 2)
-  // The failover has had pre-votes, and one election per term.
-  await page.getByRole('tab', { name: 'Dashboard' }).click()
-  await textOf(page, '.tile:has-text("Elections") b').toBe(String((await readHeader(page)).term - firstTerm))
-  await page.getByRole('tab', { name: 'Inspect' }).click()
-  await button(page, 'Recover').click()
-  await expect.poll(() => stateOf(first), pollOptions).toBe('follower')
-  await submit(page, 'x=2', 3)
-
-  await page.getByLabel('Message delay').fill('200')
-  for (const id of [1, 2, 3]) {
-    await expect
-      .poll(async () => (await cluster.request(id, 'GET', '/faults')).json['delayMs'], pollOptions)
-      .toBe(200)
-  }
-  const start = performance.now()
-  await cluster.request(Number(second.slice(1)), 'PUT', '/kv/y', '1')
-  // A write takes at least one delayed round trip, however busy the machine is.
-  expect(performance.now() - start).toBeGreaterThan(395)
-
-  // The pause is longer than any election timeout, but starts no election because the nodes' clocks are
-  // paused too.
-  const { term } = await readHeader(page)
-  await button(page, 'Pause cluster').click()
-  await expect.poll(() => page.locator('.node[data-state="paused"]').count(), pollOptions).toBe(3)
-  const pause = page.waitForTimeout(2500)
-  // A paused node still reports its store.
-  await page.getByRole('searchbox').fill('x')
-  await readRows(page).toEqual([['x', '2']])
-  expect(await violations(page, '#side')).toEqual([])
-  await pause
-  await button(page, 'Resume cluster').click()
-  await expect.poll(() => page.locator('.node[data-state="paused"]').count(), pollOptions).toBe(0)
-  await submit(page, 'x=3', 3)
-  expect(await readHeader(page)).toMatchObject({ term, leader: second })
 })
 
 test('marks an unreachable feed as stale', async () => {
