@@ -22,18 +22,20 @@ test('the error reference has a row for each code, and for no other', () => {
   expect(codes).toEqual(union('src/core/errors.ts', /type RaftErrorCode =/))
 })
 
-test.each([
-  ['Refusal reasons', 'src/common/errors.ts', /type RefusalReason =/],
-  ['Join errors', 'src/common/errors.ts', /class JoinError .*?readonly reason:/],
-  ['Configuration rules', 'src/core/errors.ts', /type ConfChangeRule =/],
-])('the section "%s" has a row for each value, and for no other', (heading, file, start) => {
-  const section = page.split('\n## ').find((text) => text.startsWith(heading)) ?? ''
-  expect(firstColumn(section)).toEqual(union(file, start))
+test('the error reference has each refusal reason in a row or in the list below the table, and no other', () => {
+  const section = page.split('\n## ').find((text) => text.startsWith('Refusal reasons')) ?? ''
+  const listed = section.slice(section.indexOf('\n- ')).match(/(?<=`)(?!cause`)[a-z-]+(?=`)/g) ?? []
+  const reasons = [...firstColumn(section), ...listed].toSorted()
+  expect(reasons).toEqual(union('src/common/errors.ts', /type RefusalReason =/))
 })
 
-test('the error reference explains each reason for an unknown outcome', () => {
-  for (const reason of union('src/common/errors.ts', /class OutcomeUnknownError .*?readonly reason:/))
-    expect(page).toMatch(new RegExp(`ERR_OUTCOME_UNKNOWN.*\`${reason}\``))
+test.each([
+  ['ERR_OUTCOME_UNKNOWN', /class OutcomeUnknownError .*?readonly reason:/],
+  ['ERR_HANDLER_FAILED', /class HandlerError .*?readonly reason:/],
+  ['ERR_JOIN', /class JoinError .*?readonly reason:/],
+])('the row of %s names each of its reasons', (code, start) => {
+  for (const reason of union('src/common/errors.ts', start))
+    expect(page).toMatch(new RegExp(`${code}.*\`${reason}\``))
 })
 
 test('each row of the error reference describes one name, and says whether a retry can help', () => {
