@@ -118,8 +118,9 @@ for (const caller of ['member', 'client'])
     cluster.latencyMs = 10
     await cluster.elect(1)
     await cluster.sleep(500)
+    // The client can reach only a follower, so it does not move to the leader.
     const { bank, other } =
-      caller === 'member' ? on(2) : (await connectTo(cluster, release(migration))).machines
+      caller === 'member' ? on(2) : (await connectTo(cluster, release(migration), [2])).machines
     const waiting = Array.from({ length: 600 }, (_, i) =>
       bank.with(i % 2 === 0 ? {} : { idempotencyKey: String(i) }).open(1000 + i, 1),
     )
