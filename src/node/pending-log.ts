@@ -1,4 +1,4 @@
-import { toAsyncStorage } from '../cluster/api/options.ts'
+import { toAsyncStorage } from '../cluster/api/storage-adapter.ts'
 import type { Cluster } from '../cluster/peers/cluster-record.ts'
 import { type Metadata, readMetadata, writeMetadata } from '../cluster/peers/metadata.ts'
 import { MemStorage } from '../storage/mem-storage.ts'

@@ -1,6 +1,6 @@
 import { type AsyncStorage, bootstrapBatch, type InitialMembership, MemStorage, RawNode } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
-import { toAsyncStorage } from '../../src/cluster/api/options.ts'
+import { toAsyncStorage } from '../../src/cluster/api/storage-adapter.ts'
 import { SimulatedFileSystem } from '../../tools/sim/common/env/file-system.ts'
 import { batchOf, openOn } from '../support/wal.ts'
 

@@ -2,7 +2,7 @@
 
 import { detached } from '../../common/async-context.ts'
 import type { ClusterTransportHandler } from '../../transport/cluster-transport.ts'
-import type { ResolvedNodeOptions } from '../api/options.ts'
+import type { ResolvedNodeOptions } from '../api/resolve-options.ts'
 import { Driver } from '../driver/driver.ts'
 import { createParts, type Parts } from '../driver/parts.ts'
 import { describeCluster } from '../formation/discovery.ts'

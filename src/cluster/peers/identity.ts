@@ -10,7 +10,7 @@ import type { NodeId } from '../../core/types.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import { allowedBy, type ClusterVersion } from '../api/cluster-version.ts'
 import type { InitialMember } from '../api/members.ts'
-import type { ResolvedNodeOptions } from '../api/options.ts'
+import type { ResolvedNodeOptions } from '../api/resolve-options.ts'
 import { type Cluster, fingerprintOf, formatClusterId } from './cluster-record.ts'
 import type { Incarnation, IncarnationList, Lineage } from './incarnation.ts'
 import {

@@ -1,7 +1,7 @@
 /** The configuration of a running node. */
 
 import type { NodeId } from '../../core/types.ts'
-import type { ResolvedNodeOptions } from '../api/options.ts'
+import type { ResolvedNodeOptions } from '../api/resolve-options.ts'
 
 export interface NodeConfig extends Omit<ResolvedNodeOptions, 'id' | 'initialMembers'> {
   /**

@@ -1,4 +1,4 @@
-import { toAsyncStorage } from '../../cluster/api/options.ts'
+import { toAsyncStorage } from '../../cluster/api/storage-adapter.ts'
 import type { AsyncStorage, Storage, WriteBatch } from '../../storage/storage.ts'
 import { assertEqual, ConformanceError, deepCopy } from '../assert.ts'
 import type { TestCase } from '../runner.ts'

@@ -2,7 +2,7 @@ import { MemNetwork, MemStorage, MemTransport } from 'quorate-raft'
 import { RaftNode } from 'quorate-raft/cluster'
 import { expect, test, vi } from 'vitest'
 import { readAddressLists } from '../../../src/cluster/api/address-lists.ts'
-import { toAsyncStorage } from '../../../src/cluster/api/options.ts'
+import { toAsyncStorage } from '../../../src/cluster/api/storage-adapter.ts'
 import { clusterTest, ListMachine } from '../../support/node-cluster.ts'
 
 const minimalTransport = { start() {}, send() {}, stop() {} }

@@ -6,7 +6,7 @@
 
 import { MemStorage } from 'quorate-raft'
 import type { WalStorage } from 'quorate-raft/wal'
-import { toAsyncStorage } from '../../../src/cluster/api/options.ts'
+import { toAsyncStorage } from '../../../src/cluster/api/storage-adapter.ts'
 import { seededRandom } from '../../../src/core/random.ts'
 import type { FileCall } from '../../../src/storage/fs/file-system.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'

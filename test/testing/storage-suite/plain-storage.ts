@@ -12,7 +12,7 @@ import {
   type Storage,
   type WriteBatch,
 } from 'quorate-raft'
-import { toAsyncStorage } from '../../../src/cluster/api/options.ts'
+import { toAsyncStorage } from '../../../src/cluster/api/storage-adapter.ts'
 
 /** Everything that a storage holds. */
 export interface Stored {

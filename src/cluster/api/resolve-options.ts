@@ -1,0 +1,307 @@
+/** The defaults and the validation of the options of RaftNode. */
+
+import { systemClock, systemRandom, ticksPerHeartbeat } from '../../common/clock.ts'
+import { bytesCodec, jsonCodec, pooledBytesCodec, withOwnInput } from '../../common/codecs.ts'
+import { createLog, type Log } from '../../common/logger.ts'
+import { type AnyStateMachine, durableMethods } from '../../common/state-machine.ts'
+import { assertVersion } from '../../common/version-range.ts'
+import { OptionsError } from '../../core/errors.ts'
+import { type RaftOptions, storageMethods } from '../../core/options.ts'
+import {
+  assertInteger,
+  isIntegerAtLeast,
+  assertKnownOptions,
+  assertMethods,
+  assertPositive,
+  missingMethods,
+  withDefaults,
+} from '../../core/validate.ts'
+import type { AsyncStorage } from '../../storage/storage.ts'
+import { defaultLimits, type Internals, internalsOf, type Limits } from './internals.ts'
+import { defaultVoterCount, isMemberName, validName } from './members.ts'
+import type { AnyOptions, AutopilotOptions, Codecs, SnapshotPolicy } from './options.ts'
+import { type Placement, resolvePlacement } from './placement.ts'
+import { toAsyncStorage } from './storage-adapter.ts'
+
+type Defined<T> = { readonly [Name in keyof T]-?: NonNullable<T[Name]> }
+
+/** The options that have another type or name once they are resolved. */
+type Converted =
+  | 'id'
+  | 'name'
+  | 'members'
+  | 'join'
+  | 'zone'
+  | 'autopilot'
+  | 'stateMachine'
+  | 'storage'
+  | 'bootstrap'
+  | 'codecs'
+  | 'snapshots'
+  | 'raft'
+  | 'logger'
+
+/** Validated options with defaults applied. */
+export interface ResolvedNodeOptions extends Placement, Defined<Omit<AnyOptions, Converted>> {
+  readonly zone: string | null
+  /** `null` if the autopilot is turned off, or the node was started with an `id`. */
+  readonly autopilot: Defined<AutopilotOptions> | null
+  readonly log: Log
+  readonly stateMachine: AnyStateMachine
+  /** The latest version of the application that this node supports. */
+  readonly version: number
+  readonly storage: AsyncStorage
+  readonly codecs: Codecs<unknown, unknown>
+  readonly snapshots: Defined<SnapshotPolicy>
+  readonly raft: Omit<RaftOptions, 'id' | 'storage'> & {
+    readonly electionTick: number
+    readonly heartbeatTick: number
+  }
+  readonly tickMs: number
+  /** The transport's limit, or 1 GiB if it has none. */
+  readonly maxMessageBytes: number
+  /** The size up to which commands share a request, and up to which their refusals share a response. */
+  readonly maxBatchBytes: number
+  readonly maxEffectBytes: number
+  /** The time limit of a command or a query of a machine. */
+  readonly maxCommandMs: number
+  readonly limits: Limits
+  readonly observe: Internals['observe']
+}
+
+const MIB = 1024 * 1024
+/** An upper bound for the size of a message besides its command. */
+const messageOverhead = 2048
+
+const defaults = () => ({
+  name: null,
+  members: null,
+  join: null,
+  role: 'voter' as const,
+  zone: null,
+  voterCount: null,
+  autopilot: {},
+  joinTimeoutMs: 30_000,
+  id: null,
+  stateMachine: undefined,
+  storage: undefined,
+  transport: undefined,
+  bootstrap: null,
+  codecs: {},
+  heartbeatIntervalMs: null,
+  electionTimeoutMs: 1000,
+  leases: false,
+  snapshots: {},
+  timeoutMs: 10_000,
+  maxCommandBytes: MIB,
+  maxDataBytes: 256 * MIB,
+  maxPendingBytes: 64 * MIB,
+  checksumIntervalMs: 300_000,
+  holdVersion: Infinity,
+  logger: null,
+  onStopped: () => {},
+  raft: {},
+  clock: systemClock,
+  random: systemRandom,
+})
+
+export function nodeOptionNames(): readonly string[] {
+  return Object.keys(defaults())
+}
+
+/** Applies defaults and validates the options. Throws {@link OptionsError}. */
+export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
+  const given = withDefaults(input, defaults)
+  const { name, transport, electionTimeoutMs, maxCommandBytes } = given
+  assertInteger('electionTimeoutMs', electionTimeoutMs, 3)
+  const heartbeatIntervalMs = given.heartbeatIntervalMs ?? Math.min(100, Math.floor(electionTimeoutMs / 3))
+  const options = { ...given, heartbeatIntervalMs }
+
+  assertStateMachine(options.stateMachine)
+  assertMethods('storage', options.storage, [...storageMethods, 'compact', 'metadata'])
+  assertMethods('transport', transport, ['start', 'send', 'request', 'stop'])
+  assertMethods('clock', options.clock, ['now', 'wallTime', 'setTimer', 'defer'])
+
+  for (const option of ['heartbeatIntervalMs', 'maxCommandBytes', 'maxPendingBytes'] as const)
+    assertInteger(option, options[option], 1)
+  if (electionTimeoutMs < 3 * heartbeatIntervalMs) {
+    throw new OptionsError(
+      'electionTimeoutMs',
+      `at least three times heartbeatIntervalMs, ${3 * heartbeatIntervalMs}`,
+      electionTimeoutMs,
+    )
+  }
+
+  for (const option of ['timeoutMs', 'joinTimeoutMs', 'checksumIntervalMs'] as const)
+    assertPositive(option, options[option])
+  if (options.maxDataBytes !== Infinity) assertInteger('maxDataBytes', options.maxDataBytes, 1)
+  if (input.maxDataBytes !== undefined && !('quorate:effects' in options.stateMachine))
+    throw new OptionsError('maxDataBytes', 'omitted without `machines`', input.maxDataBytes)
+  if (input.zone !== undefined && !isMemberName(input.zone))
+    throw new OptionsError('zone', validName, input.zone)
+  if (options.holdVersion !== Infinity) assertVersion('holdVersion', options.holdVersion)
+
+  const { maxMessageBytes = 2 ** 30 } = transport
+  // An entry that the transport cannot carry would block all later entries.
+  if (maxCommandBytes + messageOverhead > maxMessageBytes) {
+    throw new OptionsError(
+      'maxCommandBytes',
+      `less than maxMessageBytes, ${maxMessageBytes}`,
+      maxCommandBytes,
+    )
+  }
+
+  const tickMs = heartbeatIntervalMs / ticksPerHeartbeat
+  const raft = resolveRaftOptions(options.raft, maxMessageBytes)
+  const placement = resolvePlacement(name, input)
+  const log = createLog(name ?? String(placement.id), options.clock, options.logger ?? undefined)
+  const { limits: overrides, observe } = internalsOf(input)
+  const limits = { ...defaultLimits, ...overrides }
+  return {
+    ...options,
+    ...placement,
+    limits,
+    observe,
+    storage: toAsyncStorage(options.storage),
+    version: options.stateMachine.version ?? 1,
+    voterCount: options.voterCount ?? Math.max(defaultVoterCount, placement.initialMembers?.length ?? 0),
+    autopilot: resolveAutopilot(name !== null && options.autopilot, electionTimeoutMs),
+    log,
+    codecs: resolveCodecs(options.codecs),
+    snapshots: resolveSnapshotPolicy(options.snapshots),
+    maxMessageBytes,
+    // A transport that declares no limit need only carry requests and responses of 1.1 MiB.
+    maxBatchBytes: transport.maxMessageBytes === undefined ? MIB : maxMessageBytes / 4,
+    // An effect may hold a value of its command twice, as a row and in an event, and escapes each copy once
+    // more.
+    maxEffectBytes: Math.min(4 * maxCommandBytes + messageOverhead, maxMessageBytes - messageOverhead),
+    // A command that blocks the leader for an election timeout would depose one leader after another, and
+    // never commit.
+    maxCommandMs: Math.max(limits.minCommandTimeoutMs, electionTimeoutMs / 2),
+    tickMs,
+    raft: {
+      ...raft,
+      electionTick: Math.round(electionTimeoutMs / tickMs),
+      heartbeatTick: ticksPerHeartbeat,
+      readOnly: options.leases ? 'lease-based' : 'safe',
+      maxCommittedSizePerReady: limits.maxCommittedBytesPerReady,
+      asyncStorageWrites: true,
+      // MsgProp has no response and no term, so a lost MsgProp could not be retried safely.
+      disableProposalForwarding: true,
+      random: options.random,
+    },
+  }
+}
+
+function assertStateMachine(machine: AnyStateMachine): void {
+  if (typeof machine === 'function')
+    throw new OptionsError('stateMachine', 'an object', machine, 'Pass an instance, not a class or a factory')
+  assertMethods('stateMachine', machine, ['apply', 'snapshot'])
+  assertVersions(machine)
+  for (const method of ['commandVersion', 'migrate', 'query', 'restoreFrom', 'checksum'] as const)
+    if (machine[method] !== undefined) assertMethods('stateMachine', machine, [method])
+  if (machine.restoreFrom === undefined) assertMethods('stateMachine', machine, ['restore'])
+  // An in-memory state machine may have helpers with some of these names. A state machine with `load` and two
+  // more of these methods, or with any four, is probably an incomplete DurableStateMachine, and the node
+  // would apply commands to its database without transactions.
+  const missing = missingMethods(machine, durableMethods)
+  if (missing.length > 0 && missing.length <= (missing.includes('load') ? 1 : 2)) {
+    throw new OptionsError(
+      'stateMachine',
+      `a DurableStateMachine with a method ${missing[0]}()`,
+      machine,
+      `Implement ${missing.join('() and ')}(). If the state is in memory, rename its other methods among ${durableMethods.join(', ')}`,
+    )
+  }
+}
+
+function assertVersions(machine: AnyStateMachine): void {
+  const { version = 1 } = machine
+  assertVersion('stateMachine.version', version)
+  // Only a trial could show that `migrate` leaves the initial state unchanged, and it may write to a database.
+  const { initialVersion = version > 1 && machine.migrate !== undefined ? undefined : 1 } = machine
+  if (!isIntegerAtLeast(initialVersion, 1) || initialVersion > version) {
+    throw new OptionsError(
+      'stateMachine.initialVersion',
+      `the version of the initial state, from 1 to ${version}`,
+      initialVersion,
+      `Set it to ${version} if a new instance has the latest shape and units, or to 1 if a new cluster must call \`migrate\` for every version`,
+    )
+  }
+}
+
+function resolveCodecs(codecs: Partial<Codecs<unknown, unknown>>): Codecs<unknown, unknown> {
+  assertKnownOptions('codecs', codecs, ['command', 'result'])
+  const { command = jsonCodec(), result = jsonCodec() } = codecs
+  assertMethods('codecs.command', command, ['encode', 'decode'])
+  assertMethods('codecs.result', result, ['encode', 'decode'])
+  return {
+    command: command === bytesCodec ? pooledBytesCodec : withOwnInput(command),
+    result: withOwnInput(result),
+  }
+}
+
+function resolveAutopilot(
+  input: AutopilotOptions | false,
+  electionTimeoutMs: number,
+): Defined<AutopilotOptions> | null {
+  if (input === false) return null
+  const initial = { voterTimeoutMs: 10 * electionTimeoutMs, removalTimeoutMs: 24 * 3_600_000 }
+  assertKnownOptions('autopilot', input, Object.keys(initial))
+  const autopilot = withDefaults(input, () => initial)
+  for (const [option, value] of Object.entries(autopilot)) assertPositive(`autopilot.${option}`, value)
+  return autopilot
+}
+
+function resolveSnapshotPolicy(input: SnapshotPolicy | false): Defined<SnapshotPolicy> {
+  const initial = {
+    everyEntries: 10_000,
+    everyBytes: 64 * MIB,
+    everyApplyMs: 5000,
+    minRatio: 0.25,
+    trailingEntries: 1000,
+    maxRetainedBytes: 256 * MIB,
+    maxRate: 32 * MIB,
+  }
+  if (input === false) {
+    return {
+      ...initial,
+      everyEntries: Infinity,
+      everyBytes: Infinity,
+      everyApplyMs: Infinity,
+      trailingEntries: 0,
+    }
+  }
+
+  assertKnownOptions('snapshots', input, Object.keys(initial))
+  const policy = withDefaults(input, () => initial)
+  assertInteger('snapshots.everyEntries', policy.everyEntries, 1)
+  assertInteger('snapshots.everyBytes', policy.everyBytes, 1)
+  assertInteger('snapshots.trailingEntries', policy.trailingEntries, 0)
+  assertInteger('snapshots.maxRetainedBytes', policy.maxRetainedBytes, 0)
+  assertPositive('snapshots.everyApplyMs', policy.everyApplyMs)
+  assertPositive('snapshots.maxRate', policy.maxRate)
+  if (!Number.isFinite(policy.minRatio) || policy.minRatio < 0)
+    throw new OptionsError('snapshots.minRatio', 'a number >= 0', policy.minRatio)
+  return policy
+}
+
+/** RawNode validates the values. */
+function resolveRaftOptions(raft: NonNullable<AnyOptions['raft']>, maxMessageBytes: number) {
+  assertKnownOptions('raft', raft, [
+    'preVote',
+    'checkQuorum',
+    'maxSizePerMsg',
+    'maxInflightMsgs',
+    'maxInflightBytes',
+    'priority',
+    'trace',
+    'invariants',
+  ])
+  if (raft.trace !== undefined && typeof raft.trace !== 'function')
+    throw new OptionsError('raft.trace', 'a function', raft.trace)
+  const maxSizePerMsg = Math.min(raft.maxSizePerMsg ?? MIB, Math.floor(maxMessageBytes / 2))
+  // Encoding everything that a follower lacks at once would delay the heartbeats to the other followers.
+  const maxInflightBytes = raft.maxInflightBytes ?? Math.max(4 * MIB, maxSizePerMsg)
+  return { ...raft, maxSizePerMsg, maxInflightBytes }
+}

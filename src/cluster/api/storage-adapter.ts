@@ -1,0 +1,52 @@
+import { promiseTry } from '../../common/async.ts'
+import { OptionsError } from '../../core/errors.ts'
+import { missingMethods } from '../../core/validate.ts'
+import type { AsyncStorage, Storage } from '../../storage/storage.ts'
+
+const syncWrites = ['append', 'createSnapshot', 'saveConfState', 'saveMetadata']
+const asyncWrites = ['write', 'writeSnapshot', 'writeConfState', 'writeMetadata']
+
+/**
+ * One method does not identify the interface, because a synchronous storage may have a helper such as
+ * `write`.
+ */
+function isAsyncStorage(storage: AsyncStorage | Storage): storage is AsyncStorage {
+  return missingMethods(storage, asyncWrites).length === 0
+}
+
+/**
+ * Adapts a synchronous storage to the asynchronous interface.
+ * @throws OptionsError if the storage implements neither interface completely
+ */
+export function toAsyncStorage(storage: AsyncStorage | Storage): AsyncStorage {
+  if (isAsyncStorage(storage)) return storage
+
+  const missing = missingMethods(storage, syncWrites)
+  if (missing.length > 0) {
+    throw new OptionsError(
+      'storage',
+      'a Storage or an AsyncStorage',
+      storage,
+      `Implement ${missing.join(', ')} for a Storage, or ${missingMethods(storage, asyncWrites).join(', ')} for an AsyncStorage`,
+    )
+  }
+
+  const { snapshotStore } = storage
+  return {
+    ...(snapshotStore !== undefined && { snapshotStore }),
+    hardState: () => storage.hardState(),
+    confState: () => storage.confState(),
+    firstIndex: () => storage.firstIndex(),
+    lastIndex: () => storage.lastIndex(),
+    term: (index) => storage.term(index),
+    entries: (lo, hi, maxSize) => storage.entries(lo, hi, maxSize),
+    snapshot: () => storage.snapshot(),
+    metadata: () => storage.metadata(),
+    compact: (index) => storage.compact(index),
+    write: (batch) => promiseTry(() => storage.append(batch)),
+    writeSnapshot: (index, confState, data) =>
+      promiseTry(() => storage.createSnapshot(index, confState, data)),
+    writeConfState: (confState, index) => promiseTry(() => storage.saveConfState(confState, index)),
+    writeMetadata: (data) => promiseTry(() => storage.saveMetadata(data)),
+  }
+}
