@@ -6,7 +6,6 @@
 
 import { crc32 } from '../../codec/crc32.ts'
 import { isThenable, runSteps, type Steps } from '../../common/async.ts'
-import { ChunkReader } from '../../common/chunks.ts'
 import { type Clock, timeSliceMs, timeSlices } from '../../common/clock.ts'
 import { callStateMachine } from '../../common/errors.ts'
 import {
@@ -14,7 +13,6 @@ import {
   type ClusterTime,
   isDurable,
   type Revision,
-  type SnapshotView,
   type VersionContext,
 } from '../../common/state-machine.ts'
 import { payloadSize } from '../../core/entry-size.ts'
@@ -27,7 +25,6 @@ import {
   UsageError,
 } from '../../core/errors.ts'
 import type { ConfChangeEntry, Entry, LogIndex, Snapshot, Term } from '../../core/types.ts'
-import { isBytes, isObject } from '../../core/validate.ts'
 import { assertSupported, exceeds } from '../api/cluster-version.ts'
 import type { Limits, StateObserver } from '../api/internals.ts'
 import type { Config } from '../runtime/config.ts'
@@ -46,8 +43,8 @@ import {
   timestampOf,
 } from './envelope.ts'
 import { applyAdmission, applyConfChange, type Membership } from './membership.ts'
-import { restoreMachine } from './restore-machine.ts'
-import { withSnapshotChunks } from './snapshot-chunks.ts'
+import { readVerified, restoreMachine } from './restore-machine.ts'
+import { captureMachine } from './snapshot-chunks.ts'
 import { encodeHeader, readHeader } from './snapshot-format.ts'
 import { SystemState } from './system-state.ts'
 import { type StoredVersion, VersionChanges } from './version-changes.ts'
@@ -562,30 +559,11 @@ export class Applier {
       if (isCapturing) this.#mode = 'idle'
       isCapturing = false
     }
-    let view: SnapshotView | null = null
 
     this.#mode = 'capturing'
-    try {
-      // A Node.js stream can emit an error from `process.nextTick`. The steps below attach its listener in
-      // microtasks, which precede that error only if the stream is created in a microtask too.
-      await Promise.resolve()
-      let source = await callStateMachine('snapshot', () => this.#machine.snapshot(this.#context()))
-      if (isBytes(source)) {
-        // The state machine may have returned a buffer that later commands modify.
-        const copy = new Uint8Array(source)
-        source = { serialize: () => copy }
-      }
-      if (isObject(source) && 'serialize' in source) {
-        const captured = source
-        view = captured
-        resume()
-        source = await callStateMachine('serialize', () => captured.serialize())
-      }
-      return await withSnapshotChunks(header, source, resume, (chunks) => save(this.#timeSliced(chunks)))
-    } finally {
-      resume()
-      await callStateMachine('release', () => view?.release?.())
-    }
+    return captureMachine(this.#machine, this.#context(), header, resume, (chunks) =>
+      save(this.#timeSliced(chunks)),
+    )
   }
 
   #context(): VersionContext {
@@ -656,42 +634,16 @@ export class Applier {
     )
     this.#mode = 'restoring'
 
-    const source = this.#timeSliced(chunks)
-    let readFailure: { readonly error: unknown } | undefined
-    const reader = new ChunkReader({
-      [Symbol.asyncIterator]: () => ({
-        next: () =>
-          source.next().catch((error: unknown) => {
-            readFailure = { error }
-            throw error
-          }),
-      }),
+    const isOnDisk = this.database !== null
+    const state = await readVerified(this.#timeSliced(chunks), async (reader) => {
+      const loaded = await readHeader(snapshot, reader, isOnDisk, this.#limits, timeSlices(this.#clock))
+      await this.#versionChanges.storeAndCheck(loaded)
+      await restoreMachine(this.#machine, reader.rest(), { version: loaded.version })
+      return loaded
     })
 
-    const load = async (): Promise<SystemState> => {
-      const state = await readHeader(
-        snapshot,
-        reader,
-        this.database !== null,
-        this.#limits,
-        timeSlices(this.#clock),
-      )
-      await this.#versionChanges.storeAndCheck(state)
-      await restoreMachine(this.#machine, reader.rest(), { version: state.version })
-      return state
-    }
-
-    const [loaded] = await Promise.allSettled([load()])
-    // The checksum is verified after the last chunk, so the remaining chunks are read even if loading
-    // has failed. If the data is corrupt, the corruption is reported instead of the error that the bad
-    // data caused.
-    if (readFailure !== undefined) throw readFailure.error
-    let chunk = await source.next()
-    while (chunk.done !== true) chunk = await source.next()
-    if (loaded.status === 'rejected') throw loaded.reason
-
     await this.#versionChanges.storeAfterMigration()
-    await this.database?.replaceRecords(loaded.value)
-    this.#publish(loaded.value)
+    await this.database?.replaceRecords(state)
+    this.#publish(state)
   }
 }

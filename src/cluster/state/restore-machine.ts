@@ -1,8 +1,35 @@
 /** Passes the bytes of a snapshot to the state machine. */
 
-import { concatChunks } from '../../common/chunks.ts'
+import { ChunkReader, concatChunks } from '../../common/chunks.ts'
 import { callStateMachine, StateMachineError } from '../../common/errors.ts'
 import type { AnyStateMachine, VersionContext } from '../../common/state-machine.ts'
+
+/**
+ * Calls `load` with a reader of `source`, and then reads the rest of `source`, even if `load` has failed. The
+ * checksum is verified after the last chunk, so corruption is reported instead of the error that the bad
+ * data caused.
+ * @throws the error of `source`, unchanged, or else the error of `load`
+ */
+export async function readVerified<T>(
+  source: AsyncIterator<Uint8Array>,
+  load: (reader: ChunkReader) => Promise<T>,
+): Promise<T> {
+  let readFailure: { readonly error: unknown } | undefined
+  const next = (): Promise<IteratorResult<Uint8Array>> =>
+    source.next().catch((error: unknown) => {
+      readFailure = { error }
+      throw error
+    })
+
+  const [loaded] = await Promise.allSettled([
+    load(new ChunkReader({ [Symbol.asyncIterator]: () => ({ next }) })),
+  ])
+  if (readFailure !== undefined) throw readFailure.error
+  let chunk = await source.next()
+  while (chunk.done !== true) chunk = await source.next()
+  if (loaded.status === 'rejected') throw loaded.reason
+  return loaded.value
+}
 
 /**
  * @throws StateMachineError if the state machine fails, or returns before it has read every byte. After a
