@@ -96,7 +96,8 @@ export function createCalls(node: StartedNode): NodeCalls {
       const requestId = details.requestId === undefined ? null : checkRequestId(details.requestId)
 
       const rejection =
-        (details.ignoresSplit === true ? null : suspension.refusal()) ?? proposals.rejectIfOverloaded(context)
+        (details.ignoresSplit === true ? null : suspension.refusal()) ??
+        proposals.admission.rejectIfOverloaded(context)
       if (rejection !== null) return rejection
 
       const operation = {

@@ -92,7 +92,7 @@ export function metricsOf(
     fsync: writes.latency.summary(),
     commit: parts.appender.commitLatency.summary(),
     apply: parts.backlog.applyLatency.summary(),
-    overloadedProposals: proposals.overloaded,
+    overloadedProposals: proposals.admission.overloaded,
     pendingProposals: proposals.size,
     pendingReads: reads.size,
     clients: monitor.clients.size,
