@@ -2,36 +2,25 @@
  * Pending reads. Each read waits for the leader to confirm a read index, then for that index to
  * be applied (thesis §6.4). A barrier then resolves, and a query runs on the state machine.
  *
- * A pending read is in one of five stages. No field names the stage. It follows from `read.group`, the set
- * that holds the read:
- *
- * - `queued`: The set is in `#queued`. No read index has been requested.
- * - `requested`: The set belongs to a round in `#rounds`, which waits for its read index.
- * - `confirmed`: The set is in `#confirmed`. The read waits until its index or revision is applied.
- * - `runnable`: The set is `#runnable`. The query waits for its turn on the state machine.
- * - `waiting`: The set is `#waiting`. The query waits for the data of its machine.
- *
  * ```text
- * Stage               Event                                              Next stage
- * ──────────────────  ─────────────────────────────────────────────────  ──────────────────
- * (new)               its target is `linearizable` or `lease`            queued
- *                     its target is an index or a revision               confirmed (*)
- * queued              `submit` makes its set a round                     requested
- * requested           `confirm` receives the read index                  confirmed (*)
- *                     `requeue`, after the leader has changed            queued
- * confirmed           `execute` finds its target applied                 barrier: (done)
- *                                                                        query: runnable
- * runnable            `execute` runs it, or refuses it under overload    (done)
- *                     it is refused with `migrating`, and                waiting
- *                       `failsIfMigrating` is not set
- *                     it is `too-slow` for the first time                runnable
- * waiting             `retryWaiting`                                     runnable
- * any stage           it is cancelled, for example by its timeout        (done)
+ * State      Event                                                Next state
+ * ─────────  ───────────────────────────────────────────────────  ─────────────────────────────────
+ * new        its target is `linearizable` or `lease`              queued
+ *            its target is an index or a revision                 confirmed (*)
+ * queued     `submit` makes its set a round                       requested
+ * requested  `confirm` receives the read index                    confirmed (*)
+ *            `requeue`, after the leader has changed              queued
+ * confirmed  `execute` finds its target applied                   barrier: done, query: runnable
+ * runnable   `execute` gives it its turn                          running
+ * running    it is refused with `migrating`, and                  waiting
+ *              `failsIfMigrating` is not set
+ *            it is `too-slow` for the first time                  runnable
+ *            otherwise                                            done
+ * waiting    `retryWaiting`                                       runnable
+ * any other  it is cancelled, for example by its timeout          done
  * ```
  *
  * (*) A query whose index is already applied becomes runnable at once.
- *
- * A read that is done is in no set. Its caller has the outcome, or waits for an asynchronous query to end.
  */
 
 import { ByteWriter } from '../../codec/bytes.ts'
@@ -39,6 +28,7 @@ import { randomId, timeSliceMs } from '../../common/clock.ts'
 import { HandlerError, overloadedError, RefusedError } from '../../common/errors.ts'
 import type { Revision } from '../../common/state-machine.ts'
 import { type Cancellation, refusalError, type RequestContext, type Waiter } from '../../common/waiters.ts'
+import { InvariantError } from '../../core/errors.ts'
 import type { LogIndex } from '../../core/types.ts'
 import type { HealthCheck } from '../peers/health-check.ts'
 import type { Suspension } from '../peers/suspension.ts'
@@ -58,6 +48,34 @@ export type QueryTarget = LogIndex | 'linearizable' | 'lease'
 /** Only a barrier can wait for a revision, because a query may skip `confirmed`, where it is checked. */
 export type ReadTarget = QueryTarget | { readonly revision: Revision }
 
+type ReadState =
+  | 'new'
+  /** In `#queued`. No read index has been requested. */
+  | 'queued'
+  /** In a round, which waits for its read index. */
+  | 'requested'
+  /** In `#confirmed`. The read waits until its index or revision is applied. */
+  | 'confirmed'
+  /** In `#runnable`. The query waits for its turn on the state machine. */
+  | 'runnable'
+  /** The state machine's `query` has not returned. The read cannot be cancelled meanwhile. */
+  | 'running'
+  /** In `#waiting`. The query waits for the data of its machine. */
+  | 'waiting'
+  /** The caller has the outcome, or waits for an asynchronous query to end. */
+  | 'done'
+
+const nextStates: Readonly<Record<ReadState, readonly ReadState[]>> = {
+  new: ['queued', 'confirmed', 'runnable'],
+  queued: ['requested', 'done'],
+  requested: ['confirmed', 'runnable', 'queued', 'done'],
+  confirmed: ['runnable', 'done'],
+  runnable: ['running', 'done'],
+  running: ['done', 'runnable', 'waiting'],
+  waiting: ['runnable', 'done'],
+  done: [],
+}
+
 /** A request for a read index, shared by all reads that arrived in the same turn of the event loop. */
 interface Round {
   readonly context: Uint8Array
@@ -69,9 +87,12 @@ interface Round {
 }
 
 interface Read extends Waiter {
-  /** The set that currently holds the read, which determines its stage. */
-  group: Set<Read>
-  index: LogIndex | null
+  /** Only {@link moveTo} changes `state` and `group`. */
+  state: ReadState
+  /** The set that holds the read, if its state has one. */
+  group: Set<Read> | null
+  /** The index that a `confirmed` read waits for. */
+  index: LogIndex
   readonly revision: Revision
   readonly kind: 'barrier' | 'query'
   readonly query: unknown
@@ -107,7 +128,6 @@ interface Parts {
 export class Reads {
   readonly #options: Options
   readonly #parts: Parts
-  /** Reads for which no read index has been requested. */
   readonly #queued = { linearizable: new Set<Read>(), lease: new Set<Read>() }
   /** Requests in flight, by context. */
   readonly #rounds = new Map<string, Round>()
@@ -185,6 +205,7 @@ export class Reads {
       const reads = this.#queued[kind]
       if (reads.size === 0) continue
       this.#queued[kind] = new Set()
+      for (const read of reads) moveTo(read, 'requested', reads)
       // The context is random because a counter alone restarts with the node. A response to a request from
       // before the restart could then arrive late, match a new read, and confirm it with an index that misses
       // later writes.
@@ -218,23 +239,20 @@ export class Reads {
     if (round === undefined) return
     this.#rounds.delete(key)
     this.#retryDelay.record(this.#options.clock.now() - round.startedAt)
-    for (const read of round.reads) {
-      read.index = index
-      joinGroup(read, this.#groupFor(read.kind, index))
-    }
+    for (const read of round.reads) this.#awaitIndex(read, index)
   }
 
   /** Runs the queries that were refused with `migrating` again. */
   retryWaiting(): void {
     if (this.#waiting.size > 0) this.#parts.tasks.wake()
-    for (const read of this.#waiting) joinGroup(read, this.#runnable)
+    for (const read of this.#waiting) moveTo(read, 'runnable', this.#runnable)
     this.#waiting.clear()
   }
 
   /** Queues all unconfirmed reads again, after the leader has changed. */
   requeue(): void {
     for (const { reads, requireQuorum } of this.#rounds.values())
-      for (const read of reads) joinGroup(read, this.#queued[requireQuorum ? 'linearizable' : 'lease'])
+      for (const read of reads) moveTo(read, 'queued', this.#queued[requireQuorum ? 'linearizable' : 'lease'])
     this.#rounds.clear()
   }
 
@@ -259,13 +277,13 @@ export class Reads {
         if (read.revision > applier.revision) continue
         if (read.kind === 'query') {
           this.#leaveGroup(read)
-          joinGroup(read, this.#runnable)
+          moveTo(read, 'runnable', this.#runnable)
           continue
         }
         if (count >= limits.maxReadsPerSlice) return false
         count++
-        this.#delete(read)
-        read.resolve(index)
+        this.#unregister(read)
+        resolveRead(read, index)
       }
     }
 
@@ -319,41 +337,35 @@ export class Reads {
   }
 
   #runQuery(read: Read): void {
-    this.#delete(read)
+    this.#unregister(read)
+    moveTo(read, 'running')
     // The member may have been suspended while the query waited.
     const rejection = this.#parts.suspension.refusal()
-    if (rejection !== null) return read.resolve(rejection)
+    if (rejection !== null) return resolveRead(read, rejection)
     const refusal = this.#loadShedder.errorAtStart(read.context, this.#window.used)
     if (refusal !== null) {
       this.#parts.health.recordOverload()
-      return read.reject(refusal)
+      return rejectRead(read, refusal)
     }
     try {
       const result = this.#parts.applier.query(read.query)
-      if (result instanceof Promise) return read.resolve(this.#awaitQuery(result, read.context))
-      read.resolve(result)
+      if (result instanceof Promise) return resolveRead(read, this.#awaitQuery(result, read.context))
+      resolveRead(read, result)
     } catch (error) {
       const isMigrating = error instanceof RefusedError && error.reason === 'migrating'
       const isTooSlow = error instanceof HandlerError && error.reason === 'too-slow'
       if (isMigrating && read.context.failsIfMigrating !== true) {
         read.refusal = error
-        this.#keep(read, this.#waiting)
+        moveTo(read, 'waiting', this.#waiting)
       } else if (isTooSlow && !read.wasTooSlow) {
         // The process may only have been paused. The time slice is over, so heartbeats are sent before the
         // second attempt.
         read.wasTooSlow = true
-        this.#keep(read, this.#runnable)
-      } else read.reject(error)
+        moveTo(read, 'runnable', this.#runnable)
+      } else rejectRead(read, error)
+      if (read.state !== 'done') this.#register(read)
     }
     this.#loadShedder.completed(1)
-  }
-
-  /** Makes a query pending again after an attempt. */
-  #keep(read: Read, group: Set<Read>): void {
-    read.index = null
-    joinGroup(read, group)
-    this.#counts.query++
-    this.#parts.tasks.requests.add(read)
   }
 
   #awaitQuery(result: Promise<unknown>, context: RequestContext): Promise<unknown> {
@@ -384,16 +396,13 @@ export class Reads {
 
     tasks.wake()
     return new Promise((resolve, reject) => {
-      // The index of a revision is unknown, so the read waits in the group of the reads that wait
-      // for index 1.
-      const [position, revision] = typeof target === 'object' ? [1, target.revision] : [target, 0]
-      const isIndex = typeof position === 'number'
       const read: Read = {
         waiterLink: null,
         context,
-        group: isIndex ? this.#groupFor(kind, position) : this.#queued[position],
-        index: isIndex ? position : null,
-        revision,
+        state: 'new',
+        group: null,
+        index: 0,
+        revision: typeof target === 'object' ? target.revision : 0,
         kind,
         query,
         refusal: null,
@@ -402,21 +411,22 @@ export class Reads {
         reject,
         cancel: (cancellation) => this.#cancel(read, cancellation),
       }
-      this.#counts[kind]++
-      read.group.add(read)
-      tasks.requests.add(read)
+      if (typeof target === 'string') moveTo(read, 'queued', this.#queued[target])
+      // The index of a revision is unknown, so the read joins the reads that wait for index 1.
+      else this.#awaitIndex(read, typeof target === 'number' ? target : 1)
+      this.#register(read)
     })
   }
 
   #cancel(read: Read, cancellation: Cancellation): void {
-    const { index, revision, group } = read
-    this.#delete(read)
-    if (read.refusal !== null && cancellation.reason === 'timeout') return read.reject(read.refusal)
-    let what = `${revision > 0 ? `Revision ${revision}` : `Index ${index}`} is not applied yet`
-    if (group === this.#runnable || group === this.#waiting)
-      what = 'The query was waiting for the state machine'
-    else if (index === null) what = 'No leader has confirmed the read'
-    read.reject(refusalError(what, cancellation))
+    const { state, index, revision, refusal } = read
+    this.#unregister(read)
+    if (refusal !== null && cancellation.reason === 'timeout') return rejectRead(read, refusal)
+    let what = 'The query was waiting for the state machine'
+    if (state === 'queued' || state === 'requested') what = 'No leader has confirmed the read'
+    if (state === 'confirmed')
+      what = `${revision > 0 ? `Revision ${revision}` : `Index ${index}`} is not applied yet`
+    rejectRead(read, refusalError(what, cancellation))
   }
 
   #cancelAll(cancellation: Cancellation): void {
@@ -426,28 +436,47 @@ export class Reads {
       for (const read of reads) read.cancel(cancellation)
   }
 
-  #groupFor(kind: Read['kind'], index: LogIndex): Set<Read> {
-    if (kind === 'query' && index <= this.#readableIndex) return this.#runnable
+  #awaitIndex(read: Read, index: LogIndex): void {
+    if (read.kind === 'query' && index <= this.#readableIndex) return moveTo(read, 'runnable', this.#runnable)
     let group = this.#confirmed.get(index)
     if (group === undefined) this.#confirmed.set(index, (group = new Set()))
-    return group
+    read.index = index
+    moveTo(read, 'confirmed', group)
   }
 
-  #delete(read: Read): void {
+  /** Counts a read as pending, and makes it subject to its timeout and its signal. */
+  #register(read: Read): void {
+    this.#counts[read.kind]++
+    this.#parts.tasks.requests.add(read)
+  }
+
+  #unregister(read: Read): void {
     this.#parts.tasks.requests.delete(read)
     this.#counts[read.kind]--
     this.#leaveGroup(read)
   }
 
   #leaveGroup(read: Read): void {
-    const { group, index } = read
-    group.delete(read)
-    if (index !== null && group.size === 0 && group !== this.#runnable) this.#confirmed.delete(index)
+    read.group?.delete(read)
+    if (read.state === 'confirmed' && read.group?.size === 0) this.#confirmed.delete(read.index)
   }
 }
 
-/** Adds a read to a set. The caller removes the read from its previous set, or discards that whole set. */
-function joinGroup(read: Read, group: Set<Read>): void {
+/** The caller removes the read from its previous set, or discards that whole set. */
+function moveTo(read: Read, next: ReadState, group: Set<Read> | null = null): void {
+  if (!nextStates[read.state].includes(next))
+    throw new InvariantError(`a read that is ${read.state} does not become ${next}`)
+  read.state = next
   read.group = group
-  group.add(read)
+  group?.add(read)
+}
+
+function resolveRead(read: Read, result: unknown): void {
+  moveTo(read, 'done')
+  read.resolve(result)
+}
+
+function rejectRead(read: Read, error: unknown): void {
+  moveTo(read, 'done')
+  read.reject(error)
 }
