@@ -1,6 +1,7 @@
 /** The changes that are not durable yet, encoded and grouped into records. */
 
 import type { ByteWriter } from '../../codec/bytes.ts'
+import { InvariantError } from '../../core/errors.ts'
 import type { ByteCount } from '../../core/types.ts'
 import { recordHeaderSize } from './format.ts'
 import {
@@ -24,21 +25,45 @@ const maxGroupBytes = 4 * 2 ** 20
 const bufferMargin = 512
 const maxReusedCapacity = maxGroupBytes
 
+type ChangeState =
+  /** The caller's promise is pending, and reads do not see the change. */
+  | 'waiting'
+  /** The promise has resolved and reads see the change, so it is kept if its record cannot be written. */
+  | 'buffered'
+  | 'durable'
+  | 'rejected'
+
+const nextStates: Readonly<Record<ChangeState, readonly ChangeState[]>> = {
+  waiting: ['durable', 'buffered', 'rejected'],
+  buffered: ['durable'],
+  durable: [],
+  rejected: [],
+}
+
 /** The effect of one write call. */
 export class Change implements QueuedChange {
   readonly operations: readonly WalOperation[]
   /** Estimated size of the encoded operations. */
   readonly size: ByteCount
   mustSync: boolean
-  /** Whether the change is visible to reads, and so is kept if its record cannot be written. */
-  isApplied = false
   resolve: (() => void) | null = null
   reject: ((error: unknown) => void) | null = null
+  #state: ChangeState = 'waiting'
 
   constructor(operations: readonly WalOperation[], size: ByteCount, mustSync: boolean) {
     this.operations = operations
     this.size = size
     this.mustSync = mustSync
+  }
+
+  get state(): ChangeState {
+    return this.#state
+  }
+
+  moveTo(next: ChangeState): void {
+    if (!nextStates[this.#state].includes(next))
+      throw new InvariantError(`a change that is ${this.#state} does not become ${next}`)
+    this.#state = next
   }
 
   /** Whether the change may use the space that is reserved for a full disk. */
@@ -146,7 +171,7 @@ export class CommitQueue {
     this.#current.bytes.grow(change.size)
     const { pending } = this.#log
     pending.add(change)
-    if (change.isApplied) pending.visibleCount++
+    if (change.state === 'buffered') pending.visibleCount++
     this.#current.add(change, pending.state)
   }
 

@@ -1,11 +1,8 @@
 /**
  * Group commit. Writes that arrive during a flush share the next record and fsync.
  *
- * No field names the state of a change. Until a change is durable or rejected, it is in a `WriteGroup` and in
- * `log.pending`, in one of two states:
- *
- * - waiting: the caller's promise is pending, and `#waitingCount` counts the change.
- * - buffered: the promise has resolved, `isApplied` is set, and `pending.visibleCount` counts the change.
+ * Until a change is durable or rejected, it is in a `WriteGroup` and in `log.pending`. `#waitingCount` counts
+ * the waiting changes, and `pending.visibleCount` the buffered ones.
  *
  * ```text
  * State     Event                                                Next state
@@ -15,8 +12,6 @@
  *           a failure, or no room (see `#handleFullDisk`)        rejected
  * buffered  its record has been written                          durable
  * ```
- *
- * Reads see a change once it is applied. A buffered change therefore stays queued if the disk is full.
  */
 
 import { describeCause } from '../../core/errors.ts'
@@ -34,6 +29,8 @@ import type { RecordLocation } from './wal-index.ts'
 /** Changes that need no fsync stay buffered until the next record, up to these limits. */
 const maxUnsyncedBytes = 2 ** 20
 const maxUnsyncedChanges = 4096
+
+const isWaiting = (change: Change): boolean => change.state === 'waiting'
 
 /** Predicates that select the first change to reject when the disk is full. See `#handleFullDisk`. */
 const noChange = (): boolean => false
@@ -152,17 +149,17 @@ export class GroupCommitter {
     const { bytes, changes } = this.#queue.current
     if (bytes.length > maxUnsyncedBytes || changes.length > maxUnsyncedChanges) change.mustSync = true
     if (change.mustSync || !isNoneWaiting) return true
-    this.#complete(change)
+    this.#complete(change, 'buffered')
     this.#context.log.evict()
     return false
   }
 
   /** Makes a waiting change visible to reads, and resolves its promise. */
-  #complete(change: Change): void {
+  #complete(change: Change, next: 'buffered' | 'durable'): void {
     const { log } = this.#context
     log.apply(change.operations)
     log.pending.visibleCount++
-    change.isApplied = true
+    change.moveTo(next)
     this.#waitingCount--
     change.resolve?.()
   }
@@ -221,8 +218,11 @@ export class GroupCommitter {
     }
     this.#isDropBlocked = false
     for (const change of group.changes) {
-      if (!change.isApplied) this.#complete(change)
-      else if (change.operations.some(({ type }) => type === 'entries')) log.rescheduleEviction()
+      if (change.state === 'waiting') this.#complete(change, 'durable')
+      else {
+        change.moveTo('durable')
+        if (change.operations.some(({ type }) => type === 'entries')) log.rescheduleEviction()
+      }
       log.pending.shift()
     }
     if (this.#failure === null) this.#completeUnsynced()
@@ -237,7 +237,7 @@ export class GroupCommitter {
     while (pending.visibleCount < pending.changes.length) {
       const change = pending.changes[pending.visibleCount] as Change
       if (change.mustSync) return
-      this.#complete(change)
+      this.#complete(change, 'buffered')
     }
   }
 
@@ -265,7 +265,7 @@ export class GroupCommitter {
     const hasDropped = await this.#dropAlone()
     await this.#removing
 
-    const waiting = group.changes.filter(({ isApplied }) => !isApplied)
+    const waiting = group.changes.filter(isWaiting)
     if (this.#failure !== null) this.#reject(waiting, this.#failure)
     else if (wasRemoving || hasDropped) this.#requeue(group, error, noChange)
     else if (waiting.some(mayNotUseReserve)) this.#requeue(group, error, mayNotUseReserve)
@@ -295,15 +295,16 @@ export class GroupCommitter {
     this.#context.log.pending.reset()
     let isBlocked = false
     for (const change of changes) {
-      isBlocked ||= !change.isApplied && shouldReject(change)
-      if (isBlocked && !change.isApplied) this.#reject([change], error)
+      isBlocked ||= isWaiting(change) && shouldReject(change)
+      if (isBlocked && isWaiting(change)) this.#reject([change], error)
       else this.#queue.add(change)
     }
   }
 
+  /** Rejects those of the changes that are waiting. */
   #reject(changes: readonly Change[], error: unknown): void {
-    for (const change of changes) {
-      if (change.isApplied) continue
+    for (const change of changes.filter(isWaiting)) {
+      change.moveTo('rejected')
       this.#waitingCount--
       change.reject?.(error)
     }
