@@ -19,7 +19,7 @@ const contentsByCluster = new WeakMap<object, Map<string, Contents>>()
 
 export async function followMap(
   { machines, signal, sleep, random }: SimulatedMember<{ values: Machine<MapClient<number>> }>,
-  { world, cluster }: MemberProcess,
+  process: MemberProcess,
 ): Promise<void> {
   // The previous release may lack the map.
   if (!('values' in machines)) return
@@ -31,23 +31,27 @@ export async function followMap(
         if (change === null) changed.clear()
         else changed.add(change.key)
 
-        const byPosition = contentsByCluster.get(cluster()) ?? new Map<string, Contents>()
-        const known = byPosition.get(position) ?? new Map<string, number | null>()
-        contentsByCluster.set(cluster(), byPosition.set(position, known))
-        for (const key of [...entries.keys(), ...changed, ...keysWithoutTtl]) {
-          const value = entries.get(key) ?? null
-          if (known.has(key) && known.get(key) !== value)
-            world.violated(
-              'GapFreeWatch',
-              `follow() yielded ${known.get(key)} and ${value} for ${key} at ${position}`,
-            )
-          known.set(key, value)
-        }
+        const keys = [...entries.keys(), ...changed, ...keysWithoutTtl]
+        checkContents(new Map(keys.map((key) => [key, entries.get(key) ?? null])), position, process)
         if (random.between(0, 4) === 0) await sleep(random.between(0, 800))
       }
     } catch (error) {
       if (!isTemporary(error)) throw error
     }
     await sleep(500)
+  }
+}
+
+function checkContents(contents: Contents, position: string, { world, cluster }: MemberProcess): void {
+  const byPosition = contentsByCluster.get(cluster()) ?? new Map<string, Contents>()
+  const known = byPosition.get(position) ?? new Map<string, number | null>()
+  contentsByCluster.set(cluster(), byPosition.set(position, known))
+  for (const [key, value] of contents) {
+    if (known.has(key) && known.get(key) !== value)
+      world.violated(
+        'GapFreeWatch',
+        `follow() yielded ${known.get(key)} and ${value} for ${key} at ${position}`,
+      )
+    known.set(key, value)
   }
 }
