@@ -100,7 +100,7 @@ callerTest('a missing fence, an object that is no grant and a fenced query are r
       )
     await expect(own.values.with({ fence: lock }).get('key')).rejects.toMatchObject({
       name: 'UsageError',
-      message: expect.stringContaining('query with a fence'),
+      message: expect.stringContaining('query with a fence') as string,
     })
   })
 })

@@ -10,14 +10,14 @@ function createQueue(cluster: NodeCluster) {
   return {
     held,
     holders: () => [...held.keys()].toSorted().join(''),
-    async add(id: string, client: LocksClient, options: LockOptions) {
+    add: async (id: string, client: LocksClient, options: LockOptions) => {
       client.acquire('moves', options).then(
         (lock) => held.set(id, lock!),
         () => {},
       )
       await cluster.sleep(200)
     },
-    async release(id: string) {
+    release: async (id: string) => {
       await held.get(id)!.release()
       held.delete(id)
       await cluster.sleep(200)
