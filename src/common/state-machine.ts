@@ -40,7 +40,8 @@ export type Revision = number
 export interface ApplyContext extends ClusterTime, VersionContext {
   /**
    * Identifies the command or migration. Use it as a unique id or a fencing token. The revisions of a new
-   * cluster start from the time in microseconds with `openNode`, and otherwise from 1.
+   * cluster start from the time in microseconds with `openNode`, and otherwise from 1, so store one as a
+   * 64-bit integer.
    */
   readonly revision: Revision
   /** The term of the leader that appended the command. */
@@ -51,7 +52,11 @@ export interface ApplyContext extends ClusterTime, VersionContext {
  * Serialized state: a single buffer, or chunks of any size. Each is copied before the next is read, so a
  * buffer may be reused. A stream must be new, and have no other consumer. The snapshot fails if the node
  * finds that the stream is flowing, or has been read or closed. It also fails for a socket or the output of a
- * child process, whose end does not show that the writer has succeeded.
+ * child process, whose end does not show that the writer has succeeded. After such a failure, the node keeps
+ * its log and keeps applying commands.
+ *
+ * The node handles the errors of a stream, and closes it. It cannot check a stream inside a generator or
+ * behind another stream, and the streams of some packages keep no record of an earlier `read()`.
  */
 export type SnapshotBytes = Uint8Array | Iterable<Uint8Array> | AsyncIterable<Uint8Array>
 
@@ -197,6 +202,9 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
  * `snapshot` is called only for a peer, a backup or a recovery, and to compare initial states if there is no
  * `checksum`. It may include or omit the records. `restoreFrom` need not be atomic, because the node calls it
  * again after a crash. It is never called while a {@link SnapshotView} is open.
+ *
+ * The `snapshots` option schedules `sync` and compaction. Its counts of entries and bytes continue across
+ * restarts.
  *
  * @example
  * ```ts

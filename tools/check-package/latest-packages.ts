@@ -118,11 +118,10 @@ const checks: Record<string, (project: ReaderProject) => unknown> = {
     project.save('raw-cluster.ts', 'docs/guide/raw-node.md')
     project.save(test)
     await project.checkPropertyTest(test, 'raw-cluster.ts', 'ready.committedEntries', 'ready.entries')
-  },
-  async 'docs/guide/testing.md'(project) {
-    const test = 'rollout.test.ts'
-    project.save(test)
-    await project.checkPropertyTest(test, test, 'version < 2 ? euros : 100 * euros', '100 * euros')
+
+    const rollout = 'rollout.test.ts'
+    project.save(rollout)
+    await project.checkPropertyTest(rollout, rollout, 'version < 2 ? euros : 100 * euros', '100 * euros')
   },
   async 'examples/raw-service/README.md'(project) {
     const barrier = 'await this.#request((id) => this.raw.readIndex(encode(id)))'
