@@ -49,9 +49,8 @@ test('links to a local address are reported, and commands that use one are not',
 
 test('on the site, the section of each lesson and the links to it open the lesson', () => {
   const { pages } = collectPages(['docs/guide/concepts.md'])
-  const linked = [...(pages.get(pathOf(lessonsPage)) ?? '').matchAll(/#lesson=([\w-]+)/g)]
+  const page = pages.get(pathOf(lessonsPage)) ?? ''
+  const linked = [...page.matchAll(/\[Run the lesson\]\S+#lesson=([\w-]+)/g)]
   expect(linked.map(([, name]) => name)).toEqual(lessons.map(({ name }) => name))
-  expect(pages.get(pathOf(lessonsPage))).toContain(
-    '[Quorum](../visualizer/index.html#lesson=partition){target=_self}',
-  )
+  expect(page).toContain('[Quorum](../visualizer/index.html#lesson=partition){target=_self}')
 })

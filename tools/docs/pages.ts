@@ -56,7 +56,9 @@ function convert(file: string, linked: Set<string>): string {
   const text = isDirectory ? directoryPage(file) : readFileSync(file, 'utf8')
   const converted = text.replaceAll(linkOutsideCode, (match, diagram?: string, link?: string) => {
     if (diagram !== undefined) return inlineDiagram(resolve(diagram))
-    if (link === undefined || /^(#|[a-z]+:)/.test(link)) return match
+    if (link === undefined || /^[a-z]+:/.test(link)) return match
+    if (link.startsWith('#'))
+      return `]${(file === lessonsPage ? lessonLink(file, link.slice(1)) : null) ?? `(${link})`}`
     const [path = '', anchor = ''] = link.split(/(?=#)/)
     const readme = resolve(`${path}/README.md`)
     const target = existsSync(readme) ? readme : resolve(path)
