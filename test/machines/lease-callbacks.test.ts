@@ -67,6 +67,16 @@ clusterTest('a callback with `done`, or a generator, is refused', async (cluster
   }
 })
 
+clusterTest('a job or an election whose async wrapper returns a generator has failed', async (cluster) => {
+  const { on, schedule, until, history, warnings } = await setUp(cluster)
+  const wrapped = () => Promise.resolve(asyncSteps())
+  void outcomeOf(on(1).locks.election('a').run(wrapped))
+  schedule([2], { cron: calendar(5), maxAttempts: 1 }, wrapped)
+  await until(7)
+  expect(await history()).toEqual([expect.stringMatching(/^failed 5 5 .*generator/)])
+  expect(warnings()).toMatch(/the election "a" has failed: .*generator/)
+})
+
 clusterTest('a callback that returns a generator has failed', async (cluster) => {
   const { on, schedule, until, history, warnings } = await setUp(cluster)
   await expect(on(1).locks.request('a', () => steps())).rejects.toMatchObject(invalid)
