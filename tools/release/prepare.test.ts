@@ -42,10 +42,11 @@ test('the README states whether the version is a candidate or stable', () => {
   expect(prepare({ version: '9.0.0' }, prepare())['README.md']).toContain('This is a stable release.')
 })
 
-test("the README names the owner's notes only while the package is unpublished", () => {
-  const readme = readSource('README.md')
-  expect(readme.includes('tools/release/first-release.md')).toBe(readme.includes('Not published yet'))
-  expect(prepare()['README.md']).not.toContain('first-release')
+test("the contributors' page names the owner's notes only while the package is unpublished", () => {
+  const page = 'docs/CONTRIBUTING.md'
+  const isUnpublished = readSource('README.md').includes('Not published yet')
+  expect(readSource(page).includes('tools/release/first-release.md')).toBe(isUnpublished)
+  expect(prepare()[page]).not.toContain('first-release')
 })
 
 test('a second run changes nothing, also on a later day', () => {

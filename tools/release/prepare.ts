@@ -17,7 +17,8 @@ const editsByFile: Readonly<Record<string, readonly Edit[]>> = {
   'package.json': [setPackageLinks],
   'CHANGELOG.md': [setChangelogHeading],
   // The landing page of the site copies its install and clone commands from the README.
-  'README.md': [setInstallInstructions, setCloneCommand, setStatus, removeOwnerNotice, setSiteLink],
+  'README.md': [setInstallInstructions, setCloneCommand, setStatus, setSiteLink],
+  'docs/CONTRIBUTING.md': [removeOwnerNotice],
   'docs/guide/getting-started.md': [setInstallInstructions],
 }
 
@@ -82,7 +83,7 @@ function setStatus(text: string, release: Release): string {
   return replace(text, /an unreleased version|a release candidate|a stable release/, status)
 }
 
-/** The owner deletes the file that this line names, so a published README must not name it. */
+/** The owner deletes the file that this line names, so a published page must not name it. */
 function removeOwnerNotice(text: string): string {
   return text.replace(/^.*first-release\.md.*\n/m, '')
 }

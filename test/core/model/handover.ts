@@ -1,6 +1,11 @@
 /**
  * Transfers leadership in a cluster without faults, and checks that the transfer succeeds. The `transfer`
  * command also runs during faults, so it can only expect that a transfer ends.
+ *
+ * The target must lead the next term in less than an election timeout, even if it lags, or if writes or a
+ * membership change are in flight. The change must keep the target a voter, and with `stepDownOnRemoval` also
+ * the leader. It must not add a voter that is not a member yet, because such a server is disconnected during
+ * the check.
  */
 
 import type { ConfChange, ConfChangeType, NodeId } from 'quorate-raft'

@@ -13,25 +13,45 @@ import type { Disk, DiskRecovery } from './env/disk.ts'
 import type { ApplyResult, SimStateMachine } from './env/state-machine.ts'
 import type { Faults } from './faults/faults.ts'
 
-/** A property that the simulator checks. docs/CONTRIBUTING.md defines each one. */
+/** A property that the simulator checks. */
 export type Invariant =
   | RaftInvariant
+  // No node finds that it has lost entries it acknowledged (`LogLostError`).
   | 'AckedEntriesSurvive'
+  // Changes happen one at a time; the latest quorums intersect the previous ones and those of any new leader.
   | 'ConfChangeSafety'
+  // All nodes and snapshots have the same configuration at a given index.
   | 'ConfigAgreement'
+  // A restored snapshot equals the state at its index.
   | 'SnapshotConsistency'
+  // A read reflects all earlier commits, and no node votes during a lease that it granted.
   | 'ReadFreshness'
+  // The client history is linearizable.
   | 'Linearizability'
+  // A retried command takes effect at most once.
   | 'AtMostOnce'
+  // Leaders append each call of `propose` at most once, plus once for each duplicate that the network
+  // delivers.
   | 'ProposalAppendedOnce'
+  // A follower's match index never decreases and is durable on that follower.
   | 'ProgressAccuracy'
+  // Messages in flight and uncommitted bytes stay within their limits.
   | 'FlowControl'
+  // A node rejects messages addressed to another.
   | 'MessageRouting'
+  // The cluster elects a leader, converges and commits in time; with CheckQuorum, an isolated leader steps
+  // down. With asynchronous writes, a bare quorum elects a leader while one voter's `apply` is stalled,
+  // unless that voter alone has the most up-to-date log.
   | 'Liveness'
+  // With PreVote and CheckQuorum, flapping nodes do not depose a leader that has a quorum.
   | 'LeaderStability'
+  // Every command whose index was applied gets a response.
   | 'RequestCompletion'
+  // Joint configurations end, and a promoted learner can receive leadership.
   | 'ConfChangeCompletion'
+  // The core's own assertions hold, and it accepts all valid messages.
   | 'CoreInvariant'
+  // Every step obeys the rules of Raft.
   | 'RaftRules'
   | 'TraceLimit'
 

@@ -2,6 +2,18 @@
  * Runs without faults in which clients offer more than the processors, a link or a disk can handle. The
  * clients do not wait for responses (open loop). The cluster must keep its leaders, stay responsive, and
  * recover once the load ends.
+ *
+ * One run in ten has nearly default options and one of these loads. Writes must be fast again one request
+ * timeout after the load.
+ *
+ * - `slowApply`: commands take 20 or 40 ms, and ten times too many arrive. Reads and `revoke` succeed
+ *   meanwhile, and writes succeed at 80 % of the capacity.
+ * - `slowLink`: a follower returns over a link on which its backlog takes 2 or 12 seconds. It catches up, the
+ *   backlog is sent less than 1.5 times, and the leader serves reads.
+ * - `stalledDisk`: a follower's disk stalls during writes. The unwritten entries stay within their limit.
+ *
+ * After the load, random nodes call `propose`, `read` and `revoke`. Each call is made twice: once
+ * undisturbed, and once while one random packet is lost or its connection is reset.
  */
 
 import { type Clients, isCallFailure } from './clients.ts'

@@ -1,4 +1,24 @@
-/** Injects the faults of the network, the processes and the disks. */
+/**
+ * Injects the faults of the network, the processes and the disks.
+ *
+ * The simulator withholds the following faults, each under the assumption in parentheses.
+ * ../common/exemptions.ts covers the failures that it accepts.
+ *
+ * - Runs with `skew` use no leases, and clients avoid lease reads while `slowLeader` slows a clock by more
+ *   than 500 ppm (leases need clocks that run at the same rate).
+ * - No message is misrouted or corrupted, and no request is delivered twice (the contract of a transport).
+ * - A partial write ends at a sector boundary (disks write whole sectors).
+ * - Copies of a disk start only after the members have stored a later incarnation (an earlier copy is
+ *   undetectable).
+ * - The rolled-back disk of a sole voter reaches only nodes that have stored a later incarnation (to any
+ *   other node, it looks like a restart).
+ * - Forged input from a removed node goes only to nodes that have applied the removal, and from a stranger
+ *   only to those that are up to date (a lagging node must accept a leader that it does not know).
+ * - Between copies with equal data, the one that the checkers follow has the earlier start (either process
+ *   may be kept).
+ * - The two built-in releases serialize the initial state in the same way (the initial members compare their
+ *   snapshots).
+ */
 
 import type { Injector } from '../common/env/faults.ts'
 import { partition, partitionStyles } from '../common/env/partitions.ts'

@@ -1,6 +1,27 @@
 /**
- * Runs the named nodes as the replicas of a service (docs/CONTRIBUTING.md#the-orchestrator). Like a
- * real orchestrator, it acts only on processes, readiness and zones, and does not know which replicas vote.
+ * Runs the named nodes as the replicas of a service, which it scales, redeploys and deletes while hosts and
+ * zones fail. Like a real orchestrator, it acts only on processes, readiness and zones, and does not know
+ * which replicas vote.
+ *
+ * On SIGTERM, a replica with a persistent disk calls `stop()`, and one with an ephemeral disk calls
+ * `leave()`. It is killed after a grace period.
+ *
+ * `Availability` is checked while the assumptions of the recipes hold. The fault phase may violate them, and
+ * the other checks then still apply.
+ *
+ * - No other fault delays or stops a process, a disk or a link. On an ordered link, `replay` delays the
+ *   messages that follow.
+ * - A host fails only while at least three replicas are ready and none is terminating, and not just after a
+ *   scale-in.
+ * - A zone fails only after the autopilot has had time to spread the voters, and if the replicas allow a
+ *   spread that tolerates it.
+ * - With ephemeral disks, replacements start within the grace period, and that period is several times as
+ *   long as their catch-up. It is extended if a catch-up is slow. A catch-up needs replication to be faster
+ *   than the writes. In the fault phase, that does not hold for machines with a window of at most 400 bytes.
+ * - With persistent disks, a scale-in keeps as many replicas as there may be voters. It first removes the
+ *   others if there are zones, and does not begin while a learner stands in for one that stays.
+ * - With persistent disks, the service may be unavailable while all replicas restart, or one of fewer than
+ *   three.
  */
 
 import { defaultLimits } from '../../../src/cluster/api/internals.ts'

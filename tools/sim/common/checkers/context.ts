@@ -1,16 +1,27 @@
 import type { EntryId, HardState, LogIndex, NodeId, Term } from '../../../../src/core/types.ts'
 
-/** A property of Raft that both simulators check. docs/CONTRIBUTING.md defines each one. */
+/** A property of Raft that both simulators check. The first five are those of figure 3. */
 export type RaftInvariant =
+  // A term has at most one leader, and no node follows another one in that term.
   | 'ElectionSafety'
+  // A leader never truncates its log.
   | 'LeaderAppendOnly'
+  // Entries with the same index and term have the same payload and predecessors.
   | 'LogMatching'
+  // A new leader has all committed entries, and no node without one could be elected.
   | 'LeaderCompleteness'
+  // All nodes apply the same entries and reach the same state.
   | 'StateMachineSafety'
+  // A running node's commit and applied indexes never decrease; committed entries are never truncated.
   | 'MonotonicCommit'
+  // The term never decreases, and a durable vote never changes within a term.
   | 'MonotonicTermAndVote'
+  // The state that a message reports is durable, and so is the commit of an applied configuration.
+  // `assertPersisted` accepts every message.
   | 'PersistBeforeSend'
+  // An entry is durable on a quorum when the leader commits it.
   | 'CommitDurability'
+  // Every quorum includes a node with the last committed entry.
   | 'CommittedEntriesSurvive'
 
 /** The contents of a node's storage. */

@@ -8,6 +8,13 @@
  *
  * A server lasts across crashes, and each start gives it a new node. The checker assumes that the cluster
  * starts from a snapshot at index 1, and that every read has its own context.
+ *
+ * The checker also decides for itself which messages a server may ignore, and which votes it may refuse. A
+ * server must respond to every other vote request, append, heartbeat and snapshot, grant every other vote,
+ * and commit what a quorum has acknowledged. A priority justifies a rejection only for five election timeouts
+ * without a leader. A leader may step down for a lack of responses only if no quorum of voters has responded,
+ * and for its removal only once a quorum has stored the commit of that change. With `preVote`, each campaign
+ * needs a quorum of pre-votes, unless it follows a `MsgTimeoutNow`.
  */
 
 import type {
