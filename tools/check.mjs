@@ -22,7 +22,7 @@ const tsc = 'node node_modules/ts7/bin/tsc --pretty false -p'
 const steps = [
   ['format', ['oxfmt --check']],
   ['lint', ['oxlint --type-aware']],
-  ['layers', ['depcruise --config tools/folders.config.mjs src tools test examples bench']],
+  ['layers', ['depcruise --config tools/layers.config.mjs src tools test examples bench']],
   [
     'types',
     [

@@ -3,8 +3,8 @@
 import { setMaxListeners } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { hidePassword } from '../base/errors.ts'
 import { timeoutHint } from '../common/errors.ts'
-import { hidePassword } from '../core/errors.ts'
 import type {
   AdminRequest,
   AdminRequests,

@@ -1,4 +1,4 @@
-import { isObject } from '../core/validate.ts'
+import { isObject } from '../base/validate.ts'
 
 /** Replaces the values that JSON lacks with readable ones. */
 export function toJson(value: unknown): unknown {

@@ -27,7 +27,7 @@
 export { connect, type ConnectOptions } from './connect.ts'
 export type { Client } from './client.ts'
 export type { TlsFiles } from '../transport/tcp/tls-files.ts'
-export { OptionsError, RaftError, UsageError } from '../core/errors.ts'
+export { OptionsError, RaftError, UsageError } from '../base/errors.ts'
 export { LockLostError, PositionError } from '../machines/api/errors.ts'
 export {
   CommandRejectedError,

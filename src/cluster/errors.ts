@@ -1,14 +1,7 @@
 /** The errors that the users of a node catch, for `quorate-raft/cluster` and `quorate-raft/node`. */
 
-export {
-  InvariantError,
-  LogLostError,
-  OptionsError,
-  RaftError,
-  type RaftErrorCode,
-  StorageError,
-  UsageError,
-} from '../core/errors.ts'
+export { InvariantError, OptionsError, RaftError, type RaftErrorCode, UsageError } from '../base/errors.ts'
+export { LogLostError, StorageError } from '../core/errors.ts'
 export {
   BackupError,
   CommandRejectedError,

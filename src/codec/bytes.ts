@@ -3,9 +3,9 @@
  * Varints are those of protobuf: seven bits per byte, least significant group first.
  */
 
+import { invariant } from '../base/errors.ts'
+import { isBytes, isUint } from '../base/validate.ts'
 import { varintSize } from '../core/entry-size.ts'
-import { invariant } from '../core/errors.ts'
-import { isBytes, isUint } from '../core/validate.ts'
 import { decodeError, describeDecodeFailure, encodeError } from './codec-error.ts'
 
 /**

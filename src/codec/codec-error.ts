@@ -1,4 +1,4 @@
-import { describeValue, RaftError } from '../core/errors.ts'
+import { describeValue, RaftError } from '../base/errors.ts'
 
 /**
  * Thrown for malformed input or a value that cannot be encoded (`ERR_CODEC`). A failed call writes nothing.

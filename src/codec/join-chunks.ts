@@ -1,4 +1,4 @@
-import { checkBytes } from '../core/validate.ts'
+import { checkBytes } from '../base/validate.ts'
 import { ByteWriter } from './bytes.ts'
 
 const chunkBytes = 1024 * 1024

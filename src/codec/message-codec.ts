@@ -1,6 +1,7 @@
 /** The message codec, and the mapping between `PeerMessage` and the fields of raftpb.Message. */
 
-import { isRaftError, OptionsError } from '../core/errors.ts'
+import { isRaftError, OptionsError } from '../base/errors.ts'
+import { isUint } from '../base/validate.ts'
 import type {
   HeartbeatContext,
   MsgAppResp,
@@ -9,7 +10,6 @@ import type {
   TransportMessage,
 } from '../core/messages.ts'
 import type { Entry, EntryId } from '../core/types.ts'
-import { isUint } from '../core/validate.ts'
 import { ByteWriter, encodeText } from './bytes.ts'
 import { decodeError, encodeError } from './codec-error.ts'
 import { maxEntries } from './entry.ts'

@@ -3,9 +3,9 @@
  * bytes, which are copied without escaping or conversion. A small value is a string, which takes less memory.
  */
 
+import { createAllocator } from '../base/slab.ts'
 import { ByteReader, decodeText, encodeText, putVarint } from '../codec/bytes.ts'
 import { varintSize } from '../core/entry-size.ts'
-import { createAllocator } from '../core/slab.ts'
 
 /** A text, the UTF-8 of a text, or a container of a text and its attachments. The bytes never change. */
 export type Encoded = string | Uint8Array

@@ -1,7 +1,7 @@
 /** Diagnostic output. */
 
-import { describeValue, InvariantError, isRaftError, OptionsError } from '../core/errors.ts'
-import { isObject } from '../core/validate.ts'
+import { describeValue, InvariantError, isRaftError, OptionsError } from '../base/errors.ts'
+import { isObject } from '../base/validate.ts'
 import { detached } from './async-context.ts'
 import { promiseTry } from './async.ts'
 import type { Clock } from './clock.ts'

@@ -8,7 +8,7 @@
 /// <reference lib="esnext.float16" />
 
 import { unflatten } from 'devalue'
-import { isBytes, isObject } from '../core/validate.ts'
+import { isBytes, isObject } from '../base/validate.ts'
 import { refuse } from './encoded.ts'
 import { maxBigIntLength, toBuffer, valueLimits } from './plain-data.ts'
 

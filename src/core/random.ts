@@ -3,7 +3,7 @@
  * produces the same sequence in every JavaScript engine.
  */
 
-import { unexpectedArgumentError } from './errors.ts'
+import { unexpectedArgumentError } from '../base/errors.ts'
 
 /** A function that returns a number in `[0, 1)`, like `Math.random`. */
 export type Random = () => number

@@ -3,6 +3,7 @@
  * arguments.
  */
 
+import { argumentError, describeValue, isRaftError, OptionsError } from '../base/errors.ts'
 import type { CallOptions } from '../cluster/api/options.ts'
 import type { StartedNode } from '../cluster/operations/start.ts'
 import type { RaftNode } from '../cluster/raft-node.ts'
@@ -10,7 +11,6 @@ import { parseValue, stringifyValue } from '../common/codecs.ts'
 import { RefusedError, withoutFix } from '../common/errors.ts'
 import type { Log } from '../common/logger.ts'
 import { memberIds } from '../core/conf-state.ts'
-import { argumentError, describeValue, isRaftError, OptionsError } from '../core/errors.ts'
 import type { MachineAccess } from '../machines/access.ts'
 import { listTables, readRows } from '../machines/data/rows.ts'
 import { accessMachines } from '../machines/machine-set.ts'

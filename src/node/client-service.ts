@@ -1,5 +1,7 @@
 /** The member's side of the connection of a client. It trusts nothing that the client sends. */
 
+import { argumentError, describeCause, describeValue } from '../base/errors.ts'
+import { assertInteger } from '../base/validate.ts'
 import {
   type Channel,
   type ChannelListener,
@@ -21,8 +23,6 @@ import { parseValue, serialize, stringifyValue } from '../common/codecs.ts'
 import type { Encoded } from '../common/encoded.ts'
 import { overloadedError, withoutFix } from '../common/errors.ts'
 import type { VersionRange } from '../common/version-range.ts'
-import { argumentError, describeCause, describeValue } from '../core/errors.ts'
-import { assertInteger } from '../core/validate.ts'
 import { findMigration, type MachineAccess } from '../machines/access.ts'
 import type { WatchOptions } from '../machines/api/watch.ts'
 import { EventPublisher } from './event-publisher.ts'

@@ -1,9 +1,9 @@
 /** The data directory of a member. */
 
 import { join, resolve } from 'node:path'
+import { OptionsError, redacted } from '../base/errors.ts'
+import { isObject } from '../base/validate.ts'
 import { withoutFix } from '../common/errors.ts'
-import { OptionsError, redacted } from '../core/errors.ts'
-import { isObject } from '../core/validate.ts'
 import { WalError } from '../storage/fs/wal-error.ts'
 import { type WalOptions, WalStorage } from '../storage/wal/index.ts'
 import { checkCluster, checkName } from '../transport/tcp/options.ts'

@@ -1,6 +1,6 @@
 import { toAsyncStorage } from '../cluster/api/storage-adapter.ts'
-import type { Cluster } from '../cluster/peers/cluster-record.ts'
-import { type Metadata, readMetadata, writeMetadata } from '../cluster/peers/metadata.ts'
+import type { Cluster } from '../cluster/peers/identity/cluster-record.ts'
+import { type Metadata, readMetadata, writeMetadata } from '../cluster/peers/identity/metadata.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import type { SnapshotStore } from '../storage/snapshot-store.ts'
 import type { AsyncStorage } from '../storage/storage.ts'

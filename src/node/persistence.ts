@@ -2,7 +2,7 @@
 
 import { existsSync, statfsSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { OptionsError } from '../core/errors.ts'
+import { OptionsError } from '../base/errors.ts'
 import type { WalOptions } from '../storage/wal/wal-options.ts'
 import type { DirectoryOptions } from './directory.ts'
 

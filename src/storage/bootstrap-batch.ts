@@ -1,7 +1,7 @@
+import { assertValid } from '../base/errors.ts'
+import { isObject } from '../base/validate.ts'
 import { canonicalConfState, emptyConfState } from '../core/conf-state.ts'
-import { assertValid } from '../core/errors.ts'
 import type { NodeId, Snapshot } from '../core/types.ts'
-import { isObject } from '../core/validate.ts'
 import type { WriteBatch } from './storage.ts'
 import { validateStoredConfState } from './validate.ts'
 

@@ -1,4 +1,4 @@
-import { UsageError } from '../core/errors.ts'
+import { UsageError } from '../base/errors.ts'
 import type { Snapshot } from '../core/types.ts'
 import type { SnapshotStore } from './snapshot-store.ts'
 

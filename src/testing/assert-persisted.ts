@@ -1,6 +1,6 @@
 /** A check of the order in which a Ready loop writes and sends. */
 
-import { unexpectedArgumentError } from '../core/errors.ts'
+import { unexpectedArgumentError } from '../base/errors.ts'
 import type { LogReader } from '../core/log/log-reader.ts'
 import type { Message } from '../core/messages.ts'
 import { ConformanceError } from './assert.ts'

@@ -1,9 +1,9 @@
 /** Finds the nodes of a test cluster that have failed without the test's knowledge. */
 
+import { RaftError } from '../base/errors.ts'
 import type { RaftNode } from '../cluster/raft-node.ts'
 import type { Lifecycle } from '../cluster/runtime/lifecycle.ts'
 import { withoutFix } from '../common/errors.ts'
-import { RaftError } from '../core/errors.ts'
 
 interface Run {
   readonly name: string

@@ -1,6 +1,6 @@
 /** Registers the tests of a contract suite with the user's test runner. */
 
-import { OptionsError } from '../core/errors.ts'
+import { OptionsError } from '../base/errors.ts'
 
 /** Registers a test. Compatible with `test` from Vitest, Jest and `node:test`, and with `it` from Mocha. */
 export interface TestFunction {

@@ -1,6 +1,6 @@
-import { describeValue, OptionsError, UsageError } from '../core/errors.ts'
+import { describeValue, OptionsError, UsageError } from '../base/errors.ts'
+import { isNodeId } from '../base/validate.ts'
 import type { NodeId } from '../core/types.ts'
-import { isNodeId } from '../core/validate.ts'
 import type { ClusterTransport, ClusterTransportHandler } from './cluster-transport.ts'
 import type { Transport, TransportHandler, TransportMessage } from './transport.ts'
 

@@ -1,8 +1,8 @@
 /** Scenarios and assertions that several RaftNode test files share. */
 
 import type { NodeId, TransportMessage } from 'quorate-raft'
-import { encodeRequest } from '../../src/cluster/peers/request-envelope.ts'
-import type { RpcRequest } from '../../src/cluster/peers/rpc.ts'
+import { encodeRequest } from '../../src/cluster/peers/rpc/request-envelope.ts'
+import type { RpcRequest } from '../../src/cluster/peers/rpc/rpc.ts'
 import { encodeEnvelope } from '../../src/cluster/state/envelope.ts'
 import { deferred } from '../../src/common/async.ts'
 import { type Host, ListMachine, type NodeCluster, type TestNode } from '../support/node-cluster.ts'

@@ -3,13 +3,13 @@
 import { defineMachine } from 'quorate-raft/machines'
 import { afterEach, describe, expect, vi } from 'vitest'
 import { z } from 'zod'
-import { addRefusal, type CommandRefusal } from '../../src/cluster/peers/command-refusal.ts'
+import { addRefusal, type CommandRefusal } from '../../src/cluster/peers/rpc/command-refusal.ts'
 import {
   decodeRequest,
   encodeErrorResponse,
   encodeRequest,
   encodeResponse,
-} from '../../src/cluster/peers/request-envelope.ts'
+} from '../../src/cluster/peers/rpc/request-envelope.ts'
 import { Proposals } from '../../src/cluster/requests/proposals.ts'
 import {
   HandlerError,

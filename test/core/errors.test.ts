@@ -12,15 +12,8 @@ import {
   UsageError,
 } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
-import {
-  asRaftError,
-  describeCause,
-  describeValue,
-  invariant,
-  isFatal,
-  isRaftError,
-  unreachable,
-} from '../../src/core/errors.ts'
+import { describeCause, describeValue, invariant, isRaftError, unreachable } from '../../src/base/errors.ts'
+import { asRaftError, isFatal } from '../../src/core/errors.ts'
 
 const errors = [
   [
@@ -162,7 +155,7 @@ describe('instanceof', () => {
   class Subclass extends UsageError {}
   /** Loads a second copy of the module, as happens with two versions or module formats of the package. */
   function loadCopy(): Promise<{ UsageError: typeof UsageError }> {
-    const { code } = transformSync(readFileSync('src/core/errors.ts', 'utf8'), { loader: 'ts', minify: true })
+    const { code } = transformSync(readFileSync('src/base/errors.ts', 'utf8'), { loader: 'ts', minify: true })
     return import(`data:text/javascript,${encodeURIComponent(code)}`)
   }
 

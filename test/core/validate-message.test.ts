@@ -1,6 +1,6 @@
 import { MemStorage, type Message, MessageError, type TraceEvent } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
-import { describeValue } from '../../src/core/errors.ts'
+import { describeValue } from '../../src/base/errors.ts'
 import { bytes, confState, entry, snapshotAt } from '../support/entries.ts'
 import { catchError, expectRejected, type InvalidCall } from '../support/invalid-input.ts'
 import { message, messageTypes, rejection } from '../support/messages.ts'

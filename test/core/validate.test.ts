@@ -12,24 +12,26 @@ import {
   UsageError,
 } from 'quorate-raft'
 import { describe, expect, test } from 'vitest'
-import { emptyConfState } from '../../src/core/conf-state.ts'
-import { changeConfig } from '../../src/core/confchange/changer.ts'
-import * as unchecked from '../../src/core/entry-size.ts'
-import { argumentError, describeValue } from '../../src/core/errors.ts'
+import { argumentError, describeValue } from '../../src/base/errors.ts'
 import {
   assertInteger,
   assertPositive,
   checkBytes,
-  copyConfChange,
   isBytes,
   isNodeId,
   isUint,
+  withDefaults,
+} from '../../src/base/validate.ts'
+import { emptyConfState } from '../../src/core/conf-state.ts'
+import { changeConfig } from '../../src/core/confchange/changer.ts'
+import * as unchecked from '../../src/core/entry-size.ts'
+import {
+  copyConfChange,
   validateConfChange,
   validateConfState,
   validateEntryPayload,
   validateHardState,
   validateSnapshot,
-  withDefaults,
 } from '../../src/core/validate.ts'
 import { bytes, confState, entry, snapshotAt } from '../support/entries.ts'
 import { catchError, expectRejected, type InvalidCall } from '../support/invalid-input.ts'

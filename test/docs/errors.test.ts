@@ -19,7 +19,7 @@ function firstColumn(markdown: string): string[] {
 
 test('the error reference has a row for each code, and for no other', () => {
   const codes = firstColumn(page).filter((name) => name.startsWith('ERR_'))
-  expect(codes).toEqual(union('src/core/errors.ts', /type RaftErrorCode =/))
+  expect(codes).toEqual(union('src/base/errors.ts', /type RaftErrorCode =/))
 })
 
 test('the error reference has each refusal reason in a row or in the list below the table, and no other', () => {

@@ -6,7 +6,7 @@
 import { deepStrictEqual } from 'node:assert/strict'
 import type { RaftError } from 'quorate-raft'
 import { expect } from 'vitest'
-import { describeValue } from '../../src/core/errors.ts'
+import { describeValue } from '../../src/base/errors.ts'
 import { bytes } from './entries.ts'
 import { message } from './messages.ts'
 import { TestNode, type TestNodeOptions } from './test-node.ts'

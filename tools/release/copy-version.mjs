@@ -2,6 +2,6 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 
-const file = 'src/common/package-version.ts'
+const file = 'src/base/package-version.ts'
 const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
 writeFileSync(file, readFileSync(file, 'utf8').replace(/= '.*'/, `= '${version}'`))

@@ -1,7 +1,7 @@
 /** Reads the options `members` and `join`. */
 
-import { describeValue, OptionsError } from '../../core/errors.ts'
-import { isObject } from '../../core/validate.ts'
+import { describeValue, OptionsError } from '../../base/errors.ts'
+import { isObject } from '../../base/validate.ts'
 import { isMemberName, validName } from './members.ts'
 
 /**

@@ -2,8 +2,8 @@
  * The two numbers that decide what members may replicate (ADR 0019).
  */
 
+import { unsupportedFormatError } from '../../base/errors.ts'
 import { VersionError } from '../../common/errors.ts'
-import { unsupportedFormatError } from '../../core/errors.ts'
 
 /**
  * Both numbers start at 1, and either may rise without the other. Only the version of machines can decrease.

@@ -1,7 +1,7 @@
 /** The members of a cluster, as the application sees and configures them. */
 
+import { isNodeId, isObject } from '../../base/validate.ts'
 import type { NodeId } from '../../core/types.ts'
-import { isNodeId, isObject } from '../../core/validate.ts'
 
 /** A member of the cluster. */
 export interface Member {

@@ -1,15 +1,10 @@
 /** Reads the options that say who a node is, and how it bootstraps or finds its cluster. */
 
+import { OptionsError } from '../../base/errors.ts'
+import { assertInteger, assertKnownOptions, assertMethods, assertNodeId } from '../../base/validate.ts'
 import { emptyConfState } from '../../core/conf-state.ts'
-import { OptionsError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
-import {
-  assertInteger,
-  assertKnownOptions,
-  assertMethods,
-  assertNodeId,
-  validateConfState,
-} from '../../core/validate.ts'
+import { validateConfState } from '../../core/validate.ts'
 import type { MinimalClusterTransport } from '../../transport/cluster-transport.ts'
 import { readAddressLists } from './address-lists.ts'
 import { type InitialMember, isAddresses, isMemberName, validName } from './members.ts'

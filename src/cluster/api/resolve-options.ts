@@ -1,12 +1,6 @@
 /** The defaults and the validation of the options of RaftNode. */
 
-import { systemClock, systemRandom, ticksPerHeartbeat } from '../../common/clock.ts'
-import { bytesCodec, jsonCodec, pooledBytesCodec, withOwnInput } from '../../common/codecs.ts'
-import { createLog, type Log } from '../../common/logger.ts'
-import { type AnyStateMachine, durableMethods } from '../../common/state-machine.ts'
-import { assertVersion } from '../../common/version-range.ts'
-import { OptionsError } from '../../core/errors.ts'
-import { type RaftOptions, storageMethods } from '../../core/options.ts'
+import { OptionsError } from '../../base/errors.ts'
 import {
   assertInteger,
   isIntegerAtLeast,
@@ -15,7 +9,13 @@ import {
   assertPositive,
   missingMethods,
   withDefaults,
-} from '../../core/validate.ts'
+} from '../../base/validate.ts'
+import { systemClock, systemRandom, ticksPerHeartbeat } from '../../common/clock.ts'
+import { bytesCodec, jsonCodec, pooledBytesCodec, withOwnInput } from '../../common/codecs.ts'
+import { createLog, type Log } from '../../common/logger.ts'
+import { type AnyStateMachine, durableMethods } from '../../common/state-machine.ts'
+import { assertVersion } from '../../common/version-range.ts'
+import { type RaftOptions, storageMethods } from '../../core/options.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import { defaultLimits, type Internals, internalsOf, type Limits } from './internals.ts'
 import { defaultVoterCount, isMemberName, validName } from './members.ts'

@@ -1,6 +1,6 @@
+import { OptionsError } from '../../base/errors.ts'
+import { missingMethods } from '../../base/validate.ts'
 import { promiseTry } from '../../common/async.ts'
-import { OptionsError } from '../../core/errors.ts'
-import { missingMethods } from '../../core/validate.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 
 const syncWrites = ['append', 'createSnapshot', 'saveConfState', 'saveMetadata']

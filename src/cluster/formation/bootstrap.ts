@@ -1,9 +1,9 @@
 /** The part of `loading` in which an initial member writes the first state of a new cluster. */
 
-import { OptionsError, RaftError } from '../../core/errors.ts'
+import { OptionsError, RaftError } from '../../base/errors.ts'
 import type { InitialMember } from '../api/members.ts'
-import type { Cluster } from '../peers/cluster-record.ts'
-import type { Identity } from '../peers/identity.ts'
+import type { Cluster } from '../peers/identity/cluster-record.ts'
+import type { Identity } from '../peers/identity/identity.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Snapshots } from '../snapshots/snapshots.ts'
 import type { Applier } from '../state/applier.ts'

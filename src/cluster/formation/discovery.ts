@@ -1,17 +1,22 @@
 /** Finds out which cluster runs at the configured addresses. Unlike a hello, discovery needs no node ids. */
 
+import { describeCause } from '../../base/errors.ts'
+import { isNodeId } from '../../base/validate.ts'
 import { encodeText } from '../../codec/bytes.ts'
 import { promiseTry, settlesWithin } from '../../common/async.ts'
 import { JoinError, timeoutHint, withoutFix } from '../../common/errors.ts'
 import type { Fields } from '../../common/fields.ts'
-import { describeCause } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
-import { isNodeId } from '../../core/validate.ts'
 import { type InitialMember, isMemberList, type Member } from '../api/members.ts'
-import { type Cluster, initialMemberOf, isCluster, isInitialMembers } from '../peers/cluster-record.ts'
-import type { Identity } from '../peers/identity.ts'
-import type { Liveness } from '../peers/liveness.ts'
-import { decodeResponse, encodeResponse } from '../peers/request-envelope.ts'
+import type { Liveness } from '../peers/health/liveness.ts'
+import {
+  type Cluster,
+  initialMemberOf,
+  isCluster,
+  isInitialMembers,
+} from '../peers/identity/cluster-record.ts'
+import type { Identity } from '../peers/identity/identity.ts'
+import { decodeResponse, encodeResponse } from '../peers/rpc/request-envelope.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'

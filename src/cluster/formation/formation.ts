@@ -10,7 +10,7 @@
  * 3. Diagnostics: tells the user why the node has not found its cluster.
  *
  * An admission is the log entry that binds an added member to its storage id. Whether this node accepts a
- * particular process of a member is a separate question, which `peers/incarnations.ts` decides.
+ * particular process of a member is a separate question, which `peers/health/incarnations.ts` decides.
  */
 
 import { promiseTry } from '../../common/async.ts'
@@ -20,17 +20,17 @@ import type { NodeId } from '../../core/types.ts'
 import { assertSupported } from '../api/cluster-version.ts'
 import type { EventQueue } from '../api/events.ts'
 import type { InitialMember } from '../api/members.ts'
-import { type Cluster, isSameCluster } from '../peers/cluster-record.ts'
 import { adoptMembership } from '../peers/configuration.ts'
-import type { Hello } from '../peers/hello.ts'
-import type { Identity } from '../peers/identity.ts'
-import type { Incarnations } from '../peers/incarnations.ts'
-import type { Liveness } from '../peers/liveness.ts'
-import type { Monitor } from '../peers/monitor.ts'
-import type { Peers } from '../peers/peers.ts'
-import type { Reports } from '../peers/reports.ts'
-import type { RpcClient } from '../peers/rpc-client.ts'
-import type { Strangers } from '../peers/strangers.ts'
+import type { Incarnations } from '../peers/health/incarnations.ts'
+import type { Liveness } from '../peers/health/liveness.ts'
+import type { Monitor } from '../peers/health/monitor.ts'
+import type { Reports } from '../peers/health/reports.ts'
+import type { Strangers } from '../peers/health/strangers.ts'
+import { type Cluster, isSameCluster } from '../peers/identity/cluster-record.ts'
+import type { Hello } from '../peers/identity/hello.ts'
+import type { Identity } from '../peers/identity/identity.ts'
+import type { Peers } from '../peers/identity/peers.ts'
+import type { RpcClient } from '../peers/rpc/rpc-client.ts'
 import type { Proposals } from '../requests/proposals.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'

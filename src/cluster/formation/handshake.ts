@@ -3,8 +3,8 @@
  * in a cluster.
  */
 
+import { invariant } from '../../base/errors.ts'
 import { isMember } from '../../core/conf-state.ts'
-import { invariant } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { lowestOf } from '../api/cluster-version.ts'
 import type { InitialMember } from '../api/members.ts'
@@ -16,10 +16,10 @@ import {
   haveSameMembers,
   initialMemberOf,
   newCluster,
-} from '../peers/cluster-record.ts'
-import type { Hello } from '../peers/hello.ts'
-import type { Identity } from '../peers/identity.ts'
-import type { IncarnationReport } from '../peers/incarnation.ts'
+} from '../peers/identity/cluster-record.ts'
+import type { Hello } from '../peers/identity/hello.ts'
+import type { Identity } from '../peers/identity/identity.ts'
+import type { IncarnationReport } from '../peers/identity/incarnation.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Membership } from '../state/membership.ts'
 

@@ -3,15 +3,15 @@
  * restoring a backup on every member, or the one that it belonged to before it lost its disk.
  */
 
+import { OptionsError } from '../../base/errors.ts'
 import { JoinError } from '../../common/errors.ts'
 import { memberIds } from '../../core/conf-state.ts'
-import { OptionsError } from '../../core/errors.ts'
 import type { LogReader } from '../../core/log/log-reader.ts'
 import { RawNode } from '../../core/raw-node.ts'
 import type { ConfState } from '../../core/types.ts'
 import type { ResolvedNodeOptions } from '../api/resolve-options.ts'
-import { type Cluster, formatClusterId, isSameCluster } from '../peers/cluster-record.ts'
-import type { Identity } from '../peers/identity.ts'
+import { type Cluster, formatClusterId, isSameCluster } from '../peers/identity/cluster-record.ts'
+import type { Identity } from '../peers/identity/identity.ts'
 import { discover } from './discovery.ts'
 
 export const growthGuide = 'quorate-raft/docs/guide/operations.md#growing-a-cluster-of-one'

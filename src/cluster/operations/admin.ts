@@ -4,6 +4,7 @@
  * if leadership changes.
  */
 
+import { argumentError, describeValue } from '../../base/errors.ts'
 import {
   IncompleteChangeError,
   isRetryable,
@@ -13,11 +14,10 @@ import {
 } from '../../common/errors.ts'
 import { refusalError, type RequestContext, unknownOutcomeError } from '../../common/waiters.ts'
 import { isMember } from '../../core/conf-state.ts'
-import { argumentError, describeValue } from '../../core/errors.ts'
 import type { LogIndex, NodeId, Term } from '../../core/types.ts'
 import { isMemberName, type Member, withKnownRole } from '../api/members.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
-import { LostRequestError } from '../peers/rpc-client.ts'
+import { LostRequestError } from '../peers/rpc/rpc-client.ts'
 import type { Config } from '../runtime/config.ts'
 import type { RequestedChange } from '../state/membership-change.ts'
 import { type ChangeResult, incomplete, type LeaderAdmin } from './leader-admin.ts'

@@ -1,9 +1,9 @@
 /** Validates the options of the public methods. */
 
+import { OptionsError } from '../../base/errors.ts'
+import { assertKnownOptions, assertPositive } from '../../base/validate.ts'
 import { checkSignal } from '../../common/async.ts'
 import { abortCancellation, refusalError, type RequestContext } from '../../common/waiters.ts'
-import { OptionsError } from '../../core/errors.ts'
-import { assertKnownOptions, assertPositive } from '../../core/validate.ts'
 import type { CallOptions } from '../api/options.ts'
 import { defaultWriteTimeoutMs } from './shutdown.ts'
 import type { StartedNode } from './start.ts'

@@ -1,7 +1,7 @@
 /** The last part of a node's start, from `catching-up` to `started`. See `runtime/states.ts`. */
 
+import { InvariantError } from '../../base/errors.ts'
 import { RefusedError, withoutFix } from '../../common/errors.ts'
-import { InvariantError } from '../../core/errors.ts'
 import { membersOf } from '../state/membership.ts'
 import { awaitClearance, type MemberParts } from './clearance.ts'
 

@@ -3,7 +3,7 @@
 import { RefusedError } from '../../common/errors.ts'
 import { refusalError, type RequestContext } from '../../common/waiters.ts'
 import type { Parts } from '../driver/parts.ts'
-import type { Clearance } from '../peers/rpc.ts'
+import type { Clearance } from '../peers/rpc/rpc.ts'
 import type { NodeConfig } from '../runtime/config.ts'
 import type { Admin } from './admin.ts'
 import type { Autopilot } from './autopilot.ts'

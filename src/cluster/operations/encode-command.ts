@@ -1,10 +1,10 @@
 /** Encodes a command, and refuses a command that would harm the cluster once it is in the log. */
 
+import { argumentError, describeCause, unexpectedArgumentError } from '../../base/errors.ts'
+import { isBytes } from '../../base/validate.ts'
 import { encodeText } from '../../codec/bytes.ts'
 import { isBuiltIn } from '../../common/codecs.ts'
 import { CommandRejectedError } from '../../common/errors.ts'
-import { argumentError, describeCause, unexpectedArgumentError } from '../../core/errors.ts'
-import { isBytes } from '../../core/validate.ts'
 import type { Config } from '../runtime/config.ts'
 
 /**

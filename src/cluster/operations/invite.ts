@@ -9,7 +9,7 @@
  */
 
 import { discover } from '../formation/discovery.ts'
-import { isSameCluster } from '../peers/cluster-record.ts'
+import { isSameCluster } from '../peers/identity/cluster-record.ts'
 import type { MemberParts } from './clearance.ts'
 
 /**

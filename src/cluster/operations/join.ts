@@ -3,16 +3,16 @@
  * name may be reused, but an id never is. See `runtime/states.ts`.
  */
 
+import { OptionsError } from '../../base/errors.ts'
 import { JoinError, RefusedError, withoutFix } from '../../common/errors.ts'
-import { OptionsError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { highestOf } from '../api/cluster-version.ts'
 import type { InitialMember } from '../api/members.ts'
 import type { ResolvedNodeOptions } from '../api/resolve-options.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
 import { minRandomId, randomNodeId } from '../formation/node-id.ts'
-import { fingerprintOf, initialMemberOf, isSameCluster } from '../peers/cluster-record.ts'
-import { readMetadata } from '../peers/metadata.ts'
+import { fingerprintOf, initialMemberOf, isSameCluster } from '../peers/identity/cluster-record.ts'
+import { readMetadata } from '../peers/identity/metadata.ts'
 import type { Config } from '../runtime/config.ts'
 import type { MemberParts } from './clearance.ts'
 

@@ -6,7 +6,7 @@ import { RefusedError, withoutFix } from '../../common/errors.ts'
 import type { RequestContext } from '../../common/waiters.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { Discovery } from '../formation/discovery.ts'
-import { fingerprintOf, isSameCluster } from '../peers/cluster-record.ts'
+import { fingerprintOf, isSameCluster } from '../peers/identity/cluster-record.ts'
 import { awaitClearance, type MemberParts } from './clearance.ts'
 
 /** Jobs and the release of locks share one deadline. If the jobs reach it, the locks get up to this time. */

@@ -11,9 +11,9 @@ import {
   encodeErrorResponse,
   encodeResponse,
   type RequestEnvelope,
-} from '../peers/request-envelope.ts'
-import { type Deduplication, ResponseCache } from '../peers/response-cache.ts'
-import { isUrgent, leaderTermOf, type RpcRequest, type RpcResponses } from '../peers/rpc.ts'
+} from '../peers/rpc/request-envelope.ts'
+import { type Deduplication, ResponseCache } from '../peers/rpc/response-cache.ts'
+import { isUrgent, leaderTermOf, type RpcRequest, type RpcResponses } from '../peers/rpc/rpc.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Autopilot } from './autopilot.ts'
 import type { LeaderAdmin } from './leader-admin.ts'

@@ -3,8 +3,8 @@
  * operations are not part of the public API: applications retry with idempotency keys.
  */
 
+import { assertInteger, assertKnownOptions, checkInteger } from '../../base/validate.ts'
 import { randomId } from '../../common/clock.ts'
-import { assertInteger, assertKnownOptions, checkInteger } from '../../core/validate.ts'
 import type { CallOptions } from '../api/options.ts'
 import type { RequestId, SessionId } from '../state/envelope.ts'
 import { beginRequest } from './call-options.ts'

@@ -10,10 +10,10 @@
  * cluster stays below the position of every later restore or recovery.
  */
 
+import { argumentError } from '../../base/errors.ts'
 import type { Clock } from '../../common/clock.ts'
-import { argumentError } from '../../core/errors.ts'
 import type { EntryId } from '../../core/types.ts'
-import { indexesPerMs, maxWallTime } from '../peers/skip-rate.ts'
+import { indexesPerMs, maxWallTime } from '../peers/time/skip-rate.ts'
 
 const termsPerMs = 1
 /**

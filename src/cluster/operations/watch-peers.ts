@@ -6,7 +6,7 @@
 import { splitAdvice, wrongAddressAdvice } from '../../common/errors.ts'
 import type { InitialMember } from '../api/members.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
-import { type Cluster, formatClusterId, isSameCluster } from '../peers/cluster-record.ts'
+import { type Cluster, formatClusterId, isSameCluster } from '../peers/identity/cluster-record.ts'
 import { membersOf } from '../state/membership.ts'
 import type { MemberParts } from './clearance.ts'
 import { isExpected } from './join.ts'

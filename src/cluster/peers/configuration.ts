@@ -7,8 +7,8 @@ import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Applier } from '../state/applier.ts'
 import { membersOf } from '../state/membership.ts'
-import type { Monitor } from './monitor.ts'
-import type { Peers } from './peers.ts'
+import type { Monitor } from './health/monitor.ts'
+import type { Peers } from './identity/peers.ts'
 
 interface Parts {
   readonly lifecycle: Lifecycle

@@ -1,7 +1,7 @@
 /** Delivers the refusals of an overloaded node, and reports them to the health check. */
 
 import type { RefusedError } from '../../common/errors.ts'
-import type { HealthCheck } from '../peers/health-check.ts'
+import type { HealthCheck } from '../peers/health/health-check.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 

@@ -8,14 +8,14 @@
  * to be invalid.
  */
 
+import { describeCause, invariant } from '../../base/errors.ts'
 import { timeSliceMs } from '../../common/clock.ts'
 import { overloadedError, RefusedError } from '../../common/errors.ts'
 import type { ClusterTime, Revision } from '../../common/state-machine.ts'
-import { describeCause, invariant } from '../../core/errors.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
-import { addRefusal, type CommandRefusal } from '../peers/command-refusal.ts'
-import type { ProposeResponse } from '../peers/rpc.ts'
-import type { Timekeeper } from '../peers/timekeeper.ts'
+import { addRefusal, type CommandRefusal } from '../peers/rpc/command-refusal.ts'
+import type { ProposeResponse } from '../peers/rpc/rpc.ts'
+import type { Timekeeper } from '../peers/time/timekeeper.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'

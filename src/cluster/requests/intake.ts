@@ -4,14 +4,14 @@
  * it is.
  */
 
+import { describeCause } from '../../base/errors.ts'
 import { RefusedError } from '../../common/errors.ts'
-import { describeCause } from '../../core/errors.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
-import { addRefusal, type CommandRefusal } from '../peers/command-refusal.ts'
-import type { Directories } from '../peers/directories.ts'
-import type { ProposeRequest, ProposeResponse } from '../peers/rpc.ts'
-import type { Suspension } from '../peers/suspension.ts'
-import type { Timekeeper } from '../peers/timekeeper.ts'
+import type { Directories } from '../peers/health/directories.ts'
+import type { Suspension } from '../peers/health/suspension.ts'
+import { addRefusal, type CommandRefusal } from '../peers/rpc/command-refusal.ts'
+import type { ProposeRequest, ProposeResponse } from '../peers/rpc/rpc.ts'
+import type { Timekeeper } from '../peers/time/timekeeper.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
 import type { WriteQueue } from '../runtime/write-queue.ts'

@@ -7,7 +7,7 @@
 
 import { overloadedError } from '../../common/errors.ts'
 import type { LogIndex } from '../../core/types.ts'
-import type { Timekeeper } from '../peers/timekeeper.ts'
+import type { Timekeeper } from '../peers/time/timekeeper.ts'
 import type { Applier } from '../state/applier.ts'
 import type { Operation } from '../state/envelope.ts'
 

@@ -1,10 +1,10 @@
 /** Runs application tasks while this node is the leader. */
 
+import { describeCause } from '../../base/errors.ts'
 import { detached } from '../../common/async-context.ts'
 import { promiseTry } from '../../common/async.ts'
-import { describeCause } from '../../core/errors.ts'
 import type { Term } from '../../core/types.ts'
-import type { Suspension } from '../peers/suspension.ts'
+import type { Suspension } from '../peers/health/suspension.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'

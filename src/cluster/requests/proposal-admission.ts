@@ -4,12 +4,12 @@
  * each submission, and the capacity is estimated from those reports.
  */
 
+import { invariant } from '../../base/errors.ts'
 import { overloadedError, RefusedError } from '../../common/errors.ts'
 import { type Link, LinkedList } from '../../common/linked-list.ts'
 import { type Cancellation, refusalError, type RequestContext, type Waiter } from '../../common/waiters.ts'
-import { invariant } from '../../core/errors.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
-import type { HealthCheck } from '../peers/health-check.ts'
+import type { HealthCheck } from '../peers/health/health-check.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Applier } from '../state/applier.ts'

@@ -23,15 +23,15 @@
  * (*) A query whose index is already applied becomes runnable at once.
  */
 
+import { InvariantError } from '../../base/errors.ts'
 import { ByteWriter } from '../../codec/bytes.ts'
 import { randomId, timeSliceMs } from '../../common/clock.ts'
 import { HandlerError, overloadedError, RefusedError } from '../../common/errors.ts'
 import type { Revision } from '../../common/state-machine.ts'
 import { type Cancellation, refusalError, type RequestContext, type Waiter } from '../../common/waiters.ts'
-import { InvariantError } from '../../core/errors.ts'
 import type { LogIndex } from '../../core/types.ts'
-import type { HealthCheck } from '../peers/health-check.ts'
-import type { Suspension } from '../peers/suspension.ts'
+import type { HealthCheck } from '../peers/health/health-check.ts'
+import type { Suspension } from '../peers/health/suspension.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
 import { type Lifecycle, removal } from '../runtime/lifecycle.ts'

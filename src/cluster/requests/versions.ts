@@ -11,9 +11,9 @@
  * of that release.
  */
 
+import { packageVersion } from '../../base/package-version.ts'
 import { promiseTry } from '../../common/async.ts'
 import { RefusedError } from '../../common/errors.ts'
-import { packageVersion } from '../../common/package-version.ts'
 import type { RequestContext } from '../../common/waiters.ts'
 import { memberIds } from '../../core/conf-state.ts'
 import type { LogIndex, NodeId, Term } from '../../core/types.ts'
@@ -25,10 +25,10 @@ import {
   nextActivation,
   supportedFormatLevel,
 } from '../api/cluster-version.ts'
-import type { Identity } from '../peers/identity.ts'
-import type { Liveness } from '../peers/liveness.ts'
-import type { Peers } from '../peers/peers.ts'
-import type { Reports } from '../peers/reports.ts'
+import type { Liveness } from '../peers/health/liveness.ts'
+import type { Reports } from '../peers/health/reports.ts'
+import type { Identity } from '../peers/identity/identity.ts'
+import type { Peers } from '../peers/identity/peers.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'

@@ -1,6 +1,6 @@
 /** Access to the core for everything except the driver, which alone steps it and takes its Readys. */
 
-import { invariant } from '../../core/errors.ts'
+import { invariant } from '../../base/errors.ts'
 import type { RawNode } from '../../core/raw-node.ts'
 import type { Status } from '../../core/status.ts'
 import type { NodeId, Term } from '../../core/types.ts'

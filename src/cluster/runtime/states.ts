@@ -56,7 +56,7 @@
  * These events are therefore not states of the start. `Lifecycle` records them separately.
  */
 
-import { invariant } from '../../core/errors.ts'
+import { invariant } from '../../base/errors.ts'
 
 export type StartState =
   | 'opening'

@@ -2,8 +2,8 @@
  * The storage writes in flight, and the order in which they are acknowledged to the core (thesis §10.2.1).
  */
 
+import { invariant } from '../../base/errors.ts'
 import { payloadsSize } from '../../core/entry-size.ts'
-import { invariant } from '../../core/errors.ts'
 import type { Message, MsgStorageAppend, PeerMessage } from '../../core/messages.ts'
 import type { Snapshot } from '../../core/types.ts'
 import { LatencyRecorder } from '../api/metrics.ts'

@@ -7,8 +7,8 @@ import { Pipeline } from '../../common/pipeline.ts'
 import type { MsgSnap } from '../../core/messages.ts'
 import type { LogIndex, NodeId, Term } from '../../core/types.ts'
 import type { SnapshotRef, SnapshotStore } from '../../storage/snapshot-store.ts'
-import type { RpcClient } from '../peers/rpc-client.ts'
-import type { SnapshotRequest } from '../peers/rpc.ts'
+import type { RpcClient } from '../peers/rpc/rpc-client.ts'
+import type { SnapshotRequest } from '../peers/rpc/rpc.ts'
 import type { Config } from '../runtime/config.ts'
 
 export type TransferOptions = Config<

@@ -4,6 +4,13 @@
  * to `command-executor.ts` and each change of version to `version-changes.ts`.
  */
 
+import {
+  describeCause,
+  describeValue,
+  invariant,
+  unsupportedFormatError,
+  UsageError,
+} from '../../base/errors.ts'
 import { crc32 } from '../../codec/crc32.ts'
 import { isThenable, runSteps, type Steps } from '../../common/async.ts'
 import { type Clock, timeSliceMs, timeSlices } from '../../common/clock.ts'
@@ -16,14 +23,7 @@ import {
   type VersionContext,
 } from '../../common/state-machine.ts'
 import { payloadSize } from '../../core/entry-size.ts'
-import {
-  ConfChangeError,
-  describeCause,
-  describeValue,
-  invariant,
-  unsupportedFormatError,
-  UsageError,
-} from '../../core/errors.ts'
+import { ConfChangeError } from '../../core/errors.ts'
 import type { ConfChangeEntry, Entry, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import { assertSupported, exceeds } from '../api/cluster-version.ts'
 import type { Limits, StateObserver } from '../api/internals.ts'

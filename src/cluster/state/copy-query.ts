@@ -1,9 +1,9 @@
 /** Separates the caller of `read` from the state machine. */
 
+import { argumentError } from '../../base/errors.ts'
 import { withoutFix } from '../../common/errors.ts'
 import { copyValue } from '../../common/plain-data.ts'
 import type { AnyStateMachine } from '../../common/state-machine.ts'
-import { argumentError } from '../../core/errors.ts'
 
 /**
  * Copies a query or its result, unless the state machine needs no copies. A query runs later than the call,

@@ -3,11 +3,11 @@
  * (docs/reference/formats.md).
  */
 
+import { createAllocator } from '../../base/slab.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { crc32 } from '../../codec/crc32.ts'
 import type { ClusterTime, Revision } from '../../common/state-machine.ts'
 import type { VersionRange } from '../../common/version-range.ts'
-import { createAllocator } from '../../core/slab.ts'
 import type { Entry, LogIndex, NodeId } from '../../core/types.ts'
 import type { ClusterVersion } from '../api/cluster-version.ts'
 import type { Evaluation } from './effects.ts'

@@ -5,10 +5,11 @@
  * another release. Applying an entry uses none of this code, so it does not depend on the format level.
  */
 
+import { isNodeId, isObject } from '../../base/validate.ts'
 import { RefusedError } from '../../common/errors.ts'
 import { emptyConfState } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
-import { isNodeId, isObject, validateConfState } from '../../core/validate.ts'
+import { validateConfState } from '../../core/validate.ts'
 import { isAddresses, isMemberName, isVoterCount } from '../api/members.ts'
 import { addressEntries, findMember, type Membership } from './membership.ts'
 

@@ -6,11 +6,11 @@
  * caller requests, and `operations/membership-plan.ts` turns a request into entries.
  */
 
+import { isNodeId } from '../../base/validate.ts'
 import { decodeText } from '../../codec/bytes.ts'
 import { emptyConfState, isMember, memberIds } from '../../core/conf-state.ts'
 import { changeConfig, changesOf } from '../../core/confchange/changer.ts'
 import type { ConfChangeEntry, ConfChangeSingle, ConfState, LogIndex, NodeId } from '../../core/types.ts'
-import { isNodeId } from '../../core/validate.ts'
 import {
   type Addresses,
   defaultVoterCount,

@@ -3,7 +3,7 @@
  * state.
  */
 
-import { describeValue, unsupportedFormatError } from '../../core/errors.ts'
+import { describeValue, unsupportedFormatError } from '../../base/errors.ts'
 
 export type StateRecord = readonly [key: string, value: Uint8Array]
 

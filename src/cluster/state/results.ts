@@ -3,6 +3,8 @@
  * is answered from the cache are indistinguishable.
  */
 
+import { describeCause, describeValue } from '../../base/errors.ts'
+import { isBytes } from '../../base/validate.ts'
 import { ByteReader, decodeText, encodeText, putVarint } from '../../codec/bytes.ts'
 import { jsonCodec } from '../../common/codecs.ts'
 import { toBytes } from '../../common/encoded.ts'
@@ -10,8 +12,6 @@ import { CommandRejectedError, ResultCodecError, ResultOutdatedError } from '../
 import type { Codec, Revision } from '../../common/state-machine.ts'
 import type { VersionRange } from '../../common/version-range.ts'
 import { varintSize } from '../../core/entry-size.ts'
-import { describeCause, describeValue } from '../../core/errors.ts'
-import { isBytes } from '../../core/validate.ts'
 import type { EffectResult } from './effects.ts'
 
 export interface EncodedResult {

@@ -3,11 +3,12 @@
  * bytes.
  */
 
+import { isUnsupportedFormat } from '../../base/errors.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { ChunkReader } from '../../common/chunks.ts'
 import type { Pause } from '../../common/clock.ts'
 import { assertFormatVersion } from '../../common/format-version.ts'
-import { isUnsupportedFormat, StorageError } from '../../core/errors.ts'
+import { StorageError } from '../../core/errors.ts'
 import type { Snapshot } from '../../core/types.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'
 import type { StateRecord } from './records.ts'

@@ -1,15 +1,8 @@
-import { describeCause, describeValue, StorageError } from '../errors.ts'
+import { describeCause, describeValue } from '../../base/errors.ts'
+import { isUint, isIndex, isObject, isIntegerAtLeast } from '../../base/validate.ts'
+import { StorageError } from '../errors.ts'
 import type { ByteCount, Entry, HardState, LogIndex, NodeId, Snapshot, Term } from '../types.ts'
-import {
-  validateConfState,
-  validateEntries,
-  validateHardState,
-  isUint,
-  isIndex,
-  isObject,
-  isIntegerAtLeast,
-  validateSnapshot,
-} from '../validate.ts'
+import { validateConfState, validateEntries, validateHardState, validateSnapshot } from '../validate.ts'
 import type { LogReader, StoredConfState } from './log-reader.ts'
 
 /** Wraps the user's storage and converts exceptions and contract violations into a fatal StorageError. */

@@ -8,8 +8,8 @@
  * applied.
  */
 
+import { invariant, InvariantError } from '../../base/errors.ts'
 import { countWithin } from '../entry-size.ts'
-import { invariant, InvariantError } from '../errors.ts'
 import {
   type ByteCount,
   type ConfChangeEntry,

@@ -6,9 +6,9 @@
  *     entries        4 5 6 7      offset = 4, offsetInProgress = 6: the writes of 4 and 5 are in flight
  */
 
+import { invariant } from '../../base/errors.ts'
 import { EntryList } from '../entry-list.ts'
 import { countWithin } from '../entry-size.ts'
-import { invariant } from '../errors.ts'
 import {
   type ByteCount,
   emptyArray,

@@ -3,7 +3,7 @@
  * checks the invariants that span several nodes.
  */
 
-import { invariant, InvariantError } from '../errors.ts'
+import { invariant, InvariantError } from '../../base/errors.ts'
 import type { ConfState, LogIndex, NodeId, RoleName, Term } from '../types.ts'
 import { validateConfState } from '../validate.ts'
 import type { Leader } from './role.ts'

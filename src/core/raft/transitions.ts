@@ -1,6 +1,6 @@
 /** Role transitions (§5.1, figure 4). Only this module assigns `raft.role`. It sends no messages. */
 
-import { invariant, InvariantError } from '../errors.ts'
+import { invariant, InvariantError } from '../../base/errors.ts'
 import type { ElectionReason } from '../trace.ts'
 import { ProgressMap } from '../tracker/progress-map.ts'
 import type { NodeId, Term } from '../types.ts'

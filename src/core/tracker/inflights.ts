@@ -1,4 +1,4 @@
-import { invariant } from '../errors.ts'
+import { invariant } from '../../base/errors.ts'
 import type { ByteCount, LogIndex } from '../types.ts'
 
 /** The window of unacknowledged MsgApps to one follower, limited by message count and payload bytes. */

@@ -8,7 +8,7 @@
  * Invariant: 0 <= match < next.
  */
 
-import { invariant } from '../errors.ts'
+import { invariant } from '../../base/errors.ts'
 import type { ReplicationSessionId } from '../messages.ts'
 import type { ByteCount, LogIndex, NodeId } from '../types.ts'
 import { Inflights } from './inflights.ts'

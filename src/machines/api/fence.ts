@@ -3,7 +3,7 @@
  * its command as text, so that a retry under another grant is the same command.
  */
 
-import { argumentError, OptionsError, redacted } from '../../core/errors.ts'
+import { argumentError, OptionsError, redacted } from '../../base/errors.ts'
 
 /**
  * The object that a lock, an election or a job gives to its callback, or a lock from `acquire`. A copy of that

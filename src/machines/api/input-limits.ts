@@ -3,7 +3,7 @@
  * object, so a small body of empty objects could otherwise exhaust the heap of one leader after another.
  */
 
-import { isObject } from '../../core/validate.ts'
+import { isObject } from '../../base/validate.ts'
 
 const maxObjects = 2500
 const maxValues = 50_000

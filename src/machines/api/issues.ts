@@ -3,7 +3,7 @@
  * and may quote the input.
  */
 
-import type { UsageError } from '../../core/errors.ts'
+import type { UsageError } from '../../base/errors.ts'
 
 export type Issue = NonNullable<UsageError['issues']>[number]
 

@@ -1,7 +1,7 @@
 /** The two forms in which a definition declares a migration. */
 
-import { OptionsError } from '../../core/errors.ts'
-import { isObject } from '../../core/validate.ts'
+import { OptionsError } from '../../base/errors.ts'
+import { isObject } from '../../base/validate.ts'
 import type { Table } from '../data/table.ts'
 import type { TimerOptions } from '../data/timers.ts'
 

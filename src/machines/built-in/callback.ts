@@ -1,6 +1,6 @@
 /** The application's function that runs under a lease: the callback of a lock or an election, or a job. */
 
-import { argumentError } from '../../core/errors.ts'
+import { argumentError } from '../../base/errors.ts'
 import { copyFence } from '../api/fence.ts'
 
 const advice = 'Pass an async function with one parameter, and return from it when the work is done'

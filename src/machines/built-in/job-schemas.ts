@@ -3,7 +3,7 @@
  * cannot read.
  */
 
-import { isObject } from '../../core/validate.ts'
+import { isObject } from '../../base/validate.ts'
 import type { StandardSchema } from '../api/schema.ts'
 import { type JobCommands, maxErrorLength } from './job-table.ts'
 import { leaseTime, positiveInteger, schema } from './schemas.ts'

@@ -4,11 +4,11 @@
  * encodes. A small value travels as itself, unless it is a byte array.
  */
 
+import { isBytes, isObject } from '../../base/validate.ts'
 import { encodeRow, largeLength, parseValue } from '../../common/codecs.ts'
 import { type Encoded, toBytes } from '../../common/encoded.ts'
 import { withoutFix } from '../../common/errors.ts'
 import { PlainData, valueLimits } from '../../common/plain-data.ts'
-import { isBytes, isObject } from '../../core/validate.ts'
 
 /** The values that this process has packed, which are therefore valid. */
 const packedHere = /* @__PURE__ */ new WeakSet<Uint8Array>()

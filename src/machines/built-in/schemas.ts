@@ -1,6 +1,6 @@
 /** Validation for the built-in machines, which cannot depend on a schema library. */
 
-import { OptionsError, redacted } from '../../core/errors.ts'
+import { OptionsError, redacted } from '../../base/errors.ts'
 import { runSchema, type StandardSchema } from '../api/schema.ts'
 
 /** Returns a schema that accepts the values for which `isValid` returns true. */

@@ -3,10 +3,10 @@
  * a change of the row would also change a default row of the application, or another row.
  */
 
+import { argumentError } from '../../base/errors.ts'
+import { isBytes, isObject } from '../../base/validate.ts'
 import { crc32 } from '../../codec/crc32.ts'
 import { isPlainObject } from '../../common/plain-data.ts'
-import { argumentError } from '../../core/errors.ts'
-import { isBytes, isObject } from '../../core/validate.ts'
 
 /** The mutable objects in a row at one time, each with a shallow copy of its contents. */
 export type RowObjects = ReadonlyMap<object, readonly unknown[]>

@@ -3,8 +3,8 @@
  * application's code.
  */
 
+import { argumentError, OptionsError } from '../../base/errors.ts'
 import { parseValue, stringifyValue } from '../../common/codecs.ts'
-import { argumentError, OptionsError } from '../../core/errors.ts'
 import { splitMapRow } from './map-row.ts'
 import type { Store } from './store.ts'
 import { BufferedTable, type TableRange } from './table.ts'

@@ -3,8 +3,8 @@
  * leaves nothing to undo.
  */
 
+import { argumentError, unexpectedArgumentError } from '../../base/errors.ts'
 import type { ApplyContext } from '../../common/state-machine.ts'
-import { argumentError, unexpectedArgumentError } from '../../core/errors.ts'
 import type { CommandContext, ResolvedMachine } from '../api/definition.ts'
 import { refusePromise } from '../api/synchronous.ts'
 import type { Write } from '../data/store.ts'

@@ -1,6 +1,6 @@
 /** Keeps migrations from converting initial values that already have the new shape or unit. */
 
-import { OptionsError } from '../../core/errors.ts'
+import { OptionsError } from '../../base/errors.ts'
 import type { AnyMigration } from '../api/migration.ts'
 import type { Store, Write } from '../data/store.ts'
 import { fieldsOf, hasInitialized } from './declarations.ts'

@@ -4,7 +4,7 @@
  * an array.
  */
 
-import { isObject } from '../../core/validate.ts'
+import { isObject } from '../../base/validate.ts'
 import type { RowFunction } from '../api/migration.ts'
 import { refusePromise } from '../api/synchronous.ts'
 

@@ -4,10 +4,10 @@
  * `machine` record before them.
  */
 
+import { describeValue, unsupportedFormatError } from '../../base/errors.ts'
 import { ChunkReader, type Chunks, encodeUint32 } from '../../common/chunks.ts'
 import { attach, detach, fromReference, type Reference, toBytes, toReference } from '../../common/encoded.ts'
 import type { TimeSlice } from '../../common/time-slice.ts'
-import { describeValue, unsupportedFormatError } from '../../core/errors.ts'
 import { type MachineRows, Store } from '../data/store.ts'
 import type { StoredEvent } from '../watch/history.ts'
 import { assertFormat, format } from './effect.ts'

@@ -3,8 +3,8 @@
  * never change, because positions contain their checksums.
  */
 
+import { describeCause } from '../../base/errors.ts'
 import { HandlerError, RefusedError } from '../../common/errors.ts'
-import { describeCause } from '../../core/errors.ts'
 import type { ResolvedMachine } from '../api/definition.ts'
 import { refusePromise } from '../api/synchronous.ts'
 import type { Watched } from '../api/watch.ts'

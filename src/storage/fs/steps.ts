@@ -5,7 +5,7 @@
  */
 
 import { dirname, resolve as resolvePath } from 'node:path'
-import { describeCause } from '../../core/errors.ts'
+import { describeCause } from '../../base/errors.ts'
 import type { DirectoryLock, FileCall, FileHandle, FileSystem, OpenMode } from './file-system.ts'
 import { errorCode, isOutOfDescriptors, isTransient, WalError } from './wal-error.ts'
 

@@ -4,7 +4,7 @@
  */
 
 import { basename, dirname } from 'node:path'
-import { OptionsError } from '../../core/errors.ts'
+import { OptionsError } from '../../base/errors.ts'
 import { type FileSteps, listDirectory } from '../fs/steps.ts'
 import { errorCode, toWalError } from '../fs/wal-error.ts'
 import { parseSequence } from './format.ts'

@@ -1,7 +1,7 @@
 /** The changes that are not durable yet, encoded and grouped into records. */
 
+import { InvariantError } from '../../base/errors.ts'
 import type { ByteWriter } from '../../codec/bytes.ts'
-import { InvariantError } from '../../core/errors.ts'
 import type { ByteCount } from '../../core/types.ts'
 import { recordHeaderSize } from './format.ts'
 import {

@@ -18,8 +18,8 @@
  */
 
 import { crc32 } from 'node:zlib'
+import { unsupportedFormatFixes } from '../../base/errors.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
-import { unsupportedFormatFixes } from '../../core/errors.ts'
 import { type FileSteps, writeFileAtomic } from '../fs/steps.ts'
 import { WalError } from '../fs/wal-error.ts'
 import { type ChecksummedRange, combinedChecksum } from './checksum.ts'

@@ -14,7 +14,7 @@
  * ```
  */
 
-import { describeCause } from '../../core/errors.ts'
+import { describeCause } from '../../base/errors.ts'
 import type { EntryId } from '../../core/types.ts'
 import type { FileSystem } from '../fs/file-system.ts'
 import { runAsync, type FileSteps } from '../fs/steps.ts'

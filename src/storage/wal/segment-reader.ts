@@ -5,7 +5,7 @@
  */
 
 import { crc32 } from 'node:zlib'
-import { describeCause } from '../../core/errors.ts'
+import { describeCause } from '../../base/errors.ts'
 import type { Entry } from '../../core/types.ts'
 import type { FileHandle } from '../fs/file-system.ts'
 import { ignoreFailure, openFile, readInto, type FileSteps } from '../fs/steps.ts'

@@ -10,7 +10,7 @@
  * example, after a compaction up to index 7, a run of the entries 5 to 9 has the extent 8 to 9.
  */
 
-import { invariant } from '../../core/errors.ts'
+import { invariant } from '../../base/errors.ts'
 import type { ByteCount, EntryId } from '../../core/types.ts'
 import { ExtentList } from './extent-list.ts'
 import {

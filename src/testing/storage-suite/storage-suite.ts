@@ -1,5 +1,5 @@
-import { OptionsError } from '../../core/errors.ts'
-import { assertKnownOptions } from '../../core/validate.ts'
+import { OptionsError } from '../../base/errors.ts'
+import { assertKnownOptions } from '../../base/validate.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import { type OptionalHook, checkFunction, parseSkips, registerSuite, type TestFunction } from '../runner.ts'
 import { appendCases } from './append.ts'

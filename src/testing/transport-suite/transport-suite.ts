@@ -1,4 +1,4 @@
-import { assertInteger, assertKnownOptions } from '../../core/validate.ts'
+import { assertInteger, assertKnownOptions } from '../../base/validate.ts'
 import { checkFunction, parseSkips, registerSuite, type TestFunction } from '../runner.ts'
 import { deliveryCases } from './delivery.ts'
 import { discoveryCases } from './discovery.ts'

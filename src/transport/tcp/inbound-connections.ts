@@ -3,7 +3,7 @@
  */
 
 import type { Socket } from 'node:net'
-import { describeCause } from '../../core/errors.ts'
+import { describeCause } from '../../base/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { TransportMessage } from '../transport.ts'
 import { Connection } from './connection.ts'

@@ -4,7 +4,7 @@
  */
 
 import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { describeCause, OptionsError, redacted } from '../../core/errors.ts'
+import { describeCause, OptionsError, redacted } from '../../base/errors.ts'
 
 export type PemOption = 'ca' | 'cert' | 'key'
 

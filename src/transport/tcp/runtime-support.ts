@@ -1,6 +1,6 @@
 /** Decides which credentials can be used on the runtime of this process. */
 
-import { OptionsError, redacted } from '../../core/errors.ts'
+import { OptionsError, redacted } from '../../base/errors.ts'
 
 /**
  * Node.js supports both options. Bun and Deno have their own implementations of `node:tls`:

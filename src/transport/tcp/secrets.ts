@@ -1,6 +1,6 @@
 /** Reads the shared secrets of members, clients and the command. */
 
-import { OptionsError, redacted } from '../../core/errors.ts'
+import { OptionsError, redacted } from '../../base/errors.ts'
 
 /** The ids of the keys must fit in a PSK identity, which OpenSSL limits to 128 bytes. */
 const maxSecrets = 4

@@ -8,8 +8,8 @@
  */
 
 import { isIP } from 'node:net'
+import { isNodeId, isUint } from '../../base/validate.ts'
 import type { NodeId } from '../../core/types.ts'
-import { isNodeId, isUint } from '../../core/validate.ts'
 import { isAddress, isLoopback, isWildcard, type PeerAddress } from './address.ts'
 import { connectionError, type TransportError } from './errors.ts'
 import type { MemberProcess } from './member-process.ts'

@@ -1,6 +1,6 @@
 import { LogLostError } from 'quorate-raft'
 import { describe, expect } from 'vitest'
-import { encodeRequest } from '../../../src/cluster/peers/request-envelope.ts'
+import { encodeRequest } from '../../../src/cluster/peers/rpc/request-envelope.ts'
 import { clusterTest, numericIdTest, type NodeCluster } from '../../support/node-cluster.ts'
 import { commandEntry, forgeRequest } from '../helpers.ts'
 

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
+import { InvariantError } from '../../../src/base/errors.ts'
 import { Lifecycle } from '../../../src/cluster/runtime/lifecycle.ts'
 import type { StartState } from '../../../src/cluster/runtime/states.ts'
-import { InvariantError } from '../../../src/core/errors.ts'
 
 function after(...states: StartState[]): Lifecycle {
   const lifecycle = new Lifecycle({ id: 1, name: 'a', log: () => true })

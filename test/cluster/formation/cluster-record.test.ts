@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isSameCluster, newCluster } from '../../../src/cluster/peers/cluster-record.ts'
+import { isSameCluster, newCluster } from '../../../src/cluster/peers/identity/cluster-record.ts'
 
 test('clusters whose initial members have the same names and addresses, but other ids, are different', () => {
   const bootstrap = (id: number) =>

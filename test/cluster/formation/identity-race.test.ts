@@ -2,8 +2,8 @@ import { LogLostError, MemNetwork, MemStorage, MemTransport } from 'quorate-raft
 import { expect, test } from 'vitest'
 import { resolveNodeOptions } from '../../../src/cluster/api/resolve-options.ts'
 import { Handshake } from '../../../src/cluster/formation/handshake.ts'
-import type { Cluster } from '../../../src/cluster/peers/cluster-record.ts'
-import { Identity } from '../../../src/cluster/peers/identity.ts'
+import type { Cluster } from '../../../src/cluster/peers/identity/cluster-record.ts'
+import { Identity } from '../../../src/cluster/peers/identity/identity.ts'
 import { emptyMembership } from '../../../src/cluster/state/membership.ts'
 
 test.each(['before', 'after'])(

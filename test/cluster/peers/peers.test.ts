@@ -1,6 +1,6 @@
 import type { NodeId, PeerMessage } from 'quorate-raft'
 import { describe, expect } from 'vitest'
-import type { RpcRequest } from '../../../src/cluster/peers/rpc.ts'
+import type { RpcRequest } from '../../../src/cluster/peers/rpc/rpc.ts'
 import { clusterTest, numericIdTest, type NodeCluster } from '../../support/node-cluster.ts'
 import { commandEntry, forgeRequest, outcomeOf, recordRequests } from '../helpers.ts'
 

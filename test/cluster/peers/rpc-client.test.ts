@@ -1,6 +1,6 @@
 import { OutcomeUnknownError, RefusedError } from 'quorate-raft/cluster'
 import { describe, expect, test } from 'vitest'
-import type { RpcRequest } from '../../../src/cluster/peers/rpc.ts'
+import type { RpcRequest } from '../../../src/cluster/peers/rpc/rpc.ts'
 import { ScriptedPeer } from './scripted-peer.ts'
 
 const idempotent: RpcRequest = { type: 'applied', index: 1 }

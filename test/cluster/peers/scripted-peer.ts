@@ -1,8 +1,8 @@
 /** An `RpcClient` on virtual time, and a peer whose behavior a test defines. */
 
-import { decodeRequest, encodeResponse } from '../../../src/cluster/peers/request-envelope.ts'
-import { RpcClient } from '../../../src/cluster/peers/rpc-client.ts'
-import type { RpcRequest } from '../../../src/cluster/peers/rpc.ts'
+import { decodeRequest, encodeResponse } from '../../../src/cluster/peers/rpc/request-envelope.ts'
+import { RpcClient } from '../../../src/cluster/peers/rpc/rpc-client.ts'
+import type { RpcRequest } from '../../../src/cluster/peers/rpc/rpc.ts'
 import type { Tasks } from '../../../src/cluster/runtime/tasks.ts'
 import { VirtualTime } from '../../../tools/sim/common/env/virtual-clock.ts'
 

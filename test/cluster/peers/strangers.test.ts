@@ -2,7 +2,7 @@
 
 import { expect } from 'vitest'
 import { restoreBackup } from '../../../src/cluster/operations/restore.ts'
-import { encodeRequest } from '../../../src/cluster/peers/request-envelope.ts'
+import { encodeRequest } from '../../../src/cluster/peers/rpc/request-envelope.ts'
 import { encodeEnvelope } from '../../../src/cluster/state/envelope.ts'
 import { clusterTest, ListMachine, type NodeCluster } from '../../support/node-cluster.ts'
 

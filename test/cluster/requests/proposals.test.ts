@@ -1,7 +1,7 @@
 import { CommandRejectedError, jsonCodec, RefusedError } from 'quorate-raft/cluster'
 import { describe, expect } from 'vitest'
 import { withInternals } from '../../../src/cluster/api/internals.ts'
-import { encodeErrorResponse, encodeResponse } from '../../../src/cluster/peers/request-envelope.ts'
+import { encodeErrorResponse, encodeResponse } from '../../../src/cluster/peers/rpc/request-envelope.ts'
 import { decodeEnvelopes } from '../../../src/cluster/state/envelope.ts'
 import { callsOf } from '../../support/node-calls.ts'
 import { clusterTest } from '../../support/node-cluster.ts'

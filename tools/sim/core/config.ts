@@ -1,4 +1,4 @@
-import { OptionsError } from '../../../src/core/errors.ts'
+import { OptionsError } from '../../../src/base/errors.ts'
 import { Rng } from '../common/env/rng.ts'
 import type { Micros } from '../common/env/scheduler.ts'
 import type { Rule } from './env/rules.ts'

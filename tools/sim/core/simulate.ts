@@ -1,4 +1,4 @@
-import { RaftError, type RaftErrorCode } from '../../../src/core/errors.ts'
+import { RaftError, type RaftErrorCode } from '../../../src/base/errors.ts'
 import { checkLinearizability } from '../../chaos/linearizability/check.ts'
 import type { SimConfig } from './config.ts'
 import type { Operation } from './env/clients.ts'

@@ -1,9 +1,9 @@
 /** Takes online backups, and verifies each one by starting a node from it. */
 
+import { describeCause } from '../../../src/base/errors.ts'
 import { restoreBackup } from '../../../src/cluster/operations/restore.ts'
 import { RaftNode } from '../../../src/cluster/raft-node.ts'
 import { effectsOf, type Upgrade } from '../../../src/cluster/state/effects.ts'
-import { describeCause } from '../../../src/core/errors.ts'
 import type { MinimalClusterTransport } from '../../../src/transport/cluster-transport.ts'
 import type { LogImage } from '../common/checkers/context.ts'
 import type { Rng } from '../common/env/rng.ts'

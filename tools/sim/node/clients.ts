@@ -1,5 +1,6 @@
 /** Runs the workload, and checks the outcome of each call. */
 
+import { describeCause } from '../../../src/base/errors.ts'
 import type { CallOptions } from '../../../src/cluster/api/options.ts'
 import type { ReadOptions } from '../../../src/cluster/operations/node-calls.ts'
 import type { RequestId } from '../../../src/cluster/state/envelope.ts'
@@ -9,7 +10,6 @@ import {
   OutcomeUnknownError,
   RefusedError,
 } from '../../../src/common/errors.ts'
-import { describeCause } from '../../../src/core/errors.ts'
 import type { Rng } from '../common/env/rng.ts'
 import { codec } from './application.ts'
 import type { CommandLog, TaggedCommand } from './command-log.ts'

@@ -1,6 +1,6 @@
 /** Makes wall clocks wrong, and checks the time of commands against the true time. */
 
-import { maxClockErrorMs } from '../../../src/cluster/peers/agreed-clock.ts'
+import { maxClockErrorMs } from '../../../src/cluster/peers/time/agreed-clock.ts'
 import type { Clock } from '../../../src/common/clock.ts'
 import type { ApplyContext } from '../../../src/common/state-machine.ts'
 import type { ConfState, EntryId, LogIndex, Term } from '../../../src/core/types.ts'

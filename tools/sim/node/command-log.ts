@@ -15,7 +15,7 @@ import { type Application, codec, execute, type Machine } from './application.ts
 import { Database } from './database.ts'
 import { describe, excerpt, showDifference } from './describe.ts'
 import { type Evaluated, withInputs } from './machines/evaluations.ts'
-import { checkFence, isLockLost } from './machines/fences.ts'
+import { checkFence, isLockLost } from './machines/fence-checks.ts'
 import { MapChecks, recordedDowntimes } from './machines/map-checks.ts'
 import { isQuotaFailure } from './machines/quota.ts'
 import { type EmittedEvents, SerialModel } from './machines/serial-model.ts'

@@ -8,12 +8,12 @@
  * original.
  */
 
+import { InvariantError } from '../../../src/base/errors.ts'
 import type { RaftNodeOptions } from '../../../src/cluster/api/options.ts'
-import { isSameCluster } from '../../../src/cluster/peers/cluster-record.ts'
-import { type Incarnation, outranks } from '../../../src/cluster/peers/incarnation.ts'
+import { isSameCluster } from '../../../src/cluster/peers/identity/cluster-record.ts'
+import { type Incarnation, outranks } from '../../../src/cluster/peers/identity/incarnation.ts'
 import { RaftNode } from '../../../src/cluster/raft-node.ts'
 import { voterIds } from '../../../src/core/conf-state.ts'
-import { InvariantError } from '../../../src/core/errors.ts'
 import type { SimulatedFileSystem } from '../common/env/file-system.ts'
 import type { Rng } from '../common/env/rng.ts'
 import type { Computer } from './computer.ts'

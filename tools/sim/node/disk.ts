@@ -3,13 +3,13 @@
  * from it.
  */
 
+import { isRaftError } from '../../../src/base/errors.ts'
 import { notEmbedded } from '../../../src/cluster/operations/start.ts'
-import type { Cluster } from '../../../src/cluster/peers/cluster-record.ts'
-import { readMetadata } from '../../../src/cluster/peers/metadata.ts'
+import type { Cluster } from '../../../src/cluster/peers/identity/cluster-record.ts'
+import { readMetadata } from '../../../src/cluster/peers/identity/metadata.ts'
 import { decodeText } from '../../../src/codec/bytes.ts'
 import { isCorruption } from '../../../src/common/errors.ts'
 import type { Log } from '../../../src/common/logger.ts'
-import { isRaftError } from '../../../src/core/errors.ts'
 import type { NodeId, Term } from '../../../src/core/types.ts'
 import { recordFile } from '../../../src/node/member-record.ts'
 import { MemberDirectory, type StartNode } from '../../../src/node/repair.ts'

@@ -1,6 +1,6 @@
 /** What the computers of a run share: the network, the releases, and the clusters that they have formed. */
 
-import type { Cluster } from '../../../src/cluster/peers/cluster-record.ts'
+import type { Cluster } from '../../../src/cluster/peers/identity/cluster-record.ts'
 import type { Application } from './application.ts'
 import { CommandLog } from './command-log.ts'
 import { haveSameIdentity, History } from './history.ts'

@@ -3,7 +3,7 @@
  * own history.
  */
 
-import { type Cluster, formatClusterId } from '../../../src/cluster/peers/cluster-record.ts'
+import { type Cluster, formatClusterId } from '../../../src/cluster/peers/identity/cluster-record.ts'
 import { isMember, memberIds } from '../../../src/core/conf-state.ts'
 import type { TraceEvent } from '../../../src/core/trace.ts'
 import type { ConfState, EntryId, LogIndex, NodeId, Term } from '../../../src/core/types.ts'

@@ -1,15 +1,15 @@
 /** The operator's actions and mistakes during the fault phase. */
 
+import { describeCause, isRaftError } from '../../../src/base/errors.ts'
 import { skipTarget } from '../../../src/cluster/formation/complete-recovery.ts'
 import { recoverCluster } from '../../../src/cluster/operations/recover.ts'
-import { encodeRequest } from '../../../src/cluster/peers/request-envelope.ts'
-import type { RpcRequest } from '../../../src/cluster/peers/rpc.ts'
+import { encodeRequest } from '../../../src/cluster/peers/rpc/request-envelope.ts'
+import type { RpcRequest } from '../../../src/cluster/peers/rpc/rpc.ts'
 import { encodeEnvelope } from '../../../src/cluster/state/envelope.ts'
 import type { MembershipChange } from '../../../src/cluster/state/membership-change.ts'
 import { decodeText } from '../../../src/codec/bytes.ts'
 import { IncompleteChangeError, RefusedError } from '../../../src/common/errors.ts'
 import { isMember, memberIds } from '../../../src/core/conf-state.ts'
-import { describeCause, isRaftError } from '../../../src/core/errors.ts'
 import type { PeerMessage } from '../../../src/core/messages.ts'
 import type { NodeId } from '../../../src/core/types.ts'
 import type { LogImage } from '../common/checkers/context.ts'

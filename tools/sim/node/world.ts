@@ -2,7 +2,7 @@
  * The services that all parts of a run share: time, randomness, fault decisions, the trace and the verdict.
  */
 
-import { describeCause } from '../../../src/core/errors.ts'
+import { describeCause } from '../../../src/base/errors.ts'
 import type { RaftInvariant } from '../common/checkers/context.ts'
 import { FaultInjector } from '../common/env/faults.ts'
 import { mix, Rng } from '../common/env/rng.ts'

@@ -1,5 +1,5 @@
+import { isBytes } from '../../../../src/base/validate.ts'
 import type { Entry, LogIndex, NodeId, Term } from '../../../../src/core/types.ts'
-import { isBytes } from '../../../../src/core/validate.ts'
 import type { LogImage } from './context.ts'
 
 /** A copy of one node's log. It stores only terms, which identify entries by Log Matching (§5.3). */

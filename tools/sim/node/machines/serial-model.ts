@@ -5,11 +5,11 @@
  * to recognize the result of `table()`, and `splitMapRow` only to read the events of a map.
  */
 
+import { describeCause } from '../../../../src/base/errors.ts'
 import { jsonCodec, parseValue } from '../../../../src/common/codecs.ts'
 import type { Encoded } from '../../../../src/common/encoded.ts'
 import { CommandRejectedError, HandlerError } from '../../../../src/common/errors.ts'
 import type { ApplyContext } from '../../../../src/common/state-machine.ts'
-import { describeCause } from '../../../../src/core/errors.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
 import type { CommandContext, Machines, ResolvedMachine } from '../../../../src/machines/api/definition.ts'
 import type { AnyMigration, StepContext } from '../../../../src/machines/api/migration.ts'

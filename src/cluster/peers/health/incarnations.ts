@@ -11,15 +11,15 @@
  * the copy.
  */
 
-import { ShutOutError } from '../../common/errors.ts'
-import { isMember, isSoleVoter, memberIds } from '../../core/conf-state.ts'
-import type { LogIndex, NodeId } from '../../core/types.ts'
-import type { Config } from '../runtime/config.ts'
-import type { Lifecycle } from '../runtime/lifecycle.ts'
-import type { Tasks } from '../runtime/tasks.ts'
-import type { WriteQueue } from '../runtime/write-queue.ts'
-import type { Applier } from '../state/applier.ts'
-import type { Identity } from './identity.ts'
+import { ShutOutError } from '../../../common/errors.ts'
+import { isMember, isSoleVoter, memberIds } from '../../../core/conf-state.ts'
+import type { LogIndex, NodeId } from '../../../core/types.ts'
+import type { Config } from '../../runtime/config.ts'
+import type { Lifecycle } from '../../runtime/lifecycle.ts'
+import type { Tasks } from '../../runtime/tasks.ts'
+import type { WriteQueue } from '../../runtime/write-queue.ts'
+import type { Applier } from '../../state/applier.ts'
+import type { Identity } from '../identity/identity.ts'
 import {
   includes,
   type Incarnation,
@@ -27,9 +27,9 @@ import {
   type IncarnationReport,
   type Lineage,
   outranks,
-} from './incarnation.ts'
+} from '../identity/incarnation.ts'
+import type { Peers } from '../identity/peers.ts'
 import type { Liveness } from './liveness.ts'
-import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
 type Options = Config<'id' | 'name' | 'clock' | 'log' | 'storage' | 'electionTimeoutMs'>

@@ -1,12 +1,12 @@
 /** This node's local view of its peers: their names and addresses. */
 
-import { isMember, memberIds } from '../../core/conf-state.ts'
-import { describeCause } from '../../core/errors.ts'
-import type { NodeId } from '../../core/types.ts'
-import type { Member } from '../api/members.ts'
-import type { Config } from '../runtime/config.ts'
-import type { Lifecycle } from '../runtime/lifecycle.ts'
-import { emptyMembership, type Membership, membersOf } from '../state/membership.ts'
+import { describeCause } from '../../../base/errors.ts'
+import { isMember, memberIds } from '../../../core/conf-state.ts'
+import type { NodeId } from '../../../core/types.ts'
+import type { Member } from '../../api/members.ts'
+import type { Config } from '../../runtime/config.ts'
+import type { Lifecycle } from '../../runtime/lifecycle.ts'
+import { emptyMembership, type Membership, membersOf } from '../../state/membership.ts'
 import type { Revocations } from './revocations.ts'
 
 type Options = Config<'id' | 'clock' | 'log' | 'transport' | 'electionTimeoutMs'>

@@ -9,20 +9,20 @@
  * Nothing is written to the log.
  */
 
-import { settlesWithin } from '../../common/async.ts'
-import { isMember, memberIds } from '../../core/conf-state.ts'
-import type { NodeId } from '../../core/types.ts'
-import type { Config } from '../runtime/config.ts'
-import type { CoreHandle } from '../runtime/core-handle.ts'
-import type { Lifecycle } from '../runtime/lifecycle.ts'
-import type { Applier } from '../state/applier.ts'
+import { settlesWithin } from '../../../common/async.ts'
+import { isMember, memberIds } from '../../../core/conf-state.ts'
+import type { NodeId } from '../../../core/types.ts'
+import type { Config } from '../../runtime/config.ts'
+import type { CoreHandle } from '../../runtime/core-handle.ts'
+import type { Lifecycle } from '../../runtime/lifecycle.ts'
+import type { Applier } from '../../state/applier.ts'
 import {
   type MemberReport,
   type RelayedReport,
   type ReportResponse,
   withKnownValues,
-} from './member-report.ts'
-import type { RpcClient } from './rpc-client.ts'
+} from '../rpc/member-report.ts'
+import type { RpcClient } from '../rpc/rpc-client.ts'
 
 type Options = Config<'id' | 'role' | 'zone' | 'clock' | 'electionTimeoutMs' | 'maxMessageBytes'>
 

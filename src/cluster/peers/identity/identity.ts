@@ -3,14 +3,14 @@
  * takes effect.
  */
 
-import { randomId } from '../../common/clock.ts'
-import { wipedError } from '../../common/errors.ts'
-import { invariant, OptionsError } from '../../core/errors.ts'
-import type { NodeId } from '../../core/types.ts'
-import type { AsyncStorage } from '../../storage/storage.ts'
-import { allowedBy, type ClusterVersion } from '../api/cluster-version.ts'
-import type { InitialMember } from '../api/members.ts'
-import type { ResolvedNodeOptions } from '../api/resolve-options.ts'
+import { invariant, OptionsError } from '../../../base/errors.ts'
+import { randomId } from '../../../common/clock.ts'
+import { wipedError } from '../../../common/errors.ts'
+import type { NodeId } from '../../../core/types.ts'
+import type { AsyncStorage } from '../../../storage/storage.ts'
+import { allowedBy, type ClusterVersion } from '../../api/cluster-version.ts'
+import type { InitialMember } from '../../api/members.ts'
+import type { ResolvedNodeOptions } from '../../api/resolve-options.ts'
 import { type Cluster, fingerprintOf, formatClusterId } from './cluster-record.ts'
 import type { Incarnation, IncarnationList, Lineage } from './incarnation.ts'
 import {

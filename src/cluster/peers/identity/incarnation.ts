@@ -2,9 +2,9 @@
  * One run of a member, and the relations between two runs (ADR 0020).
  */
 
-import type { Fields } from '../../common/fields.ts'
-import type { NodeId } from '../../core/types.ts'
-import { isNodeId, isUint } from '../../core/validate.ts'
+import { isNodeId, isUint } from '../../../base/validate.ts'
+import type { Fields } from '../../../common/fields.ts'
+import type { NodeId } from '../../../core/types.ts'
 
 export interface Incarnation {
   /**

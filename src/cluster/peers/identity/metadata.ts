@@ -3,14 +3,15 @@
  * uses `identity.ts`.
  */
 
-import { decodeText, encodeText } from '../../codec/bytes.ts'
-import { type Clock, randomId } from '../../common/clock.ts'
-import { OptionsError, StorageError } from '../../core/errors.ts'
-import type { Random } from '../../core/random.ts'
-import type { NodeId } from '../../core/types.ts'
-import type { AsyncStorage } from '../../storage/storage.ts'
-import { assertFormatLevel } from '../api/cluster-version.ts'
-import { defaultVoterCount } from '../api/members.ts'
+import { OptionsError } from '../../../base/errors.ts'
+import { decodeText, encodeText } from '../../../codec/bytes.ts'
+import { type Clock, randomId } from '../../../common/clock.ts'
+import { StorageError } from '../../../core/errors.ts'
+import type { Random } from '../../../core/random.ts'
+import type { NodeId } from '../../../core/types.ts'
+import type { AsyncStorage } from '../../../storage/storage.ts'
+import { assertFormatLevel } from '../../api/cluster-version.ts'
+import { defaultVoterCount } from '../../api/members.ts'
 import { type Cluster, isCluster, isId, originOf } from './cluster-record.ts'
 import type { Incarnation, IncarnationList, Lineage } from './incarnation.ts'
 

@@ -12,11 +12,11 @@
  * without any error.
  */
 
-import { idRange } from '../../common/clock.ts'
-import type { NodeId } from '../../core/types.ts'
-import { isNodeId, isUint } from '../../core/validate.ts'
-import type { ClusterVersion } from '../api/cluster-version.ts'
-import { type InitialMember, isMemberName, isVoterCount } from '../api/members.ts'
+import { isNodeId, isUint } from '../../../base/validate.ts'
+import { idRange } from '../../../common/clock.ts'
+import type { NodeId } from '../../../core/types.ts'
+import type { ClusterVersion } from '../../api/cluster-version.ts'
+import { type InitialMember, isMemberName, isVoterCount } from '../../api/members.ts'
 
 export interface InitialMemberRecord extends InitialMember {
   readonly storageId: number

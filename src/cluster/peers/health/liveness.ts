@@ -9,14 +9,14 @@
  *   member has or has not been serving, and only then calls a member stable, silent or dead.
  */
 
-import { memberIds } from '../../core/conf-state.ts'
-import { majoritySize } from '../../core/quorum/majority.ts'
-import type { NodeId, Term } from '../../core/types.ts'
-import type { Config } from '../runtime/config.ts'
-import type { CoreHandle } from '../runtime/core-handle.ts'
-import type { Lifecycle } from '../runtime/lifecycle.ts'
-import type { Applier } from '../state/applier.ts'
-import type { MemberReport } from './member-report.ts'
+import { memberIds } from '../../../core/conf-state.ts'
+import { majoritySize } from '../../../core/quorum/majority.ts'
+import type { NodeId, Term } from '../../../core/types.ts'
+import type { Config } from '../../runtime/config.ts'
+import type { CoreHandle } from '../../runtime/core-handle.ts'
+import type { Lifecycle } from '../../runtime/lifecycle.ts'
+import type { Applier } from '../../state/applier.ts'
+import type { MemberReport } from '../rpc/member-report.ts'
 import type { Reports } from './reports.ts'
 
 type Options = Config<'id' | 'clock' | 'autopilot' | 'electionTimeoutMs'>

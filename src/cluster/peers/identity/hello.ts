@@ -1,7 +1,7 @@
 /** The message by which two nodes compare their identities. `formation/handshake.ts` has the rules. */
 
-import { isObject, isUint } from '../../core/validate.ts'
-import type { InitialMember } from '../api/members.ts'
+import { isObject, isUint } from '../../../base/validate.ts'
+import type { InitialMember } from '../../api/members.ts'
 import { type Cluster, isCluster, isId, isInitialMembers } from './cluster-record.ts'
 import { type IncarnationReport, isIncarnationReport } from './incarnation.ts'
 

@@ -7,17 +7,17 @@
  * `{ value }` or `{ error }`.
  */
 
-import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
+import { isUint } from '../../../base/validate.ts'
+import { ByteReader, ByteWriter, decodeText, encodeText } from '../../../codec/bytes.ts'
 import {
   IncompleteChangeError,
   OutcomeUnknownError,
   type RefusalReason,
   RefusedError,
   withoutFix,
-} from '../../common/errors.ts'
-import type { Fields } from '../../common/fields.ts'
-import { isUint } from '../../core/validate.ts'
-import { isMemberName } from '../api/members.ts'
+} from '../../../common/errors.ts'
+import type { Fields } from '../../../common/fields.ts'
+import { isMemberName } from '../../api/members.ts'
 import { isRequestId, type RpcRequest, validators } from './rpc.ts'
 
 export interface RequestEnvelope<Request> {

@@ -7,13 +7,13 @@
  * the result from that member's reports.
  */
 
-import { memberIds } from '../../core/conf-state.ts'
-import type { Member } from '../api/members.ts'
-import type { Config } from '../runtime/config.ts'
-import type { Applier } from '../state/applier.ts'
-import { type Cluster, originOf } from './cluster-record.ts'
+import { memberIds } from '../../../core/conf-state.ts'
+import type { Member } from '../../api/members.ts'
+import type { Config } from '../../runtime/config.ts'
+import type { Applier } from '../../state/applier.ts'
+import { type Cluster, originOf } from '../identity/cluster-record.ts'
+import type { Peers } from '../identity/peers.ts'
 import type { Liveness } from './liveness.ts'
-import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 import type { Suspension } from './suspension.ts'
 

@@ -2,9 +2,9 @@
  * The errors of the commands that a leader has not appended, in the form that the leader's response carries.
  */
 
-import { HandlerError, type RefusalReason, RefusedError, withoutFix } from '../../common/errors.ts'
-import { argumentError, UsageError } from '../../core/errors.ts'
-import { isUint } from '../../core/validate.ts'
+import { argumentError, UsageError } from '../../../base/errors.ts'
+import { isUint } from '../../../base/validate.ts'
+import { HandlerError, type RefusalReason, RefusedError, withoutFix } from '../../../common/errors.ts'
 
 type Issues = UsageError['issues']
 

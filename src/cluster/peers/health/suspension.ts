@@ -3,9 +3,9 @@
  * See `split.ts` and `requests/checksums.ts` for the two reasons.
  */
 
-import { type Cancellation, refusalError } from '../../common/waiters.ts'
-import type { Config } from '../runtime/config.ts'
-import type { Tasks } from '../runtime/tasks.ts'
+import { type Cancellation, refusalError } from '../../../common/waiters.ts'
+import type { Config } from '../../runtime/config.ts'
+import type { Tasks } from '../../runtime/tasks.ts'
 
 type Reason = 'split' | 'diverged'
 type Cause = Cancellation & { readonly reason: Reason }

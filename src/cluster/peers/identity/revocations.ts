@@ -1,10 +1,10 @@
 /** The revoked names that this node enforces. They are replicated with the membership, and are permanent. */
 
-import { isMember } from '../../core/conf-state.ts'
-import type { Config } from '../runtime/config.ts'
-import type { Lifecycle } from '../runtime/lifecycle.ts'
-import type { Applier } from '../state/applier.ts'
-import { revokedBy } from '../state/membership.ts'
+import { isMember } from '../../../core/conf-state.ts'
+import type { Config } from '../../runtime/config.ts'
+import type { Lifecycle } from '../../runtime/lifecycle.ts'
+import type { Applier } from '../../state/applier.ts'
+import { revokedBy } from '../../state/membership.ts'
 
 type Options = Config<'id' | 'storage' | 'transport' | 'limits'>
 

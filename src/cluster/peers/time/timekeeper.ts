@@ -7,12 +7,12 @@
  * timestamp continues from the last command as elapsed time does.
  */
 
-import type { ClusterTime } from '../../common/state-machine.ts'
-import type { LogIndex, Term } from '../../core/types.ts'
-import type { Config } from '../runtime/config.ts'
-import type { AppliedTime, Applier } from '../state/applier.ts'
+import type { ClusterTime } from '../../../common/state-machine.ts'
+import type { LogIndex, Term } from '../../../core/types.ts'
+import type { Config } from '../../runtime/config.ts'
+import type { AppliedTime, Applier } from '../../state/applier.ts'
+import type { Reports } from '../health/reports.ts'
 import type { AgreedClock } from './agreed-clock.ts'
-import type { Reports } from './reports.ts'
 
 interface Parts {
   readonly applier: Pick<Applier, 'index' | 'term' | 'time'>

@@ -6,12 +6,12 @@
  * clock, so the sample remains valid if this node's wall clock jumps before the next exchange.
  */
 
-import { majoritySize } from '../../core/quorum/majority.ts'
-import type { LogIndex, NodeId } from '../../core/types.ts'
-import type { EventQueue } from '../api/events.ts'
-import type { Config } from '../runtime/config.ts'
-import type { Applier } from '../state/applier.ts'
-import type { Reports } from './reports.ts'
+import { majoritySize } from '../../../core/quorum/majority.ts'
+import type { LogIndex, NodeId } from '../../../core/types.ts'
+import type { EventQueue } from '../../api/events.ts'
+import type { Config } from '../../runtime/config.ts'
+import type { Applier } from '../../state/applier.ts'
+import type { Reports } from '../health/reports.ts'
 
 type Options = Config<'id' | 'clock' | 'log' | 'storage' | 'electionTimeoutMs' | 'heartbeatIntervalMs'>
 

@@ -1,12 +1,12 @@
 /** What each member periodically tells the others about itself (docs/reference/formats.md). */
 
-import type { Fields } from '../../common/fields.ts'
-import type { Health } from '../../common/health.ts'
-import type { LogIndex, NodeId } from '../../core/types.ts'
-import { isNodeId, isObject, isUint } from '../../core/validate.ts'
-import { isMemberList, isMemberName, type Member, withKnownRole } from '../api/members.ts'
-import type { Departure } from '../runtime/lifecycle.ts'
-import { type Incarnation, isIncarnation } from './incarnation.ts'
+import { isNodeId, isObject, isUint } from '../../../base/validate.ts'
+import type { Fields } from '../../../common/fields.ts'
+import type { Health } from '../../../common/health.ts'
+import type { LogIndex, NodeId } from '../../../core/types.ts'
+import { isMemberList, isMemberName, type Member, withKnownRole } from '../../api/members.ts'
+import type { Departure } from '../../runtime/lifecycle.ts'
+import { type Incarnation, isIncarnation } from '../identity/incarnation.ts'
 
 export interface MemberReport {
   /** Never `split` or `diverged`, which would hide whether the member can vote. */

@@ -4,13 +4,13 @@
  * elections, reads and membership changes to save the data.
  */
 
-import { RefusedError } from '../../common/errors.ts'
-import { memberIds } from '../../core/conf-state.ts'
-import { jointVote } from '../../core/quorum/joint.ts'
-import type { NodeId } from '../../core/types.ts'
-import type { Config } from '../runtime/config.ts'
-import type { Applier } from '../state/applier.ts'
-import type { Peers } from './peers.ts'
+import { RefusedError } from '../../../common/errors.ts'
+import { memberIds } from '../../../core/conf-state.ts'
+import { jointVote } from '../../../core/quorum/joint.ts'
+import type { NodeId } from '../../../core/types.ts'
+import type { Config } from '../../runtime/config.ts'
+import type { Applier } from '../../state/applier.ts'
+import type { Peers } from '../identity/peers.ts'
 import type { Reports } from './reports.ts'
 
 type Options = Config<'id'>

@@ -1,15 +1,15 @@
 /** Reports elections, membership changes, lost peers and a blocked event loop, and counts leader changes. */
 
-import { memberIds } from '../../core/conf-state.ts'
-import type { LogIndex, NodeId, Term } from '../../core/types.ts'
-import type { EventQueue } from '../api/events.ts'
-import type { Config } from '../runtime/config.ts'
-import type { CoreHandle } from '../runtime/core-handle.ts'
-import type { Lifecycle } from '../runtime/lifecycle.ts'
-import type { Applier } from '../state/applier.ts'
-import { type Membership, membersOf } from '../state/membership.ts'
+import { memberIds } from '../../../core/conf-state.ts'
+import type { LogIndex, NodeId, Term } from '../../../core/types.ts'
+import type { EventQueue } from '../../api/events.ts'
+import type { Config } from '../../runtime/config.ts'
+import type { CoreHandle } from '../../runtime/core-handle.ts'
+import type { Lifecycle } from '../../runtime/lifecycle.ts'
+import type { Applier } from '../../state/applier.ts'
+import { type Membership, membersOf } from '../../state/membership.ts'
+import type { Peers } from '../identity/peers.ts'
 import { type Liveness, noQuorumTimeouts } from './liveness.ts'
-import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
 type Options = Config<'id' | 'clock' | 'log' | 'storage' | 'electionTimeoutMs' | 'heartbeatIntervalMs'>

@@ -3,10 +3,10 @@
  * execution.
  */
 
-import { decodeText } from '../../codec/bytes.ts'
-import { RefusedError } from '../../common/errors.ts'
-import type { NodeId, Term } from '../../core/types.ts'
-import type { Config } from '../runtime/config.ts'
+import { decodeText } from '../../../codec/bytes.ts'
+import { RefusedError } from '../../../common/errors.ts'
+import type { NodeId, Term } from '../../../core/types.ts'
+import type { Config } from '../../runtime/config.ts'
 import type { RequestId, RpcResponses } from './rpc.ts'
 
 /** What this node can promise about the executions of a request. */

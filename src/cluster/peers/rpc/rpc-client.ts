@@ -24,18 +24,18 @@
  * ```
  */
 
-import { encodeText } from '../../codec/bytes.ts'
-import { detached } from '../../common/async-context.ts'
-import { promiseTry } from '../../common/async.ts'
-import { OutcomeUnknownError, RefusedError, withoutFix } from '../../common/errors.ts'
-import { unknownOutcomeError } from '../../common/waiters.ts'
-import type { NodeId } from '../../core/types.ts'
-import type { Config } from '../runtime/config.ts'
-import type { CoreHandle } from '../runtime/core-handle.ts'
-import { RetryDelay } from '../runtime/retry-delay.ts'
-import type { Tasks } from '../runtime/tasks.ts'
-import type { Identity } from './identity.ts'
-import type { Peers } from './peers.ts'
+import { encodeText } from '../../../codec/bytes.ts'
+import { detached } from '../../../common/async-context.ts'
+import { promiseTry } from '../../../common/async.ts'
+import { OutcomeUnknownError, RefusedError, withoutFix } from '../../../common/errors.ts'
+import { unknownOutcomeError } from '../../../common/waiters.ts'
+import type { NodeId } from '../../../core/types.ts'
+import type { Config } from '../../runtime/config.ts'
+import type { CoreHandle } from '../../runtime/core-handle.ts'
+import { RetryDelay } from '../../runtime/retry-delay.ts'
+import type { Tasks } from '../../runtime/tasks.ts'
+import type { Identity } from '../identity/identity.ts'
+import type { Peers } from '../identity/peers.ts'
 import { decodeResponse, encodeRequest } from './request-envelope.ts'
 import {
   isUrgent,

@@ -8,15 +8,15 @@
  * voter, or this node has been without a leader for longer than an election takes.
  */
 
-import { isMember } from '../../core/conf-state.ts'
-import type { NodeId } from '../../core/types.ts'
-import type { Member } from '../api/members.ts'
-import type { CoreHandle } from '../runtime/core-handle.ts'
-import type { Lifecycle } from '../runtime/lifecycle.ts'
-import type { Applier } from '../state/applier.ts'
-import { membersOf } from '../state/membership.ts'
+import { isMember } from '../../../core/conf-state.ts'
+import type { NodeId } from '../../../core/types.ts'
+import type { Member } from '../../api/members.ts'
+import type { CoreHandle } from '../../runtime/core-handle.ts'
+import type { Lifecycle } from '../../runtime/lifecycle.ts'
+import type { Applier } from '../../state/applier.ts'
+import { membersOf } from '../../state/membership.ts'
+import type { Peers } from '../identity/peers.ts'
 import type { Liveness } from './liveness.ts'
-import type { Peers } from './peers.ts'
 import type { Reports } from './reports.ts'
 
 interface Parts {
