@@ -94,7 +94,21 @@ export class MessageCodec {
    *
    * Only the encoding is checked. `RawNode.step` validates the contents. Neither detects every message that
    * is cut between two fields, so pass only complete messages.
-   * @throws CodecError if the input is malformed or names another cluster
+   *
+   * Time and memory are linear in the input size, whatever lengths it declares, and nesting depth is fixed.
+   * Unknown fields are skipped. This input is malformed:
+   *
+   * - input that ends within a field, or a length that exceeds the enclosing message
+   * - a varint above 64 bits, or a number above 2^53 - 1
+   * - a known field with the wrong wire type, a group, or an undefined wire type
+   * - an unknown message, entry or change type, or a local message such as MsgHup
+   * - a MsgReadIndex or MsgReadIndexResp without exactly one normal entry
+   * - more than 2^20 entries, or more than 2^20 configuration changes, in one message
+   * - more than 2^16 node ids in one list of a `ConfState`
+   *
+   * The encoder enforces the limit on entries too. A MsgApp cannot reach it while `maxSizePerMsg` is at most
+   * 4 MiB (the default is 1 MiB).
+   * @throws CodecError, with an `offset`, if the input is malformed or names another cluster
    */
   decode(bytes: Uint8Array): TransportMessage {
     const wire = readWire(bytes, this.#cluster)

@@ -8,6 +8,31 @@
  * Each deviation names the test of its behavior, relative to test/core. It also has a script in
  * test/datadriven/etcd/interaction/deviations that shows what etcd/raft does instead, except for
  * `readerCompletesQuorum`, because the scripts have no command that reads.
+ *
+ * The following differences have no switch. The compared scripts have no commands for reads, restarts or
+ * `maxUncommittedSize`, and random scripts are very unlikely to reach the first two.
+ *
+ * - A quorum grants votes before the candidate's own vote is durable. etcd/raft: elected. quorate: elected
+ *   once it is durable. Test: raft/candidate.test.ts
+ * - A pre-vote grant for an earlier term. etcd/raft: counted. quorate: ignored. Test: raft/election.test.ts
+ * - A snapshot with a higher term than the node's. etcd/raft: term unchanged. quorate: term raised. Test:
+ *   raft/install-snapshot.test.ts
+ * - A read on a single voter before it commits in its term. etcd/raft: confirmed. quorate: waits for the
+ *   commit. Test: features/read-index-safe.test.ts
+ * - A read on a removed leader with one voter left. etcd/raft: confirmed. quorate: waits for that voter.
+ *   Test: raft/read-index.test.ts
+ * - A read in a joint configuration with one voter. etcd/raft: waits for a learner. quorate: confirmed. Test:
+ *   raft/read-index.test.ts
+ * - A read response from a leader outside the node's configuration. etcd/raft: rejected. quorate: accepted.
+ *   Test: features/read-index-safe.test.ts
+ * - The recipients of a heartbeat round for reads. etcd/raft: all peers. quorate: those that acknowledged the
+ *   last confirmed round. Test: features/read-index-safe.test.ts
+ * - The basis of a read lease (ADR 0006). etcd/raft: quorum activity. quorate: acknowledged heartbeat rounds.
+ *   Test: features/read-index-lease.test.ts
+ * - Reads that wait for the first commit when the leader steps down. etcd/raft: kept for a later term.
+ *   quorate: reported as dropped. Test: features/read-index-safe.test.ts
+ * - A configuration change dropped by `maxUncommittedSize`. etcd/raft: can block the next change. quorate: no
+ *   effect. Test: features/uncommitted-limit.test.ts
  */
 
 /** The default: every deviation is enabled. */
@@ -98,6 +123,9 @@ export const allDeviations = {
    * the target repeats its vote requests every heartbeat interval. etcd/raft sends each once, so if one is
    * lost or the target cannot campaign yet, the cluster drops proposals for an election timeout. With
    * `commitByVote`, the target also waits until the configuration changes in its log are committed.
+   *
+   * A leader that removes or demotes itself steps down without waiting for its transfer. If the target has
+   * not campaigned by then, an ordinary election follows.
    *
    * Test: features/transfer.test.ts
    */

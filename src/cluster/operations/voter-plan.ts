@@ -2,6 +2,16 @@
  * Chooses the voters of a cluster (ADR 0016). No other module chooses voters.
  * The plan is a pure function of what the leader has observed; `autopilot.ts` makes the observations and
  * carries out the plan.
+ *
+ * - The number of voters is declared, and is replicated state. The leader lowers it only if a voter leaves or
+ *   the operator asks. A number that follows the running members grows during a surge, and the quorum is then
+ *   lost when the surge ends. Shrinking during an outage would leave fewer copies of each write.
+ * - One pure function on the leader chooses the voters. A member announces that it starts or leaves, and
+ *   waits for the leader's clearance. Members that decide for themselves pass their votes to others that are
+ *   leaving too.
+ * - The voters follow from the names, and a vote returns to its member. `stop()` never moves one. A member
+ *   that stops cannot tell whether it will return. An operator who can predict the voters knows which members
+ *   may go.
  */
 
 import { majoritySize } from '../../core/quorum/majority.ts'

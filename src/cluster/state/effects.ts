@@ -2,6 +2,45 @@
  * The contract of a state machine whose commands only the leader runs. The log stores the effect of each
  * command, so a replica never runs the application's code again
  * (ADR 0023).
+ *
+ * A replica applies an effect only if it follows the last applied one, and if its context is that of its
+ * place in the log. Without that check, a withdrawal could spend a deposit that was skipped. With it, a
+ * violation of rules 1 to 6 below costs progress but no data. The check does not cover the other rules.
+ *
+ * 1. A draft starts only once the leader has applied every change in its log, and it ends with the term.
+ *    Otherwise a new leader overwrites a debit that it has yet to apply.
+ * 2. Commands and timers read the draft. Otherwise two withdrawals in flight both see the full balance.
+ * 3. A draft ends at a refused append, at the activation of a version, and at a skipped effect. Otherwise the
+ *    next effect builds on one that is never applied.
+ * 4. A proposer keeps the command, and never an effect. Otherwise a deposed leader forwards an effect that
+ *    overwrites newer rows.
+ * 5. A command that appears to be a retry is appended without being evaluated. Otherwise the draft has a
+ *    deposit twice.
+ * 6. The leader predicts the revision, and appends with the time that the command saw. Otherwise a fencing
+ *    token differs from its revision.
+ * 7. The draft changes only by the function with which replicas apply an effect. Otherwise the debit of a
+ *    command that threw stays in the draft.
+ * 8. Rejections go through the log and the check. Queries see only applied state. Otherwise a caller is
+ *    rejected because of a debit that never commits.
+ * 9. A batch is refused only if none of it was appended, and only its own term accepts it. Otherwise the
+ *    proposer submits an appended command again.
+ * 10. The leader's response says how many commands each entry has. Otherwise, after a snapshot, the proposer
+ *     misses an applied command and repeats it.
+ * 11. The leader looks for retries without changing the sessions or the keys. Otherwise the leader alone
+ *     evicts one, and diverges.
+ * 12. A key stores the checksum of the command, and never a stale outcome. Otherwise a retry fails with
+ *     `idempotency-key-reused`, or stays stale.
+ * 13. Each snapshot has the id of the last applied effect. Otherwise a restored follower skips an effect that
+ *     the others apply.
+ *
+ * Not every failure is stored:
+ *
+ * - A command that the leader lacks, whose schema fails, whose machine is migrating or that exceeds the quota
+ *   or the time limit is refused in the response, and not in the log. An idempotency key would keep a logged
+ *   rejection after its cause has passed. A slow command may also have cost the leader its term.
+ * - An unexpected exception goes through the log like a rejection, but neither a key nor a session stores it.
+ *   After an attempt that is in doubt, the caller gets an unknown outcome. A stored failure would outlive the
+ *   fix of the bug. Since it is not stored, it does not prevent another attempt from being applied.
  */
 
 import type { Clock } from '../../common/clock.ts'

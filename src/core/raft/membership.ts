@@ -1,6 +1,21 @@
 /**
  * Configuration changes (thesis §4.1). As in etcd/raft, a change takes effect when it is applied. In the
  * paper it takes effect when it is appended (ADR 0004).
+ *
+ * A leader that removes itself stays leader until one more entry commits. If it is partitioned or restarts
+ * before then, it becomes a follower and may have a longer log than the remaining voters. It must still
+ * reject their vote requests, because a leader that had not applied the change may have counted its
+ * acknowledgments. Granting the vote could lose a committed entry.
+ *
+ * The cluster recovers without that vote. In any majority of the remaining voters, the one with the most
+ * up-to-date log has every entry that the removed node knows to be committed. That voter requests the removed
+ * node's vote, learns the commit index from the rejection (commit-by-vote.ts), applies the change, and no
+ * longer needs the vote.
+ *
+ * The commit index is normally written without a sync, because a restarted node relearns it. However, an
+ * operator stops a removed node once the remaining nodes show the change, and a power loss must not make them
+ * depend on it again. The write that precedes applying a change therefore sets `mustSync`. With asynchronous
+ * writes, the change is withheld until a commit index that covers it is durable (`RaftLog.barrier`).
  */
 
 import { canonicalConfState, isVoter } from '../conf-state.ts'

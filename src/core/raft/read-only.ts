@@ -5,6 +5,16 @@
  * The leader numbers the rounds itself. Suppose that they were identified by the read's context, and a client
  * retried a read with the same context after another leader had taken over. Delayed responses to the first
  * attempt would confirm the retry, which would return stale data (ADR 0006).
+ *
+ * With `readOnly: 'lease-based'`:
+ *
+ * - Every heartbeat starts a round.
+ * - A read is confirmed immediately if the latest round acknowledged by a quorum was *sent* less than
+ *   `electionTick - 1` ticks ago.
+ * - Sending MsgTimeoutNow revokes the lease for the rest of the term, even if the transfer is aborted,
+ *   because any copy of the message may still arrive. In a later term, the target ignores it.
+ * - A restarted node grants no votes for an election timeout, because it may have extended a lease before it
+ *   stopped.
  */
 
 import type { LogIndex, NodeId } from '../types.ts'

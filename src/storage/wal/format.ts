@@ -1,20 +1,6 @@
 /**
- * The on-disk format of records, segment headers and the manifest. See docs/reference/formats.md.
- *
- * Records are aligned to 8 bytes. Integers are little-endian.
- *
- *      0  u32  length of the payload
- *      4  u32  XOR mask applied to the payload, low byte first; 0 for none
- *      8  u32  record number modulo 2^32, starting at 1 and continuing across segments
- *     12  u32  reserved; 0
- *     16  u32  offset of this record in its file
- *     20  u32  checksum of the previous record; 0 for record 1
- *     24  u32  CRC-32 of the masked payload
- *     28  u32  checksum: CRC-32 of bytes 0 to 27, seeded with the segment header's checksum
- *     32       payload, then 1 to 8 padding bytes (0xA5)
- *
- * The mask ensures that a record has a nonzero byte in every sector it touches. Unwritten parts of a segment
- * are zeros, so a zero sector within a record indicates a torn write rather than corruption.
+ * The on-disk format of records, segment headers and the manifest. See
+ * docs/reference/formats.md#storage-format.
  */
 
 import { crc32 } from 'node:zlib'

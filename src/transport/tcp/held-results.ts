@@ -2,6 +2,15 @@
  * The results that wait for a slow client. In the socket's queue, results would delay the responses to the
  * client's lease renewals. Command results are held for as long as there is room instead of being discarded,
  * because the session may have evicted them before the client retries.
+ *
+ * While 1 MiB of responses is unread, the member answers `busy` to queries and to new commands without high
+ * priority. The client repeats them while it has enough time. Results wait for a slow client, and urgent
+ * responses and statuses overtake them. A result is replaced by `busy` if that would take more than 64 MiB
+ * for the connection, or if all clients together use 192 MiB.
+ *
+ * A connection is closed once its socket's queue and its incomplete request have 64 MiB. If all clients
+ * together use 256 MiB, including their waiting results and their watchers, the largest connections are
+ * closed.
  */
 
 import type { Connection } from './connection.ts'

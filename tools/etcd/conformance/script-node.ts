@@ -1,4 +1,21 @@
-/** A node of a scripted cluster: a RawNode, its storage, and a state machine that concatenates commands. */
+/**
+ * A node of a scripted cluster: a RawNode, its storage, and a state machine that concatenates commands.
+ *
+ * The script runner translates these differences from etcd/raft (ADR 0009):
+ *
+ * - etcd/raft returns an error for a dropped proposal. quorate returns the reason.
+ * - etcd/raft replaces every refused configuration change with an empty entry. quorate does so only for a
+ *   forwarded change. On the leader, `proposeConfChange` appends nothing and returns the reason.
+ * - etcd/raft returns an error for a response from a node outside the configuration. quorate ignores the
+ *   response, and traces it.
+ * - etcd/raft's storage returns an error for the compaction of an index that is already compacted. In
+ *   quorate, that call has no effect.
+ * - etcd/raft returns an error when a removed node receives its own acknowledgment. quorate accepts the
+ *   message.
+ * - etcd/raft's status shows the configuration of a pending snapshot. quorate's shows the applied
+ *   configuration.
+ * - The empty entry that replaces a refused configuration change is two bytes larger in etcd/raft.
+ */
 
 import {
   type ConfState,

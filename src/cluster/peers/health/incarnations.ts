@@ -9,6 +9,12 @@
  * id. A successor is accepted only if it has all the data that was seen of the member, and answers a hello
  * that was sent to the member. While the original process runs, those hellos reach the original and not
  * the copy.
+ *
+ * Hellos list the accepted incarnations. If two lists differ, that of the leader prevails over that of a
+ * follower, and that of a member with a leader over that of one without. If neither has a leader, the higher
+ * incarnation prevails. A process is shut out if a prevailing list has an incarnation of its member that is
+ * not in its lineage. No list replaces the accepted incarnation of a sole voter, because each copy of that
+ * voter is a quorum by itself, and may have committed entries that the other lacks.
  */
 
 import { ShutOutError } from '../../../common/errors.ts'
