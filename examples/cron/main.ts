@@ -17,10 +17,4 @@ async function main(): Promise<void> {
     if (event.type === 'set') console.log(`slot ${event.key} ran on ${event.value}`)
 }
 
-await main().catch(exit)
-
-// pm2 and some libraries keep a process running after an unhandled error.
-function exit(error: unknown): never {
-  console.error(error)
-  process.exit(1)
-}
+await main()

@@ -1,6 +1,7 @@
 import { createServer } from 'node:http'
 import { openNode } from 'quorate-raft/node'
-import { exit, members, settings } from './settings.mjs'
+import { exit } from './exit.mjs'
+import { members, settings } from './settings.mjs'
 
 const { NAME, DATA, PORT } = process.env
 const options = { ...settings, members, name: NAME, directory: DATA, logger: console }
@@ -18,4 +19,4 @@ try {
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => node.stop())
 await node.stopped.catch(exit) // Rejects after a fatal error.
-process.exit() // pm2 would keep the process running.
+process.exit()

@@ -1,4 +1,5 @@
 import { map } from 'quorate-raft/machines'
+import { exit } from './exit.mjs'
 
 export const { members, settings } = readEnvironment()
 
@@ -14,10 +15,4 @@ function readEnvironment() {
   } catch (error) {
     return exit(error)
   }
-}
-
-// pm2 and some libraries keep a process running after an unhandled error.
-export function exit(error) {
-  console.error(error)
-  process.exit(1)
 }

@@ -1,6 +1,7 @@
 import { createServer } from 'node:http'
 import { connect } from 'quorate-raft/client'
-import { exit, members, settings } from './settings.mjs'
+import { exit } from './exit.mjs'
+import { members, settings } from './settings.mjs'
 
 const client = await connect({ ...settings, endpoints: Object.values(members) }).catch(exit)
 const { flags } = client.machines
@@ -30,4 +31,4 @@ function stop() {
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, stop)
 await client.stopped.catch(exit) // Rejects if the cluster was replaced.
-process.exit() // pm2 would keep the process running.
+process.exit()

@@ -77,10 +77,4 @@ async function main(): Promise<void> {
   await app.close()
 }
 
-await main().catch(exit)
-
-// pm2 and some libraries keep a process running after an unhandled error.
-function exit(error: unknown): never {
-  console.error(error)
-  process.exit(1)
-}
+await main()

@@ -32,8 +32,14 @@ export type Health =
   /** The member has yet to apply entries that another member applied five election timeouts ago. */
   | 'lagging'
   /**
-   * The cluster was restored or recovered, and a peer belongs to an old cluster that has a leader. The member
-   * refuses the application's calls, locks and jobs until that ends.
+   * The cluster was restored or recovered, and a peer belongs to an old cluster that has a leader. Until that
+   * ends:
+   *
+   * - Writes and reads are refused with the reason `split`, also those of connected clients. Clients that are
+   *   not connected wait. A write in flight has an unknown outcome.
+   * - The signals of held locks, running jobs and `whileLeader` tasks are aborted. Requests for locks wait,
+   *   and no job starts.
+   * - Replication, timers, migrations, running watchers, status, backups and membership commands continue.
    */
   | 'split'
   /**
@@ -41,7 +47,7 @@ export type Health =
    * vote, but refuses the application's calls until a later comparison agrees.
    */
   | 'diverged'
-  /** The member was removed from the cluster. */
+  /** The member was removed from the cluster. It refuses all requests except local backups. */
   | 'removed'
   /** The member's data was cloned or rolled back. See {@link ShutOutError}. */
   | 'shut-out'

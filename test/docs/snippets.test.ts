@@ -156,7 +156,7 @@ test('every example tag has a TypeScript block', () => {
   expect(untagged).toEqual([])
 })
 
-test.each(['settings.mjs', 'member.mjs', 'web.mjs'])(
+test.each(['exit.mjs', 'settings.mjs', 'member.mjs', 'web.mjs'])(
   'the shop example has the %s of the deployment guide',
   (name) => {
     const { code } = snippets.find(({ file }) => file === `docs/guide/${name}`)!

@@ -31,6 +31,12 @@ class Recipe {
       mkdirSync(dirname(join(this.#cwd, file)), { recursive: true })
       writeFileSync(join(this.#cwd, file), edit(ports.substitute(code)))
     }
+    const guide = readFileSync(join(project, 'node_modules/quorate-raft/docs/guide/deployment.md'), 'utf8')
+    const exit = /^\/\/ exit\.mjs\n[^]*?(?=^```)/m.exec(guide)?.[0]
+    assert.ok(exit !== undefined, 'the deployment guide has no exit.mjs')
+    if (this.text.includes('`exit.ts`'))
+      writeFileSync(join(this.#cwd, 'exit.ts'), exit.replace('(error)', '(error: unknown)'))
+    else writeFileSync(join(this.#cwd, 'exit.mjs'), exit)
     writeFileSync(join(this.#cwd, 'package.json'), '{}')
     this.servers = new NodeProcesses((n) => this.launch(n))
   }

@@ -18,13 +18,21 @@ export interface StopOptions {
   readonly transfer?: boolean | undefined
   /**
    * The total time in milliseconds for running jobs, locks, leader tasks, the transfer and pending requests.
-   * Jobs get at most two thirds of this time, and each phase leaves time for the later phases. 0 skips all
-   * phases. `writeTimeoutMs` applies afterwards.
+   * Each phase ends as soon as its work is done, and at the latest after this part of the total:
+   *
+   * 1. Running jobs finish: two thirds.
+   * 2. Remaining jobs and the holders of locks are aborted, and finish: 80%.
+   * 3. Leader tasks are aborted, and finish: 85%.
+   * 4. A leader transfers leadership: 95%.
+   * 5. Pending requests complete: 100%.
+   *
+   * 0 skips all phases. `writeTimeoutMs` applies afterwards.
    * @defaultValue 5,000 for running jobs, and 1,000 for each other phase
    */
   readonly timeoutMs?: number | undefined
   /**
    * Timeout in milliseconds for storage writes and state machine calls in flight. May be `Infinity`.
+   * After this timeout, the directory stays locked until the write has ended.
    * @defaultValue 10,000
    */
   readonly writeTimeoutMs?: number | undefined

@@ -41,7 +41,7 @@ export type MembershipChange<Reference = NodeId | string> =
   | { readonly remove: Reference }
   /**
    * Replaces the configuration through joint consensus (thesis §4.3). A member that is in neither list is
-   * removed for good.
+   * removed for good. A demoted node may be promoted again unless it has `role: 'learner'`.
    */
   | {
       readonly replace: {
