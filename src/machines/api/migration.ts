@@ -23,7 +23,13 @@ type RowOf<State, Name> = State extends unknown
  * a command, a migration is synchronous, has no side effects, and may run more than once.
  *
  * The `name` must not be empty, and is stored with the data. A member whose code has another migration for
- * the same version refuses to start.
+ * the same version refuses to start, so never rename a migration that has run. If two branches of the code
+ * have used one version, the one that is deployed second needs the next version. After a rollback, the
+ * version and the name are free again.
+ *
+ * Each step has the limits of a command. The steps change a copy of the data, which replaces the data after
+ * the last step, so the machine may need twice its memory meanwhile. If the leader changes or a member is
+ * rolled back before then, the next attempt starts from the old data, and again needs all members.
  * @experimental
  */
 export type Migration<State, Event = never> = {
@@ -32,6 +38,9 @@ export type Migration<State, Event = never> = {
    * event. Give the parameter the type of the old event. `'unchanged'` declares that old events need no
    * conversion. Without this property, a watcher throws at an event from before this migration, unless its
    * `minVersion` covers that event.
+   *
+   * The stored events stay as they are, so positions remain valid, `key` and `prefix` select by the original
+   * key, and `events` may be added to a migration that has already run.
    */
   readonly events?: ((event: never) => Event) | 'unchanged' | undefined
 } & DataMigration<State>
@@ -40,7 +49,8 @@ type DataMigration<State> =
   /**
    * Converts tables of any size. Each function returns the row, even if the function has changed the row in
    * place or has left it unchanged. A result that is probably a mistake, such as `undefined`, `null`, a part
-   * of the row, or a number for an object, fails the migration.
+   * of the row, or a number for an object, fails the migration. If a part of the row is intended, return
+   * a copy of it. For the other results, or to delete rows, use `step`.
    */
   | {
       readonly name: string
