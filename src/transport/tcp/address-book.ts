@@ -9,6 +9,30 @@ import {
 } from './address.ts'
 import { isUsable, needsSource, type Source } from './sources.ts'
 
+/** What this node knows about one peer. */
+interface Peer {
+  /** From the `peers` map. */
+  configured?: PeerAddress
+  fromMembership?: PeerAddress
+  /** From the peer's handshake. */
+  advertised?: PeerAddress
+  /** The source of the peer's latest connection to this node. */
+  observed?: Source
+  /**
+   * The source that another member has observed. This node never passes it on, because an outdated source
+   * could then circulate forever.
+   */
+  reported?: Source | undefined
+  name?: string
+  /** Whether the peer has left the cluster. Its addresses and its name still apply. */
+  isReleased?: boolean
+  /**
+   * The position in `#candidates` of the address to dial next, or `undefined` until a dial of the membership
+   * address fails. Each failure adds 1. Candidates come and go between dials, so only `find` wraps it around.
+   */
+  rotation?: number | undefined
+}
+
 /**
  * Chooses a peer's address from the following, in order: the cluster's membership (`setPeer`), the peer's
  * source addresses (the IP addresses from which it has connected; see sources.ts), the `peers` option, and
@@ -17,35 +41,23 @@ import { isUsable, needsSource, type Source } from './sources.ts'
 export class AddressBook {
   /** Called when a new source has become the address to dial next. */
   onMoved: (id: NodeId) => void = () => {}
-  readonly #configured: Map<NodeId, PeerAddress>
   readonly #resolve: (id: NodeId) => PeerAddress | undefined
-  readonly #fromMembership = new Map<NodeId, PeerAddress>()
-  readonly #advertised = new Map<NodeId, PeerAddress>()
-  /** The source of each peer's latest connection to this node. */
-  readonly #observed = new Map<NodeId, Source>()
-  /**
-   * The sources that other members have observed. This node never passes them on, because an outdated source
-   * could then circulate forever.
-   */
-  readonly #reported = new Map<NodeId, Source>()
-  readonly #names = new Map<NodeId, string>()
-  /** The peers that have left the cluster. Their addresses and names still apply. */
-  readonly #released = new Set<NodeId>()
-  /**
-   * For each peer, the index in `#candidates` of the address to dial next. The index is reduced modulo the
-   * number of candidates only when it is read, because candidates may be added or removed between dials. A
-   * peer has no entry until a dial of its membership address fails.
-   */
-  readonly #candidateIndexes = new Map<NodeId, number>()
+  /** The peers that the `peers` map or the membership has named. */
+  readonly #listed = new Map<NodeId, Peer>()
+  /** The peers that only remote input has named. Their number is bounded. */
+  readonly #unlisted = new Map<NodeId, Peer>()
 
   constructor(peers: Peers) {
-    this.#configured = new Map(typeof peers === 'function' ? [] : peers)
     this.#resolve = typeof peers === 'function' ? peers : () => undefined
+    if (typeof peers !== 'function')
+      for (const [id, configured] of peers) this.#listed.set(id, { configured })
   }
 
   /** Returns the ids in the `peers` map and in the membership. */
   ids(): readonly NodeId[] {
-    return [...new Set([...this.#configured.keys(), ...this.#fromMembership.keys()])]
+    return [...this.#listed]
+      .filter(([, peer]) => (peer.configured ?? peer.fromMembership) !== undefined)
+      .map(([id]) => id)
   }
 
   /**
@@ -54,12 +66,11 @@ export class AddressBook {
    * address
    */
   find(id: NodeId): PeerAddress | Source | undefined {
-    const fromMembership = this.#fromMembership.get(id)
-    if (fromMembership === undefined) return this.#findConfigured(id) ?? this.#advertised.get(id)
-    const index = this.#candidateIndexes.get(id) ?? 0
-    if (index === 0) return fromMembership
+    const { fromMembership, advertised, rotation = 0 } = this.#get(id)
+    if (fromMembership === undefined) return this.#findConfigured(id) ?? advertised
+    if (rotation === 0) return fromMembership
     const candidates = this.#candidates(id)
-    return candidates[index % candidates.length]
+    return candidates[rotation % candidates.length]
   }
 
   /**
@@ -69,37 +80,37 @@ export class AddressBook {
    * new address.
    */
   #candidates(id: NodeId): readonly PeerAddress[] {
-    const fromMembership = this.#fromMembership.get(id)
-    const sources = needsSource(fromMembership) ? [this.#observed.get(id), this.#reported.get(id)] : []
-    const others = [...sources, this.#tryFindConfigured(id), this.#advertised.get(id)]
+    const { fromMembership, observed, reported, advertised } = this.#get(id)
+    const sources = needsSource(fromMembership) ? [observed, reported] : []
+    const others = [...sources, this.#tryFindConfigured(id), advertised]
     const fallbacks = others.filter((other) => !isSame(fromMembership, other))
     return [fromMembership, ...fallbacks].filter((address) => address !== undefined)
   }
 
   /** Returns whether the membership or the `peers` option has an address for the node. */
   isKnown(id: NodeId): boolean {
-    return this.#fromMembership.has(id) || this.#tryFindConfigured(id) !== undefined
+    return (this.#get(id).fromMembership ?? this.#tryFindConfigured(id)) !== undefined
   }
 
   /** Returns whether the node is known and has not been released. */
   isCurrent(id: NodeId): boolean {
-    return this.isKnown(id) && !this.#released.has(id)
+    return this.isKnown(id) && this.#get(id).isReleased !== true
   }
 
   release(id: NodeId): void {
-    this.#released.add(id)
+    this.#list(id).isReleased = true
   }
 
   nameOf(id: NodeId): string | undefined {
-    return this.#names.get(id)
+    return this.#get(id).name
   }
 
   setName(id: NodeId, name: string): void {
-    this.#names.set(id, name)
+    this.#list(id).name = name
   }
 
   #findConfigured(id: NodeId): PeerAddress | undefined {
-    const address = this.#configured.get(id) ?? this.#resolve(id)
+    const address = this.#get(id).configured ?? this.#resolve(id)
     if (address !== undefined) checkAddress(`peers(${id})`, address)
     return address
   }
@@ -114,49 +125,48 @@ export class AddressBook {
 
   /** Sets the membership address. Setting the same address again keeps any fallback that is in use. */
   set(id: NodeId, address: PeerAddress): void {
-    this.#released.delete(id)
-    if (isSame(this.#fromMembership.get(id), address)) return
-    this.#fromMembership.set(id, address)
-    this.#candidateIndexes.delete(id)
+    const peer = this.#list(id)
+    peer.isReleased = false
+    if (isSame(peer.fromMembership, address)) return
+    peer.fromMembership = address
+    peer.rotation = undefined
   }
 
   /** Moves on to the next address. Concurrent failures at the same address count once. */
   reportDialFailure(id: NodeId, address: PeerAddress): void {
-    if (!this.#fromMembership.has(id) || !isSame(this.find(id), address)) return
-    this.#candidateIndexes.set(id, (this.#candidateIndexes.get(id) ?? 0) + 1)
+    const peer = this.#get(id)
+    if (peer.fromMembership !== undefined && isSame(this.find(id), address))
+      peer.rotation = (peer.rotation ?? 0) + 1
   }
 
   /** Makes the membership address the first choice again if it works. */
   reportDialSuccess(id: NodeId, address: PeerAddress): void {
-    if (isSame(this.#fromMembership.get(id), address)) this.#candidateIndexes.delete(id)
+    if (isSame(this.#get(id).fromMembership, address)) this.forgetFailures(id)
   }
 
   /** Returns whether the peer is dialed at another address than its first choice. */
   isOnFallback(id: NodeId): boolean {
-    return this.#candidateIndexes.has(id) || !this.isKnown(id)
+    return this.#get(id).rotation !== undefined || !this.isKnown(id)
   }
 
   /** Makes the next dial try the first choice. */
   forgetFailures(id: NodeId): void {
-    this.#candidateIndexes.delete(id)
+    this.#get(id).rotation = undefined
   }
 
   /** Records the address in a peer's handshake, if it is valid. */
   setAdvertised(id: NodeId, address: PeerAddress): void {
-    if (!isAddress(address, false)) return
-    evictOldest(this.#advertised, maxUnknownPeers)
-    this.#advertised.set(id, address)
+    if (isAddress(address, false)) this.#remember(id).advertised = address
   }
 
   /** Records the source of an accepted connection. The peer may become a member only later. */
   setObserved(source: Source): void {
     if (!isUsable(source)) return
-    const { id } = source
-    const isNew = !isSame(this.#observed.get(id), source)
-    evictOldest(this.#observed, maxUnknownPeers)
-    this.#observed.set(id, source)
-    if (isSame(this.#reported.get(id), source)) this.#reported.delete(id)
-    if (isNew) this.#prefer(source)
+    const peer = this.#remember(source.id)
+    const isNew = !isSame(peer.observed, source)
+    peer.observed = source
+    if (isSame(peer.reported, source)) peer.reported = undefined
+    if (isNew) this.#prefer(peer, source)
   }
 
   /**
@@ -164,45 +174,53 @@ export class AddressBook {
    * comes first.
    */
   setReported(source: Source): void {
-    const { id } = source
-    const observed = this.#observed.get(id)
-    if (isSame(observed, source)) return
-    const isNew = !isSame(this.#reported.get(id), source)
-    evictOldest(this.#reported, maxUnknownPeers)
-    this.#reported.set(id, source)
-    if (isNew && observed?.instanceId !== source.instanceId) this.#prefer(source)
+    const peer = this.#remember(source.id)
+    if (isSame(peer.observed, source)) return
+    const isNew = !isSame(peer.reported, source)
+    peer.reported = source
+    if (isNew && peer.observed?.instanceId !== source.instanceId) this.#prefer(peer, source)
   }
 
   /** Returns the sources that this node tells its peers and clients. */
   observedSources(): readonly Source[] {
-    return [...this.#observed.values()].filter(
-      ({ id }) =>
-        !this.#released.has(id) && needsSource(this.#fromMembership.get(id) ?? this.#advertised.get(id)),
-    )
+    return [...this.#listed.values(), ...this.#unlisted.values()]
+      .filter((peer) => peer.isReleased !== true && needsSource(peer.fromMembership ?? peer.advertised))
+      .flatMap(({ observed }) => observed ?? [])
   }
 
   /** Makes the next dial go to the source, if the membership address has failed. */
-  #prefer(source: Source): void {
+  #prefer(peer: Peer, source: Source): void {
     const index = this.#candidates(source.id).indexOf(source)
-    const hasMembershipAddressFailed = this.#candidateIndexes.has(source.id)
-    if (index === -1 || !hasMembershipAddressFailed) return
-
-    this.#candidateIndexes.set(source.id, index)
+    if (index === -1 || peer.rotation === undefined) return
+    peer.rotation = index
     this.onMoved(source.id)
   }
 
   remove(id: NodeId): void {
-    for (const map of [
-      this.#configured,
-      this.#fromMembership,
-      this.#advertised,
-      this.#observed,
-      this.#reported,
-      this.#names,
-      this.#released,
-      this.#candidateIndexes,
-    ])
-      map.delete(id)
+    this.#listed.delete(id)
+    this.#unlisted.delete(id)
+  }
+
+  /** Returns the peer's record, or an empty record that is not stored. */
+  #get(id: NodeId): Peer {
+    return this.#listed.get(id) ?? this.#unlisted.get(id) ?? {}
+  }
+
+  /** Returns the peer's record, and keeps it until `remove`. */
+  #list(id: NodeId): Peer {
+    const peer = this.#get(id)
+    this.#unlisted.delete(id)
+    this.#listed.set(id, peer)
+    return peer
+  }
+
+  /** Returns the record in which to store remote input. */
+  #remember(id: NodeId): Peer {
+    const peer = this.#get(id)
+    if (this.#listed.has(id) || this.#unlisted.has(id)) return peer
+    evictOldest(this.#unlisted, maxUnknownPeers)
+    this.#unlisted.set(id, peer)
+    return peer
   }
 }
 

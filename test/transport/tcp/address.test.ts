@@ -1,7 +1,7 @@
 import dns from 'node:dns'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { AddressBook } from '../../../src/transport/tcp/address-book.ts'
-import { lookup, parseAddress } from '../../../src/transport/tcp/address.ts'
+import { lookup, parseAddress, maxUnknownPeers } from '../../../src/transport/tcp/address.ts'
 import { decodeSources } from '../../../src/transport/tcp/sources.ts'
 
 test.each([
@@ -41,6 +41,15 @@ describe('AddressBook', () => {
     // A new membership address resets the rotation.
     book.set(7, address(4))
     expect(book.find(7)).toEqual(address(4))
+  })
+
+  test('forgets the oldest of too many unlisted peers, but nothing about a member', () => {
+    const book = new AddressBook(new Map())
+    book.setAdvertised(1, address(2))
+    book.set(1, address(1))
+    for (let id = 2; id <= maxUnknownPeers + 2; id++) book.setAdvertised(id, address(3))
+    book.reportDialFailure(1, address(1))
+    expect([1, 2, 3].map((id) => book.find(id))).toEqual([address(2), undefined, address(3)])
   })
 
   test('keeps using the membership address if the peers function throws', () => {
