@@ -3,7 +3,7 @@
 import { defineMachine } from 'quorate-raft/machines'
 import { afterEach, describe, expect, vi } from 'vitest'
 import { z } from 'zod'
-import { addRefusal, type CommandRefusal } from '../../src/cluster/peers/rpc/command-refusal.ts'
+import { Refusals } from '../../src/cluster/peers/command-refusal.ts'
 import {
   decodeRequest,
   encodeErrorResponse,
@@ -113,9 +113,9 @@ describe('a member', () => {
   })
 
   const refuseCommand = (error: Error): Uint8Array => {
-    const refusals: CommandRefusal[] = []
-    addRefusal(refusals, 0, error)
-    return encodeResponse({ index: 0, entrySizes: [], refusals, evaluationMs: 0 })
+    const refusals = new Refusals()
+    refusals.add(0, error as RefusedError | HandlerError)
+    return encodeResponse({ index: 0, entrySizes: [], refusals: refusals.encoded, evaluationMs: 0 })
   }
 
   for (const [subject, error, encode] of [

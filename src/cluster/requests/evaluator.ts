@@ -13,9 +13,9 @@ import { timeSliceMs } from '../../common/clock.ts'
 import { overloadedError, RefusedError } from '../../common/errors.ts'
 import type { ClusterTime, Revision } from '../../common/state-machine.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
-import { addRefusal, type CommandRefusal } from '../peers/rpc/command-refusal.ts'
-import type { ProposeResponse } from '../peers/rpc/rpc.ts'
-import type { Timekeeper } from '../peers/time/timekeeper.ts'
+import { isCommandError, Refusals } from '../peers/command-refusal.ts'
+import type { ProposeResponse } from '../peers/rpc.ts'
+import type { Timekeeper } from '../peers/timekeeper.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
@@ -70,9 +70,7 @@ interface QueuedBatch extends Batch {
   /** The index of the first entry, once an entry has been appended. */
   index: LogIndex
   readonly entrySizes: number[]
-  readonly refusals: CommandRefusal[]
-  /** The number of characters that the response has left for refusals. */
-  responseRoom: number
+  readonly refusals: Refusals
 }
 
 /** The draft, and the rest of the state that the applier will have once it has applied `lastIndex`. */
@@ -141,9 +139,8 @@ export class Evaluator {
       evaluationMs: 0,
       index: 0,
       entrySizes: [],
-      refusals: [],
+      refusals: new Refusals(),
       // A character may take several bytes, and the last refusal exceeds the room.
-      responseRoom: this.#options.maxBatchBytes / 4,
     })
     if (this.#isScheduled) return
     const isFinished = this.#run()
@@ -258,13 +255,14 @@ export class Evaluator {
         singles.push(data)
         bytes += data.length
       } catch (error) {
-        batch.responseRoom -= addRefusal(batch.refusals, batch.position, error)
+        if (!isCommandError(error)) throw error
+        batch.refusals.add(batch.position, error)
       }
       batch.position++
       durationMs = clock.now() - startedAt
     } while (
       batch.position < envelopes.length &&
-      batch.responseRoom > 0 &&
+      !this.#isResponseFull(batch) &&
       durationMs < timeSliceMs &&
       bytes < limits.maxProposalBatchBytes
     )
@@ -291,7 +289,7 @@ export class Evaluator {
 
     // A batch of slow commands must not delay the other members' batches for long. The proposer submits the
     // remaining commands again.
-    const isAtLimit = batch.evaluationMs >= limits.maxBacklogMs / 4 || batch.responseRoom <= 0
+    const isAtLimit = batch.evaluationMs >= limits.maxBacklogMs / 4 || this.#isResponseFull(batch)
     if (batch.position === envelopes.length || isAtLimit) this.#finish()
   }
 
@@ -352,7 +350,11 @@ export class Evaluator {
     // After a refusal, the proposer would submit the commands of the earlier slices again, and they would be
     // applied twice.
     if (refusal !== undefined && entrySizes.length === 0) respond(refusal)
-    else respond({ index, entrySizes, refusals, evaluationMs: evaluationMs / position })
+    else respond({ index, entrySizes, refusals: refusals.encoded, evaluationMs: evaluationMs / position })
+  }
+
+  #isResponseFull({ refusals }: QueuedBatch): boolean {
+    return refusals.characters >= this.#options.maxBatchBytes / 4
   }
 }
 

@@ -7,11 +7,11 @@
 import { describeCause } from '../../base/errors.ts'
 import { RefusedError } from '../../common/errors.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
-import type { Directories } from '../peers/health/directories.ts'
-import type { Suspension } from '../peers/health/suspension.ts'
-import { addRefusal, type CommandRefusal } from '../peers/rpc/command-refusal.ts'
-import type { ProposeRequest, ProposeResponse } from '../peers/rpc/rpc.ts'
-import type { Timekeeper } from '../peers/time/timekeeper.ts'
+import { type EncodedRefusal, isCommandError, Refusals } from '../peers/command-refusal.ts'
+import type { Directories } from '../peers/directories.ts'
+import type { ProposeRequest, ProposeResponse } from '../peers/rpc.ts'
+import type { Suspension } from '../peers/suspension.ts'
+import type { Timekeeper } from '../peers/timekeeper.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
 import type { WriteQueue } from '../runtime/write-queue.ts'
@@ -155,19 +155,19 @@ export class Intake {
    * Returns a refusal for each command that the leader cannot decode. The follower has decoded the commands
    * with its own codec, but during an upgrade the leader's codec may differ.
    */
-  #findUndecodable(envelopes: readonly Envelope[]): CommandRefusal[] {
+  #findUndecodable(envelopes: readonly Envelope[]): EncodedRefusal[] {
     const { applier } = this.#parts
-    const refusals: CommandRefusal[] = []
+    const refusals = new Refusals()
     for (const [position, { operation }] of envelopes.entries()) {
       try {
         if (operation.type === 'command' && (operation.version ?? 1) <= applier.version)
           this.#options.codecs.command.decode(operation.command)
       } catch (error) {
         const problem = `The leader cannot decode the command: ${describeCause(error)}`
-        addRefusal(refusals, position, new RefusedError('undecodable-command', problem))
+        refusals.add(position, new RefusedError('undecodable-command', problem))
       }
     }
-    return refusals
+    return refusals.encoded
   }
 
   /**
@@ -183,20 +183,21 @@ export class Intake {
   ): ProposeResponse {
     const { appender, keyAdmission } = this.#parts
     appender.assertCanAppend(term)
-    const refusals: CommandRefusal[] = []
+    const refusals = new Refusals()
     const admitted: Envelope[] = []
     for (const [position, envelope] of envelopes.entries()) {
       try {
         keyAdmission.admit(envelope.operation)
         admitted.push(envelope)
       } catch (error) {
-        addRefusal(refusals, position, error)
+        if (!isCommandError(error)) throw error
+        refusals.add(position, error)
       }
     }
-    const appended = refusals.length === 0 ? entries : admitted.map(encodeEnvelope)
+    const appended = admitted.length === envelopes.length ? entries : admitted.map(encodeEnvelope)
     try {
       const index = appended.length === 0 ? 0 : appender.append(raw, appended, term)
-      return { index, entrySizes: appended.map(envelopeCount), refusals, evaluationMs: 0 }
+      return { index, entrySizes: appended.map(envelopeCount), refusals: refusals.encoded, evaluationMs: 0 }
     } finally {
       keyAdmission.endBatch(appender.lastChangeIndex(term))
     }

@@ -12,7 +12,17 @@ type Issues = UsageError['issues']
  * The operations of a submission that were refused with the same error. The error's `code` identifies the
  * error class, because a later release may have more reasons.
  */
-export type CommandRefusal = readonly [
+export interface CommandRefusal {
+  readonly reason: string
+  readonly message: string
+  readonly positions: readonly number[]
+  readonly code: string
+  readonly issues: Issues
+  readonly retryAfterMs: number | undefined
+}
+
+/** A {@link CommandRefusal} on the wire. Only this module reads or writes its elements. */
+export type EncodedRefusal = readonly [
   reason: string,
   message: string,
   positions: number[],
@@ -24,28 +34,43 @@ export type CommandRefusal = readonly [
 /** Keeps the response small if every command of a batch is refused. */
 const maxRefusalLength = 300
 
-/**
- * Adds the refusal of the command at `position`, and returns the approximate number of characters that the
- * refusal adds to the response.
- * @throws `error`, unless the error concerns only one command
- */
-export function addRefusal(refusals: CommandRefusal[], position: number, error: unknown): number {
-  if (error instanceof UsageError && error.issues !== undefined) {
-    refusals.push(['invalid-argument', error.message, [position], error.code, error.issues])
-    return JSON.stringify(refusals.at(-1)).length
+type CommandError = RefusedError | HandlerError | UsageError
+
+/** Returns whether an error concerns only one command, so that the rest of its batch may be appended. */
+export function isCommandError(error: unknown): error is CommandError {
+  if (error instanceof UsageError) return error.issues !== undefined
+  return error instanceof RefusedError || error instanceof HandlerError
+}
+
+/** Collects the refusals for one response. */
+export class Refusals {
+  readonly encoded: EncodedRefusal[] = []
+  /** The approximate number of characters that the refusals add to the response. */
+  characters = 0
+
+  add(position: number, error: CommandError): void {
+    if (error instanceof UsageError) {
+      this.encoded.push(['invalid-argument', error.message, [position], error.code, error.issues])
+      this.characters += JSON.stringify(this.encoded.at(-1)).length
+      return
+    }
+    const message = withoutFix(error).slice(0, maxRefusalLength)
+    const [, , positions] = this.encoded.find(([, known]) => known === message) ?? []
+    if (positions !== undefined) return void positions.push(position)
+    this.characters += message.length
+    if (error instanceof RefusedError && error.retryAfterMs !== null)
+      this.encoded.push([error.reason, message, [position], error.code, [], error.retryAfterMs])
+    else this.encoded.push([error.reason, message, [position], error.code])
   }
-  if (!(error instanceof RefusedError || error instanceof HandlerError)) throw error
-  const message = withoutFix(error).slice(0, maxRefusalLength)
-  const [, , positions] = refusals.find(([, known]) => known === message) ?? []
-  if (positions !== undefined) positions.push(position)
-  else if (error instanceof RefusedError && error.retryAfterMs !== null)
-    refusals.push([error.reason, message, [position], error.code, [], error.retryAfterMs])
-  else refusals.push([error.reason, message, [position], error.code])
-  return positions === undefined ? message.length : 0
+}
+
+export function decodeRefusal(encoded: EncodedRefusal): CommandRefusal {
+  const [reason, message, positions, code, issues, retryAfterMs] = encoded
+  return { reason, message, positions, code, issues, retryAfterMs }
 }
 
 export function errorOfRefusal(refusal: CommandRefusal, leader: string): Error {
-  const [reason, message, , code, issues, retryAfterMs] = refusal
+  const { reason, message, code, issues, retryAfterMs } = refusal
   if (reason === 'invalid-argument') return Object.assign(argumentError(message, '', undefined), { issues })
   if (code === 'ERR_HANDLER_FAILED') return new HandlerError(reason as HandlerError['reason'], message)
   return new RefusedError(reason as RefusalReason, message, { leader, retryAfterMs })

@@ -1,13 +1,12 @@
 /** The requests between nodes outside the Raft protocol. */
 
-import { isNodeId, isObject, isUint } from '../../../base/validate.ts'
-import type { Fields } from '../../../common/fields.ts'
-import type { ConfState, LogIndex, NodeId, Term } from '../../../core/types.ts'
-import { validateConfState } from '../../../core/validate.ts'
-import { isMemberList, isMemberName, type Member } from '../../api/members.ts'
-import { isRequestedChange, type RequestedChange } from '../../state/membership-change.ts'
-import { type Hello, isHello } from '../identity/hello.ts'
-import { type CommandRefusal, isRefusal } from './command-refusal.ts'
+import type { Fields } from '../../common/fields.ts'
+import type { ConfState, LogIndex, NodeId, Term } from '../../core/types.ts'
+import { isNodeId, isObject, isUint, validateConfState } from '../../core/validate.ts'
+import { isMemberList, isMemberName, type Member } from '../api/members.ts'
+import { isRequestedChange, type RequestedChange } from '../state/membership-change.ts'
+import { type EncodedRefusal, isRefusal } from './command-refusal.ts'
+import { type Hello, isHello } from './hello.ts'
 import { isMemberReport, isReportResponse, type MemberReport, type ReportResponse } from './member-report.ts'
 
 /**
@@ -58,7 +57,7 @@ export interface ProposeResponse {
   readonly index: LogIndex
   /** The number of operations in each entry. */
   readonly entrySizes: readonly number[]
-  readonly refusals: readonly CommandRefusal[]
+  readonly refusals: readonly EncodedRefusal[]
   /** The average time for which the leader has run each command. */
   readonly evaluationMs: number
 }
