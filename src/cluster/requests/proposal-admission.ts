@@ -1,47 +1,26 @@
-/**
- * Protects the cluster from this node's proposals (docs/internals/architecture.md). It decides which commands are
- * refused for lack of time or memory, and how many may be submitted. `proposals.ts` reports what happens to
- * each submission, and the capacity is estimated from those reports.
- */
+/** Decides which of this node's commands are refused for lack of time or memory. */
 
 import { invariant } from '../../base/errors.ts'
 import { overloadedError, RefusedError } from '../../common/errors.ts'
-import { type Link, LinkedList } from '../../common/linked-list.ts'
 import { type Cancellation, refusalError, type RequestContext, type Waiter } from '../../common/waiters.ts'
-import type { LogIndex, Term } from '../../core/types.ts'
-import type { HealthCheck } from '../peers/health/health-check.ts'
+import { invariant } from '../../core/errors.ts'
+import type { HealthCheck } from '../peers/health-check.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Tasks } from '../runtime/tasks.ts'
-import type { Applier } from '../state/applier.ts'
-import type { Backlog } from './backlog.ts'
 import { DelayedRejections } from './delayed-rejections.ts'
 import { LoadShedder } from './load-shedder.ts'
 import type { Lane, ProposalQueue, Queued } from './proposal-queue.ts'
-import { type Amount, ProposalWindow } from './proposal-window.ts'
-
-/** The part of the window that a submission occupies until it is applied, even if no caller waits for it. */
-export interface WindowSlot extends Amount {
-  readonly term: Term
-  /** The work in the window just after the submission was added. */
-  readonly windowUsed: number
-  readonly submittedAt: number
-  /** The indexes of the submission's entries, or `null` until the leader has reported them. */
-  entries: { readonly first: LogIndex; readonly last: LogIndex } | null
-  /** Whether `committed` has measured the time until the first entry was committed. */
-  isRoundTripMeasured: boolean
-  link: Link<WindowSlot> | null
-}
+import type { Amount, ProposalWindow } from './proposal-window.ts'
 
 type Options = Config<'clock' | 'tickMs' | 'timeoutMs' | 'maxPendingBytes' | 'limits'>
 
 export interface AdmissionParts {
   readonly tasks: Tasks
-  readonly backlog: Pick<Backlog, 'isMeasured' | 'msPerCommand'>
-  readonly applier: Pick<Applier, 'index' | 'term'>
   readonly health: Pick<HealthCheck, 'recordOverload'>
 }
 
 interface Parts extends AdmissionParts {
+  readonly window: ProposalWindow
   readonly queue: Pick<ProposalQueue<Queued>, 'size' | 'workAhead'>
   /** The proposals that are not settled. */
   readonly pending: { readonly size: number }
@@ -61,9 +40,6 @@ const progressBacklogs = 2
 export class ProposalAdmission {
   readonly #options: Options
   readonly #parts: Parts
-  /** Oldest first. */
-  readonly #slots = new LinkedList<WindowSlot>()
-  readonly #window: ProposalWindow
   readonly #loadShedder: LoadShedder
   readonly #delayedRejections: DelayedRejections
   /** The size of the data of the pending proposals in the sheddable lanes. */
@@ -77,7 +53,6 @@ export class ProposalAdmission {
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
-    this.#window = new ProposalWindow(options, parts.backlog)
     this.#loadShedder = new LoadShedder(options)
     this.#delayedRejections = new DelayedRejections(options, parts)
   }
@@ -86,8 +61,6 @@ export class ProposalAdmission {
   get overloaded(): number {
     return this.#overloaded
   }
-
-  // Refusing commands for lack of time or memory.
 
   /**
    * Chooses a command's lane in the queue. A command of high priority loses its priority if the `high` lane
@@ -119,7 +92,7 @@ export class ProposalAdmission {
     // node would submit each of them just before its deadline, and none would succeed.
     if (lane === 'high') return this.#loadShedder.errorIfLate(context, priorityMargin * queued)
 
-    const ahead = this.#window.unappliedWork + queued
+    const ahead = this.#parts.window.unappliedWork + queued
     return this.#loadShedder.errorAtArrival(context, ahead, queued) ?? this.#memoryError
   }
 
@@ -163,7 +136,7 @@ export class ProposalAdmission {
     // The applier reports results in batches, so a command may also wait for the commands that are submitted
     // behind it.
     const batchWork = Math.min(room.work, room.commands, work + this.#parts.queue.size)
-    const ahead = this.#window.unappliedWork + work
+    const ahead = this.#parts.window.unappliedWork + work
     return this.#loadShedder.errorAtStart(context, ahead, Math.max(0, batchWork - work))
   }
 
@@ -174,7 +147,7 @@ export class ProposalAdmission {
   cancellationError(resends: number, cancellation: Cancellation): Error {
     const { clock, limits } = this.#options
     // A proposal whose request was lost has spent its time on resends, and not behind other proposals.
-    const isBusy = this.#window.work > 0 && resends === 0
+    const isBusy = this.#parts.window.work > 0 && resends === 0
     const what = isBusy
       ? 'The request was waiting for earlier ones to be applied'
       : 'No leader has accepted the request'
@@ -191,39 +164,11 @@ export class ProposalAdmission {
     }
   }
 
-  // Measuring the capacity, and making room in the window.
-
-  /** Returns the most that the next batch may contain. See {@link hasRoom}. */
-  room(): Amount {
-    return this.#window.room()
-  }
+  // Measuring the throughput.
 
   /** Records that a proposal has to wait for room in the window, or for an overloaded leader. */
   saturated(): void {
     this.#loadShedder.saturated()
-  }
-
-  enterWindow(proposals: readonly Queued[], term: Term): WindowSlot {
-    const work = proposals.reduce((sum, proposal) => sum + proposal.work, 0)
-    const slot: WindowSlot = {
-      commands: proposals.length,
-      work,
-      priorityWork: proposals.reduce((sum, one) => (one.lane === 'high' ? sum + one.work : sum), 0),
-      term,
-      windowUsed: this.#window.work + work,
-      submittedAt: this.#options.clock.now(),
-      entries: null,
-      isRoundTripMeasured: false,
-      link: null,
-    }
-    slot.link = this.#slots.add(slot)
-    this.#window.add(slot)
-    return slot
-  }
-
-  /** Records the time per command that the leader has needed to evaluate a submission. */
-  evaluated(evaluationMs: number): void {
-    this.#window.evaluationMs = evaluationMs
   }
 
   /**
@@ -234,61 +179,14 @@ export class ProposalAdmission {
     this.#loadShedder.completed(work)
   }
 
-  /** Records that the leader has appended a submission as `count` entries. */
-  appended(slot: WindowSlot, first: LogIndex, count: number): void {
-    slot.entries = { first, last: first + count - 1 }
-    // A follower may apply the entries before the response arrives.
-    if (first <= this.#parts.applier.index) this.#advanceWindow()
-  }
-
-  /** Records that a submission was refused as a whole, or got no response. */
-  failed(slot: WindowSlot): void {
-    this.leaveWindow(slot)
-    this.#window.reset()
-  }
-
-  /** Measures the round trip of the oldest submission, once the commit index has reached it. */
-  committed(index: LogIndex): void {
-    const [oldest] = this.#slots
-    if (oldest === undefined || oldest.isRoundTripMeasured || (oldest.entries?.first ?? Infinity) > index)
-      return
-    oldest.isRoundTripMeasured = true
-    const latencyMs = this.#options.clock.now() - oldest.submittedAt
-    this.#window.recordRoundTrip(oldest.work, oldest.windowUsed, latencyMs)
-  }
-
   /** Records that a batch of entries was applied, with this many commands of this node. */
   applied(commands: number): void {
-    const work = this.#window.recordApplied(commands)
+    const work = this.#parts.window.recordApplied(commands)
     if (work > 0) {
       this.#progressAt = this.#options.clock.now()
       this.#loadShedder.completed(work)
     }
-    this.#advanceWindow()
-  }
-
-  /** Measures the submissions that have been applied, and makes room for further submissions. */
-  #advanceWindow(): void {
-    const { applier, tasks, queue } = this.#parts
-    for (const slot of this.#slots) {
-      // A submission of an earlier term has been applied, or never will be.
-      if (slot.term >= applier.term) {
-        if (slot.entries === null) continue
-        if (slot.entries.last > applier.index) return
-      }
-
-      this.#window.recordLatency(slot.windowUsed, this.#options.clock.now() - slot.submittedAt)
-      this.leaveWindow(slot)
-      if (queue.size > 0) tasks.wake()
-    }
-  }
-
-  leaveWindow(slot: WindowSlot): void {
-    const wasInWindow = this.#slots.delete(slot.link)
-    if (!wasInWindow) return
-    this.#window.remove(slot)
-    // Work that stayed in the window would reduce the room for good, until the node submits nothing.
-    invariant(this.#slots.size > 0 || this.#window.work === 0, 'only submissions occupy the window')
+    this.#parts.window.advance()
   }
 
   /**
@@ -296,8 +194,7 @@ export class ProposalAdmission {
    * earlier entries, and that leader may have a different capacity.
    */
   leaderChanged(): void {
-    for (const slot of this.#slots) this.leaveWindow(slot)
-    this.#window.reset()
+    this.#parts.window.clear()
     this.#loadShedder.reset()
   }
 }
@@ -305,10 +202,4 @@ export class ProposalAdmission {
 /** Returns whether load shedding and `maxPendingBytes` apply to a lane. */
 function isSheddable(lane: Lane): boolean {
   return lane === 'normal' || lane === 'patient'
-}
-
-/** Returns whether the window admits another proposal of a lane, after a batch of this size. */
-export function hasRoom(room: Amount, lane: Lane, work: number, commands: number): boolean {
-  if (lane === 'internal') return true
-  return lane === 'high' ? work < room.priorityWork : work < room.work && commands < room.commands
 }

@@ -2,25 +2,7 @@
  * Pending reads. Each read waits for the leader to confirm a read index, then for that index to
  * be applied (thesis §6.4). A barrier then resolves, and a query runs on the state machine.
  *
- * ```text
- * State      Event                                                Next state
- * ─────────  ───────────────────────────────────────────────────  ─────────────────────────────────
- * new        its target is `linearizable` or `lease`              queued
- *            its target is an index or a revision                 confirmed (*)
- * queued     `submit` makes its set a round                       requested
- * requested  `confirm` receives the read index                    confirmed (*)
- *            `requeue`, after the leader has changed              queued
- * confirmed  `execute` finds its target applied                   barrier: done, query: runnable
- * runnable   `execute` gives it its turn                          running
- * running    it is refused with `migrating`, and                  waiting
- *              `failsIfMigrating` is not set
- *            it is `too-slow` for the first time                  runnable
- *            otherwise                                            done
- * waiting    `retryWaiting`                                       runnable
- * any other  it is cancelled, for example by its timeout          done
- * ```
- *
- * (*) A query whose index is already applied becomes runnable at once.
+ * A pending read ends when it is cancelled, for example by its timeout.
  */
 
 import { InvariantError } from '../../base/errors.ts'
@@ -48,33 +30,30 @@ export type QueryTarget = LogIndex | 'linearizable' | 'lease'
 /** Only a barrier can wait for a revision, because a query may skip `confirmed`, where it is checked. */
 export type ReadTarget = QueryTarget | { readonly revision: Revision }
 
-type ReadState =
-  | 'new'
-  /** In `#queued`. No read index has been requested. */
-  | 'queued'
-  /** In a round, which waits for its read index. */
-  | 'requested'
-  /** In `#confirmed`. The read waits until its index or revision is applied. */
-  | 'confirmed'
-  /** In `#runnable`. The query waits for its turn on the state machine. */
-  | 'runnable'
-  /** The state machine's `query` has not returned. The read cannot be cancelled meanwhile. */
-  | 'running'
-  /** In `#waiting`. The query waits for the data of its machine. */
-  | 'waiting'
-  /** The caller has the outcome, or waits for an asynchronous query to end. */
-  | 'done'
-
-const nextStates: Readonly<Record<ReadState, readonly ReadState[]>> = {
+/** The states of a read, each with the states that may follow it. */
+const nextStates = {
+  /** Needs a read index, or has an index or a revision as its target. */
   new: ['queued', 'confirmed', 'runnable'],
+  /** In `#queued`, until `submit` makes its set a round. */
   queued: ['requested', 'done'],
+  /** In a round, until `confirm` receives the read index, or the leader changes. */
   requested: ['confirmed', 'runnable', 'queued', 'done'],
+  /**
+   * In `#confirmed`, until `execute` finds its target applied. A barrier is then done. A query whose index is
+   * already applied skips this state.
+   */
   confirmed: ['runnable', 'done'],
+  /** In `#runnable`. The query waits for its turn on the state machine. */
   runnable: ['running', 'done'],
+  /** Within `#runQuery`, where it cannot be cancelled. A `too-slow` or `migrating` query may be repeated. */
   running: ['done', 'runnable', 'waiting'],
+  /** In `#waiting`, until `retryWaiting`. The query waits for the data of its machine. */
   waiting: ['runnable', 'done'],
+  /** The caller has the outcome, or waits for an asynchronous query to end. */
   done: [],
-}
+} as const
+
+type ReadState = keyof typeof nextStates
 
 /** A request for a read index, shared by all reads that arrived in the same turn of the event loop. */
 interface Round {
@@ -464,7 +443,8 @@ export class Reads {
 
 /** The caller removes the read from its previous set, or discards that whole set. */
 function moveTo(read: Read, next: ReadState, group: Set<Read> | null = null): void {
-  if (!nextStates[read.state].includes(next))
+  const allowed: readonly ReadState[] = nextStates[read.state]
+  if (!allowed.includes(next))
     throw new InvariantError(`a read that is ${read.state} does not become ${next}`)
   read.state = next
   read.group = group

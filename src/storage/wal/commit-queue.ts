@@ -25,20 +25,21 @@ const maxGroupBytes = 4 * 2 ** 20
 const bufferMargin = 512
 const maxReusedCapacity = maxGroupBytes
 
-type ChangeState =
-  /** The caller's promise is pending, and reads do not see the change. */
-  | 'waiting'
-  /** The promise has resolved and reads see the change, so it is kept if its record cannot be written. */
-  | 'buffered'
-  | 'durable'
-  | 'rejected'
-
-const nextStates: Readonly<Record<ChangeState, readonly ChangeState[]>> = {
+/** The states of a change, each with the states that may follow it. */
+const nextStates = {
+  /**
+   * The caller's promise is pending, and reads do not see the change. It is buffered if it needs no fsync and
+   * no earlier change is waiting. It is rejected after a failure, or for lack of room.
+   */
   waiting: ['durable', 'buffered', 'rejected'],
+  /** The promise has resolved and reads see the change, so it is kept if its record cannot be written. */
   buffered: ['durable'],
+  /** Its record has been written. */
   durable: [],
   rejected: [],
-}
+} as const
+
+type ChangeState = keyof typeof nextStates
 
 /** The effect of one write call. */
 export class Change implements QueuedChange {
@@ -61,7 +62,8 @@ export class Change implements QueuedChange {
   }
 
   moveTo(next: ChangeState): void {
-    if (!nextStates[this.#state].includes(next))
+    const allowed: readonly ChangeState[] = nextStates[this.#state]
+    if (!allowed.includes(next))
       throw new InvariantError(`a change that is ${this.#state} does not become ${next}`)
     this.#state = next
   }

@@ -1,17 +1,8 @@
 /**
  * Group commit. Writes that arrive during a flush share the next record and fsync.
  *
- * Until a change is durable or rejected, it is in a `WriteGroup` and in `log.pending`. `#waitingCount` counts
- * the waiting changes, and `pending.visibleCount` the buffered ones.
- *
- * ```text
- * State     Event                                                Next state
- * --------  ---------------------------------------------------  ----------
- * waiting   its record has been written                          durable
- *           it needs no fsync, and no earlier change is waiting  buffered
- *           a failure, or no room (see `#handleFullDisk`)        rejected
- * buffered  its record has been written                          durable
- * ```
+ * Until a `Change` is durable or rejected, it is in a `WriteGroup` and in `log.pending`. `#waitingCount`
+ * counts the waiting changes, and `pending.visibleCount` the buffered ones.
  */
 
 import { describeCause } from '../../base/errors.ts'
