@@ -249,15 +249,15 @@ export class ClientConnection implements ChannelListener {
    * Returns the versions of the client's definition.
    * @throws unless this member can serve the call
    */
-  #checkCall({ type, minVersion = 1, version = 1 }: Request, call: readonly unknown[]): VersionRange {
+  #checkCall({ type, minVersion, version }: Request, call: readonly unknown[]): VersionRange {
     const { machines, node } = this.#member
     // The names of the machine and the method precede the arguments.
     if (!Array.isArray(call) || call.length > maxArguments + 2)
       throw argumentError(`Expected a call with at most ${maxArguments} arguments`, '', call)
     machines.assertDefined(node.name, call[0], type === 'query' || type === 'command' ? call[1] : undefined)
+    const versions = { minVersion, version } as VersionRange
     assertInteger('minVersion', minVersion, 1)
-    assertInteger('version', version, minVersion)
-    const versions = { minVersion, version }
+    assertInteger('version', version, versions.minVersion)
     machines.assertServes(call[0], versions)
     return versions
   }

@@ -202,7 +202,7 @@ export class Handshake {
     if (isRemoved) return { type: this.#options.name === null ? 'removed' : 'wiped' }
     if (storageId !== null && storageId !== this.#identity.storageId) return { type: 'wiped' }
     // The storage was rolled back to a time before it had a cluster, and the member may have voted since.
-    if (hasRun === true && this.#options.name !== null) return { type: 'wiped' }
+    if (hasRun && this.#options.name !== null) return { type: 'wiped' }
     this.#hellos.set(peer, hello)
     return this.#compareOrigin(peer, hello)
   }
@@ -226,10 +226,8 @@ export class Handshake {
     const helloOf = ({ id }: InitialMember) =>
       id === this.#identity.id ? own : (this.#hellos.get(id) as Hello)
     const records = initialMembers.map((initial) => ({ storageId: helloOf(initial).storageId, ...initial }))
-    const versions = initialMembers
-      .map(helloOf)
-      .map(({ version = 1, formatLevel = 1 }) => ({ version, formatLevel }))
-    return newCluster(records, this.#initialState, lowestOf(...versions), this.#options.voterCount)
+    const version = lowestOf(...initialMembers.map(helloOf))
+    return newCluster(records, this.#initialState, version, this.#options.voterCount)
   }
 
   #storageIdOf(peer: NodeId, membership: Membership): number | null {

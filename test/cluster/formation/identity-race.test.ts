@@ -28,12 +28,14 @@ test.each(['before', 'after'])(
       Object.assign({ storageId }, initialMember),
     )
     const cluster: Cluster = { id: 1, initialMembers, initialState: null, voterCount: 3 }
-    const recipient = { storageId: storageId + 1, isRemoved: false }
+    const recipient = { storageId: storageId + 1, isRemoved: false, hasRun: false }
     const hello = {
       storageId: 1,
       cluster,
       bootstrap,
       initialState: null,
+      version: 1,
+      formatLevel: 1,
       voterCount: 3,
       incarnations: { lineage: [], accepted: [], hasLeader: false, challenger: null },
       recipient,

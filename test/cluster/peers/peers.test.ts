@@ -151,7 +151,7 @@ describe('forged input', () => {
     const forged = {
       ...hello,
       cluster: { ...hello.cluster!, id: 1 },
-      recipient: { storageId: 1, isRemoved: true },
+      recipient: { storageId: 1, isRemoved: true, hasRun: false },
     }
     await expectNoEffect(cluster, () => forgeRequest(cluster.host(1), 4, { type: 'hello', hello: forged }))
   })

@@ -43,12 +43,14 @@ clusterTest('a member that is up to date ignores a stranger that poses as a lead
     const { cluster: identity } = JSON.parse(Buffer.from(storage.metadata() ?? []).toString()) as {
       cluster: object
     }
-    const recipient = { storageId: null, isRemoved: true }
+    const recipient = { storageId: null, isRemoved: true, hasRun: false }
     const hello = {
       storageId: 1,
       cluster: identity,
       bootstrap: null,
       initialState: null,
+      version: 1,
+      formatLevel: 1,
       voterCount: 3,
       incarnations: {
         lineage: [],

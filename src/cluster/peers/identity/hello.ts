@@ -14,12 +14,10 @@ export interface Hello {
   readonly bootstrap: readonly InitialMember[] | null
   /** The checksum of the sender's state, if it is waiting to create a cluster. */
   readonly initialState: string | null
-  /**
-   * The latest version of the application with which the sender would bootstrap a cluster. The default is 1.
-   */
-  readonly version?: number | undefined
-  /** The highest format level with which the sender would bootstrap a cluster. The default is 1. */
-  readonly formatLevel?: number | undefined
+  /** The latest version of the application with which the sender would bootstrap a cluster. */
+  readonly version: number
+  /** The highest format level with which the sender would bootstrap a cluster. */
+  readonly formatLevel: number
   /** The number of voters with which the sender would bootstrap a cluster. */
   readonly voterCount: number
   readonly incarnations: IncarnationReport
@@ -28,7 +26,7 @@ export interface Hello {
     readonly storageId: number | null
     readonly isRemoved: boolean
     /** Whether the recipient is known to have stored its cluster. */
-    readonly hasRun?: boolean
+    readonly hasRun: boolean
   }
 }
 
@@ -40,8 +38,8 @@ export function isHello(value: unknown): value is Hello {
     cluster,
     bootstrap,
     initialState,
-    version = 1,
-    formatLevel = 1,
+    version,
+    formatLevel,
     voterCount,
     incarnations,
     recipient,
@@ -56,6 +54,7 @@ export function isHello(value: unknown): value is Hello {
     (bootstrap === null || isInitialMembers(bootstrap)) &&
     (initialState === null || typeof initialState === 'string') &&
     (known.storageId === null || isId(known.storageId)) &&
-    typeof known.isRemoved === 'boolean'
+    typeof known.isRemoved === 'boolean' &&
+    typeof known.hasRun === 'boolean'
   )
 }
