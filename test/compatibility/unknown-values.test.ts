@@ -3,7 +3,7 @@
 import { defineMachine } from 'quorate-raft/machines'
 import { afterEach, describe, expect, vi } from 'vitest'
 import { z } from 'zod'
-import { Refusals } from '../../src/cluster/peers/command-refusal.ts'
+import { Refusals } from '../../src/cluster/peers/rpc/command-refusal.ts'
 import {
   decodeRequest,
   encodeErrorResponse,

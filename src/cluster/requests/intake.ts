@@ -7,11 +7,11 @@
 import { describeCause } from '../../base/errors.ts'
 import { RefusedError } from '../../common/errors.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
-import { type EncodedRefusal, isCommandError, Refusals } from '../peers/command-refusal.ts'
-import type { Directories } from '../peers/directories.ts'
-import type { ProposeRequest, ProposeResponse } from '../peers/rpc.ts'
-import type { Suspension } from '../peers/suspension.ts'
-import type { Timekeeper } from '../peers/timekeeper.ts'
+import type { Directories } from '../peers/health/directories.ts'
+import type { Suspension } from '../peers/health/suspension.ts'
+import { type EncodedRefusal, isCommandError, Refusals } from '../peers/rpc/command-refusal.ts'
+import type { ProposeRequest, ProposeResponse } from '../peers/rpc/rpc.ts'
+import type { Timekeeper } from '../peers/time/timekeeper.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
 import type { WriteQueue } from '../runtime/write-queue.ts'
@@ -79,8 +79,8 @@ export class Intake {
   appendLocal(raw: CoreRequests, batch: LocalBatch): void {
     const { evaluator } = this.#parts
     const { entries, term, isHighPriority, respond } = batch
-    const error = this.#commandRefusal()
-    if (error !== null && hasCommand(entries.flatMap(decodeEnvelopes))) return respond(error)
+    const refusal = this.#commandRefusal()
+    if (refusal !== null && hasCommand(entries.flatMap(decodeEnvelopes))) return respond(refusal)
     if (evaluator !== null && !batch.isInternal)
       return evaluator.add({ envelopes: entries.flatMap(decodeEnvelopes), term, isHighPriority, respond })
     try {

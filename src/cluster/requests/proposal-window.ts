@@ -3,8 +3,8 @@
  * (docs/internals/architecture.md).
  */
 
+import { invariant } from '../../base/errors.ts'
 import { type Link, LinkedList } from '../../common/linked-list.ts'
-import { invariant } from '../../core/errors.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Tasks } from '../runtime/tasks.ts'

@@ -1,12 +1,13 @@
 /** The requests between nodes outside the Raft protocol. */
 
-import type { Fields } from '../../common/fields.ts'
-import type { ConfState, LogIndex, NodeId, Term } from '../../core/types.ts'
-import { isNodeId, isObject, isUint, validateConfState } from '../../core/validate.ts'
-import { isMemberList, isMemberName, type Member } from '../api/members.ts'
-import { isRequestedChange, type RequestedChange } from '../state/membership-change.ts'
+import { isNodeId, isObject, isUint } from '../../../base/validate.ts'
+import type { Fields } from '../../../common/fields.ts'
+import type { ConfState, LogIndex, NodeId, Term } from '../../../core/types.ts'
+import { validateConfState } from '../../../core/validate.ts'
+import { isMemberList, isMemberName, type Member } from '../../api/members.ts'
+import { isRequestedChange, type RequestedChange } from '../../state/membership-change.ts'
+import { type Hello, isHello } from '../identity/hello.ts'
 import { type EncodedRefusal, isRefusal } from './command-refusal.ts'
-import { type Hello, isHello } from './hello.ts'
 import { isMemberReport, isReportResponse, type MemberReport, type ReportResponse } from './member-report.ts'
 
 /**
