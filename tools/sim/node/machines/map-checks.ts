@@ -8,8 +8,9 @@ import type { MachineCall } from '../../../../src/machines/api/call.ts'
 import type { MapChange } from '../../../../src/machines/built-in/map-types.ts'
 import type { Change } from '../../../../src/machines/replica/effect.ts'
 import type { World } from '../world.ts'
-import { registrationTtlMs } from './registrations.ts'
 import type { EmittedEvents } from './serial-model.ts'
+
+export const registrationTtlMs = 1000
 
 export const mapCoverage: readonly string[] = [
   'registered key expired',

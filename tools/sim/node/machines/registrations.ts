@@ -3,9 +3,9 @@
 import type { Machine } from '../../../../src/machines/api/definition.ts'
 import type { MapClient } from '../../../../src/machines/built-in/map.ts'
 import { isTemporary } from '../../../../src/machines/built-in/waiting.ts'
+import { registrationTtlMs } from './map-checks.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 
-export const registrationTtlMs = 1000
 /** Only registrations write these keys. */
 export const keysWithoutTtl: readonly string[] = ['key-3', 'key-4', 'key-5', 'key-6', 'key-7']
 
