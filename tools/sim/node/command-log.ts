@@ -16,7 +16,7 @@ import { Database } from './database.ts'
 import { describe, excerpt, showDifference } from './describe.ts'
 import { type Evaluated, withInputs } from './machines/evaluations.ts'
 import { checkFence, isLockLost } from './machines/fence-checks.ts'
-import { MapChecks, recordedDowntimes } from './machines/map-checks.ts'
+import { MapChecks, recordedDowntimes, returnedKeys } from './machines/map-checks.ts'
 import { isQuotaFailure } from './machines/quota.ts'
 import { type EmittedEvents, SerialModel } from './machines/serial-model.ts'
 import type { World } from './world.ts'
@@ -53,7 +53,10 @@ export type EntryContext = ApplyContext & EntryId
 
 interface AppliedCommand extends ExecutedCommand, EntryContext {
   readonly result: Observation
-  /** Whether the result is a `HandlerError`. Such an attempt counts as not applied, so it may be repeated. */
+  /**
+   * Whether the result is a `HandlerError` or `lock-lost`. Such an attempt counts as not applied, so it may be
+   * repeated.
+   */
   readonly hasFailed: boolean
   /** The events of machines, on the replica that applied the command first. */
   readonly events: EmittedEvents | undefined
@@ -62,6 +65,9 @@ interface AppliedCommand extends ExecutedCommand, EntryContext {
 interface ServedQuery {
   readonly query: unknown
   readonly result: Observation
+  readonly servedAt: number
+  /** The keys that a query of a map has returned. */
+  readonly keys: readonly string[] | null
 }
 
 /**
@@ -172,8 +178,8 @@ export class CommandLog {
   ): void {
     const observation = { ...source, text: describe(result) }
     const known = this.#commands[position - 1]
-    if (known === undefined)
-      this.#append({ ...command, result: observation, hasFailed: result instanceof HandlerError })
+    const hasFailed = result instanceof HandlerError || isLockLost(result)
+    if (known === undefined) this.#append({ ...command, result: observation, hasFailed })
     else if (known.result.text !== observation.text) {
       const problem = `two replicas returned different results for ${this.#describeCommand(position)}`
       this.#diverged(problem, known.result, observation)
@@ -301,7 +307,12 @@ export class CommandLog {
   queried(source: Source, position: number, query: unknown, result: unknown): void {
     this.observed = Math.max(this.observed, position)
     const queries = this.#queries.get(position) ?? []
-    queries.push({ query, result: { ...source, text: describe(result) } })
+    queries.push({
+      query,
+      result: { ...source, text: describe(result) },
+      servedAt: this.#world.time.now,
+      keys: source.machines === undefined ? null : returnedKeys(query as MachineCall, result),
+    })
     this.#queries.set(position, queries)
   }
 
@@ -309,20 +320,21 @@ export class CommandLog {
   async checkModel(): Promise<void> {
     const model = this.#app.stateMachine(new Database().open())
     if (isDurable(model)) await model.load()
-    await this.#compareWith(model)
-    this.#checkSerialModel()
+    const mapChecks = new MapChecks(this.#world)
+    await this.#compareWith(model, mapChecks)
+    this.#checkSerialModel(mapChecks)
   }
 
   /**
    * Runs each command of machines with the release that evaluated it, and compares its result, events, rows
    * and timers.
    */
-  #checkSerialModel(): void {
+  #checkSerialModel(mapChecks: MapChecks): void {
     const model = new SerialModel()
-    const mapChecks = new MapChecks(this.#world)
     for (const [i, command] of this.#commands.entries()) {
       const { bytes, evaluated, result, events, revision, term, timestamp, elapsed, version } = command
       if (result.machines === undefined || events === undefined) return
+      mapChecks.checkOmissions(i)
       const compare = (what: string, expected: unknown, { node, text }: Observation): void => {
         if (describe(expected) === text) return
         this.#world.violated(
@@ -347,6 +359,7 @@ export class CommandLog {
           typeof outcome === 'object' && 'reason' in outcome && outcome.reason === 'lock-lost'
         checkFence(this.#world, call, isFencedOff, () => model.data(evaluated.machines, version))
         if (isFencedOff) continue
+        mapChecks.begin(evaluated.evaluatedAt, choices.downtimes)
         expected = withInputs(evaluated, () => model.apply(evaluated.machines, call, entry, choices))
         mapChecks.step(call, entry, expected.result, expected.events)
       }
@@ -361,9 +374,10 @@ export class CommandLog {
         if (state?.machines !== undefined)
           compare('another state after', model.data(state.machines, version), state)
     }
+    mapChecks.checkOmissions(this.#commands.length)
   }
 
-  async #compareWith(model: Machine): Promise<void> {
+  async #compareWith(model: Machine, mapChecks: MapChecks): Promise<void> {
     const compare = (what: () => string, actual: Observation, expected: unknown): void => {
       const text = describe(expected)
       if (text === actual.text) return
@@ -378,14 +392,16 @@ export class CommandLog {
       if (command !== undefined)
         compare(() => this.#describeCommand(position), command.result, await this.#apply(model, command))
       const context = { version: this.versionAt(position) }
-      for (const { query, result } of this.#queries.get(position) ?? []) {
+      for (const { query, result, servedAt, keys } of this.#queries.get(position) ?? []) {
         // A release of machines may change what a query returns.
         if (result.machines !== undefined && result.release !== this.#app) {
           this.#world.exempt('releases: query of the previous release not compared')
           continue
         }
         const what = (): string => `the query ${excerpt(describe(query))} ${this.#describePosition(position)}`
-        compare(what, result, await model.query?.(query, context))
+        let expected: unknown = await model.query?.(query, context)
+        if (keys !== null) expected = mapChecks.omit(query as MachineCall, expected, keys, position, servedAt)
+        compare(what, result, expected)
       }
     }
   }

@@ -57,6 +57,8 @@ export class Computer {
   repairing: History | null = null
   #history: History | null = null
   #starts = 0
+  /** Whether the node has started with a cluster. Its options then list peers, even after a loss of its disk. */
+  #listsPeers = false
 
   constructor(
     environment: Environment,
@@ -113,8 +115,7 @@ export class Computer {
     )
     // The first member of a cluster of one starts without peers. `Process` then restarts it with them.
     const isFounder = members.length === 1 && members[0] === this
-    if (isFounder && this.history === null && this.repairing === null)
-      return { name, role, members: addresses }
+    if (isFounder && !this.#listsPeers) return { name, role, members: addresses }
     const peers = (contacts ?? all).filter((computer) => computer !== this).map(({ address }) => address)
     return {
       name,
@@ -154,6 +155,7 @@ export class Computer {
 
   start(): void {
     if (this.process !== null || this.isOff) return
+    this.#listsPeers ||= this.history !== null || this.repairing !== null
     this.process = new Process(this.#environment, this, this.#rng.fork('process', ++this.#starts))
     this.#world.spawn(this.process.start())
   }

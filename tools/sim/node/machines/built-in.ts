@@ -165,15 +165,19 @@ async function watch(
 
 /**
  * A watcher without a position must skip the replay of a process that has just started, but not its first
- * command.
+ * command. The stream of a client may begin with slightly earlier events, but with none that the client has
+ * read itself.
  */
 async function watchFromStart(
   { machines, signal, random }: Member,
-  { world, cluster }: MemberProcess,
+  { world, cluster, client }: MemberProcess,
 ): Promise<void> {
-  const seen = latestCursors.get(world)
-  const events = machines.chain.watch({ signal })
+  let events: ReturnType<typeof machines.chain.watch> | undefined
   try {
+    let seen = client === undefined ? latestCursors.get(world) : undefined
+    if (client !== undefined && random.between(0, 3) > 0)
+      seen = { ...(await machines.chain.with({ signal }).head()), cluster: cluster() }
+    events = machines.chain.watch({ signal })
     const own = random.between(0, 1) === 0 ? machines.chain.append(0) : Infinity
     const [first, ownSequence] = await Promise.all([events.next(), own])
     if (first.done === true) return
@@ -192,6 +196,6 @@ async function watchFromStart(
   } catch (error) {
     if (!(error instanceof PositionError) && !isTemporary(error)) throw error
   } finally {
-    await events.return?.()
+    await events?.return?.()
   }
 }

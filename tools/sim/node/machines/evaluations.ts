@@ -23,6 +23,8 @@ export interface Evaluated extends Inputs {
   readonly effect: Uint8Array
   /** The last entry that the leader had started to apply. */
   readonly appliedIndex: LogIndex
+  /** The simulated time of the evaluation. */
+  readonly evaluatedAt: number
   /** The required version as of that entry. */
   readonly requiredVersion: number
   /** The release of the leader. */

@@ -1,11 +1,11 @@
 /**
- * Checks `register` and `increment` against the commands of the log. The serial model runs the map's own
- * handlers, so it cannot reveal their bugs.
+ * Checks `register`, `increment` and the expiry of keys against the commands of the log. The serial model runs
+ * the map's own handlers, so it cannot reveal their bugs.
  */
 
 import type { ApplyContext } from '../../../../src/common/state-machine.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
-import type { MapChange } from '../../../../src/machines/built-in/map-types.ts'
+import type { MapChange, MapPage } from '../../../../src/machines/built-in/map-types.ts'
 import type { Change } from '../../../../src/machines/replica/effect.ts'
 import type { World } from '../world.ts'
 import type { EmittedEvents } from './serial-model.ts'
@@ -17,6 +17,7 @@ export const mapCoverage: readonly string[] = [
   'registered key restored',
   'registered key taken over',
   'key with a time to live incremented',
+  'overdue key omitted by a query',
 ]
 
 /** Returns the total downtime that the changes of an effect record, by map. */
@@ -29,11 +30,22 @@ export function recordedDowntimes(changes: readonly Change[]): Map<string, numbe
   return downtimes
 }
 
+/** Returns the keys in the result of a query, or `null` if it does not read the keys of the map. */
+export function returnedKeys([machine, method, key]: MachineCall, result: unknown): string[] | null {
+  if (machine !== 'values') return null
+  if (method === 'get') return result === undefined ? [] : [key as string]
+  return method === 'list' ? (result as MapPage<number>).entries.map(([one]) => one) : null
+}
+
 interface Key {
   readonly value: number
   /** The `elapsed` at which the time to live ends, if no downtime ends it sooner. */
   readonly deadline: number
-  readonly owner?: { readonly lease: unknown; readonly id: unknown }
+  /** The sum of `elapsed` and the downtime at which the time to live ends. */
+  readonly dueAt: number
+  /** The simulated time at which a query first omitted the key. */
+  readonly omittedAt?: number
+  readonly owner?: { readonly lease: unknown; readonly id: unknown } | undefined
 }
 
 export class MapChecks {
@@ -44,9 +56,65 @@ export class MapChecks {
   /** The sum of the times between the first and the last command of each term. */
   #leaderTime = 0
   #previous: ApplyContext | undefined
+  #evaluatedAt = 0
+  #downtimeMs = 0
+  /** The stored keys that queries have omitted, by the position of the query. */
+  readonly #omissions = new Map<number, (readonly [key: string, servedAt: number])[]>()
 
   constructor(world: World) {
     this.#world = world
+  }
+
+  /**
+   * Returns the model's result of a query without the keys that the node has omitted. A query omits a key
+   * whose timer is overdue, which the model cannot know without a clock. `checkOmissions` and `step`
+   * verify each such key.
+   */
+  omit(
+    query: MachineCall,
+    expected: unknown,
+    returned: readonly string[],
+    position: number,
+    servedAt: number,
+  ): unknown {
+    const omitted = (returnedKeys(query, expected) as string[]).filter((key) => !returned.includes(key))
+    if (omitted.length === 0) return expected
+    const earlier = this.#omissions.get(position) ?? []
+    this.#omissions.set(position, [...earlier, ...omitted.map((key) => [key, servedAt] as const)])
+    if (query[1] === 'get') return undefined
+    const page = expected as MapPage<number>
+    return { ...page, entries: page.entries.filter(([key]) => !omitted.includes(key)) }
+  }
+
+  /** Checks that the queries after the first `position` commands have omitted only keys that can expire. */
+  checkOmissions(position: number): void {
+    for (const [key, servedAt] of this.#omissions.get(position) ?? []) {
+      const stored = this.#keys.get(key) as Key
+      if (stored.dueAt === Infinity)
+        this.#world.violated('Linearizability', `a query omitted ${key}, which has no time to live`)
+      this.#keys.set(key, { ...stored, omittedAt: Math.min(servedAt, stored.omittedAt ?? Infinity) })
+      this.#world.cover('overdue key omitted by a query')
+    }
+  }
+
+  /** Checks that no key is still valid for the latest command, if an earlier query has omitted that key. */
+  #checkOverdue([machine, method]: MachineCall): void {
+    const evaluatedAt = this.#evaluatedAt
+    // Other commands do not record the downtime by which they ran.
+    if (machine !== undefined && (machine !== 'values' || method !== 'set')) return
+    const now = (this.#previous as ApplyContext).elapsed + this.#downtimeMs
+    for (const [key, { dueAt, omittedAt = Infinity }] of this.#keys)
+      if (omittedAt < evaluatedAt && now < dueAt)
+        this.#world.violated(
+          'Linearizability',
+          `a query omitted ${key} at ${omittedAt} ms, but it had ${dueAt - now} ms to live at ${evaluatedAt} ms`,
+        )
+  }
+
+  /** Precedes the `step` of each command. */
+  begin(evaluatedAt: number, downtimes: ReadonlyMap<string, number>): void {
+    this.#evaluatedAt = evaluatedAt
+    this.#downtimeMs = downtimes.get('values') ?? this.#downtimeMs
   }
 
   step(call: MachineCall, entry: ApplyContext, result: unknown, events: EmittedEvents): void {
@@ -63,6 +131,7 @@ export class MapChecks {
         this.#keys.delete(key)
       }
     }
+    this.#checkOverdue(call)
   }
 
   #checkWrite(
@@ -79,13 +148,15 @@ export class MapChecks {
       const sum = value + (args[0] as number)
       if (result !== sum) world.violated('Increment', `an increment returned ${String(result)}, not ${sum}`)
       if (elapsed >= deadline) world.violated('Increment', 'an incremented key outlasted its time to live')
+      if ((old?.omittedAt ?? Infinity) < this.#evaluatedAt)
+        world.violated('Linearizability', 'an increment found a key that an earlier query had omitted')
       if (deadline < Infinity) world.cover('key with a time to live incremented')
-      return { value: sum, deadline }
+      return { dueAt: Infinity, ...old, owner: undefined, value: sum, deadline }
     }
 
     if (method === 'set') {
       const [value, { ttlMs }] = args as [number, { ttlMs: number }]
-      return { value, deadline: elapsed + ttlMs }
+      return { value, deadline: elapsed + ttlMs, dueAt: elapsed + this.#downtimeMs + ttlMs }
     }
 
     const [value, lease, id, isRestored] = args as [number, string, number, boolean]
@@ -93,7 +164,7 @@ export class MapChecks {
       world.violated('Registration', 'a process restored a key that exists')
     if (isRestored) world.cover('registered key restored')
     this.#renewals.set(lease, this.#leaderTime)
-    return { value, deadline: Infinity, owner: { lease, id } }
+    return { value, deadline: Infinity, dueAt: Infinity, owner: { lease, id } }
   }
 
   #checkDeletion([, method, lease, id]: MachineCall, type: 'delete' | 'expire', key: string): void {
