@@ -1,6 +1,6 @@
 /**
  * The cases in which a simulator skips a check, or accepts what would otherwise be a violation. Each one can
- * hide a bug, so its comment gives the assumption that justifies it. Paths are relative to docs/.
+ * hide a bug, so its comment gives the assumption that justifies it. Pages are relative to docs/.
  */
 
 export const nodeExemptions = [
@@ -39,25 +39,25 @@ export const nodeExemptions = [
   // Such a node has nobody to ask, so it need not learn of its removal, or rejoin without a restart.
   'membership: former member knows no current one',
   // A leader with a lowered `maxCachedSenders` may forget a request that it has executed
-  // (guide/retries.md#when-a-write-fails).
+  // (guide/requests.md#when-a-write-fails).
   'membership: removal took effect, but rejected',
 
-  // See the assumptions in internals/simulator.md#the-orchestrator.
+  // See the assumptions at the top of tools/sim/node/orchestrator.ts.
   'orchestrator: quorum not checked',
   'orchestrator: voter could not leave',
   'orchestrator: restarting replicas counted as running',
   'orchestrator: grace period extended',
 
-  // The timestamp follows a majority of clocks that agree within a second (reference/cluster.md#time).
+  // The timestamp follows a majority of clocks that agree within a second (guide/operations.md#time).
   'clocks: timestamp not checked without a correct majority',
   'clocks: current time and jobs not checked with skew',
   // Elapsed time is measured by the leader's clock.
   'clocks: elapsed time lost during a slowdown',
-  // Leases need clocks that run at about the same rate (guide/reads.md).
+  // Leases need clocks that run at about the same rate (guide/locks.md#leases).
   'clocks: lock or job outlasted its lease',
 
   // A job waits out a backward step of up to a minute, and continues from the present after a larger one
-  // (docs/guide/jobs.md#jobs-and-wrong-clocks).
+  // (guide/jobs.md#jobs-and-wrong-clocks).
   'jobs: waited out a backward step',
   'jobs: slots not checked after a large backward step',
   // Unless `missed` is `latest`, a job runs the slots that are up to a minute late.
@@ -82,17 +82,17 @@ export const nodeExemptions = [
   // A copy may have a corrupt snapshot, and the simulator does not copy the database of the application.
   'copies: copy failed instead of being shut out',
   // Only a member that has heard of the original can recognize a copy
-  // (reference/cluster.md#undetectable-copies).
+  // (guide/operations.md#undetectable-copies).
   'copies: no other member is left',
   'copies: node could not have recognized the copy of a sole voter',
 
-  // A transport does not report which message was lost (reference/transport.md).
+  // A transport does not report which message was lost (see `TransportHandler.unreachable`).
   'load: backlog resent after a reported loss',
 ] as const
 
 export const rawNodeExemptions = [
   // A transport must deliver a MsgProp at most once, unless the application deduplicates its commands, as the
-  // simulated one does (guide/custom-transport.md).
+  // simulated one does (guide/storage-and-transport.md#transports-that-repeat-messages).
   'proposal duplicated by the network',
   // The search has exhausted its budget for a key.
   'linearizability check inconclusive',

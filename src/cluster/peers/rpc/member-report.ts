@@ -1,4 +1,4 @@
-/** What each member periodically tells the others about itself (docs/reference/formats.md). */
+/** What each member periodically tells the others about itself. */
 
 import { isNodeId, isObject, isUint } from '../../../base/validate.ts'
 import type { Fields } from '../../../common/fields.ts'

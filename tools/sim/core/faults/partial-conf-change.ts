@@ -1,7 +1,7 @@
 /**
  * Recovery scenario: the leader is lost while only some nodes have applied a new configuration. A
  * majority of that configuration, together with one node that has applied it, must be able to elect a
- * leader (docs/internals/adr/0004).
+ * leader (ADR 0004).
  */
 
 import { isVoter } from '../../../../src/core/conf-state.ts'
