@@ -42,22 +42,6 @@ export const ticksPerHeartbeat = 5
 /** The longest time that a node works on one backlog before it yields to the event loop. */
 export const timeSliceMs = 4
 
-/**
- * Long work awaits this function between its steps. It returns a promise if the work must yield to the event
- * loop.
- */
-export type Pause = () => Promise<void> | undefined
-
-/** Returns a {@link Pause} that yields after each time slice. */
-export function timeSlices(clock: Clock): Pause {
-  let sliceEnd = clock.now() + timeSliceMs
-  const nextSlice = async (): Promise<void> => {
-    await new Promise<void>((resolve) => clock.defer(resolve))
-    sliceEnd = clock.now() + timeSliceMs
-  }
-  return () => (clock.now() < sliceEnd ? undefined : nextSlice())
-}
-
 /** A call of `getRandomValues` takes microseconds, whatever its size. */
 const pool = /* @__PURE__ */ new Uint32Array(256)
 let poolSize = 0

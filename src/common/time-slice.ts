@@ -1,14 +1,27 @@
 import { type Clock, timeSliceMs } from './clock.ts'
 
 /**
+ * Long work awaits this function between its steps. It returns a promise if the work must yield to the event
+ * loop.
+ */
+export type Pause = () => Promise<void> | undefined
+
+/**
  * Limits the time that several tasks together spend in one turn of the event loop. Promises alone never let
  * timers and I/O run, so a thousand watchers that each read a batch of events would otherwise delay the
  * heartbeats.
  */
 export class TimeSlice {
   /** `null` until the machines have a node. There is no limit until then. */
-  clock: Clock | null = null
+  clock: Clock | null
   #current: { readonly endsAt: number; readonly ended: Promise<void> } | null = null
+
+  constructor(clock: Clock | null = null) {
+    this.clock = clock
+  }
+
+  /** For a task that has this slice to itself, and so need not ask again after waiting. */
+  readonly pause: Pause = () => (this.isOver() ? this.next() : undefined)
 
   /**
    * Returns whether the time slice of this turn is used up. If so, the caller must wait for

@@ -13,7 +13,7 @@ import {
 } from '../../base/errors.ts'
 import { crc32 } from '../../codec/crc32.ts'
 import { isThenable, runSteps, type Steps } from '../../common/async.ts'
-import { type Clock, timeSliceMs, timeSlices } from '../../common/clock.ts'
+import { type Clock, timeSliceMs } from '../../common/clock.ts'
 import { callStateMachine } from '../../common/errors.ts'
 import {
   type AnyStateMachine,
@@ -22,6 +22,7 @@ import {
   type Revision,
   type VersionContext,
 } from '../../common/state-machine.ts'
+import { TimeSlice } from '../../common/time-slice.ts'
 import { payloadSize } from '../../core/entry-size.ts'
 import { ConfChangeError } from '../../core/errors.ts'
 import type { ConfChangeEntry, Entry, LogIndex, Snapshot, Term } from '../../core/types.ts'
@@ -589,7 +590,7 @@ export class Applier {
    * blocks.
    */
   async *#timeSliced(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
-    const pause = timeSlices(this.#clock)
+    const { pause } = new TimeSlice(this.#clock)
     for await (const chunk of chunks) {
       yield chunk
       await pause()
@@ -636,7 +637,13 @@ export class Applier {
 
     const isOnDisk = this.database !== null
     const state = await readVerified(this.#timeSliced(chunks), async (reader) => {
-      const loaded = await readHeader(snapshot, reader, isOnDisk, this.#limits, timeSlices(this.#clock))
+      const loaded = await readHeader(
+        snapshot,
+        reader,
+        isOnDisk,
+        this.#limits,
+        new TimeSlice(this.#clock).pause,
+      )
       await this.#versionChanges.storeAndCheck(loaded)
       await restoreMachine(this.#machine, reader.rest(), { version: loaded.version })
       return loaded

@@ -9,8 +9,8 @@
  * vanish.
  */
 
-import type { Pause } from '../../common/clock.ts'
 import type { Revision } from '../../common/state-machine.ts'
+import type { Pause } from '../../common/time-slice.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'
 import { checksumOf, type CommandOperation } from './envelope.ts'
 import { KeyTable, type StoredKey } from './key-table.ts'

@@ -1,8 +1,8 @@
 /** The replicated state besides the state machine. */
 
 import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
-import type { Pause } from '../../common/clock.ts'
 import type { Revision } from '../../common/state-machine.ts'
+import type { Pause } from '../../common/time-slice.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'
 import { type EffectId, noEffect } from './effects.ts'
