@@ -1,5 +1,6 @@
 /** Time and randomness. RaftNode receives both as options, so that a simulation can replay a run exactly. */
 
+import { defer } from '../base/defer.ts'
 import type { Random } from '../core/random.ts'
 
 /** The source of time and timers for a node. */
@@ -27,13 +28,7 @@ export const systemClock: Clock = {
     const timer = setTimeout(callback, Math.min(ms, maxDelayMs))
     return () => clearTimeout(timer)
   },
-  defer(callback) {
-    // Browsers have no setImmediate.
-    const { setImmediate: schedule = setTimeout } = globalThis as {
-      readonly setImmediate?: (callback: () => void) => unknown
-    }
-    schedule(callback)
-  },
+  defer,
 }
 
 /** With several ticks per heartbeat, a timer that fires a tick late hardly delays the heartbeat. */

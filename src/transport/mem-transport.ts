@@ -1,3 +1,4 @@
+import { defer } from '../base/defer.ts'
 import { describeValue, OptionsError, UsageError } from '../base/errors.ts'
 import { isNodeId } from '../base/validate.ts'
 import type { NodeId } from '../core/types.ts'
@@ -57,7 +58,7 @@ export class MemNetwork {
 
   /** @throws OptionsError if an option is out of range */
   constructor(options: MemNetworkOptions = {}) {
-    const { schedule = scheduleMacrotask, maxQueued = 10_000 } = options
+    const { schedule = defer, maxQueued = 10_000 } = options
     if (typeof schedule !== 'function') throw new OptionsError('schedule', 'a function', schedule)
     if (!Number.isSafeInteger(maxQueued) || maxQueued < 1)
       throw new OptionsError('maxQueued', 'an integer >= 1', maxQueued)
@@ -353,15 +354,6 @@ export class MemTransport implements Transport, ClusterTransport {
     if (!delivered) this.#handler?.unreachable(to)
     if (type === 'MsgSnap') this.#handler?.snapshotSent(to, delivered ? 'finish' : 'failure')
   }
-}
-
-/** Schedules a macrotask. With microtasks, nodes that keep exchanging messages would starve all timers. */
-function scheduleMacrotask(callback: () => void): void {
-  const { setImmediate: immediate } = globalThis as {
-    readonly setImmediate?: (callback: () => void) => unknown
-  }
-  if (immediate === undefined) setTimeout(callback, 0)
-  else immediate(callback)
 }
 
 function requestError(problem: string, mayHaveArrived: boolean): UsageError {
