@@ -167,19 +167,12 @@ export class InvariantError extends RaftError {
   }
 }
 
-/** The advice for `ERR_UNSUPPORTED_FORMAT`, by the version of quorate that wrote the data. */
-export const unsupportedFormatFixes = {
-  later: 'Upgrade quorate-raft to the version that wrote it, or to a later one',
-  earlier: 'The data cannot be converted, and was not changed. Read it with the version that wrote it',
-} as const
+/** The advice for `ERR_UNSUPPORTED_FORMAT`. */
+export const unsupportedFormatFix = 'Upgrade quorate-raft to the version that wrote it, or to a later one'
 
 /** Returns the error for data in a format that this version of quorate cannot read. */
-export function unsupportedFormatError(
-  problem: string,
-  writer: keyof typeof unsupportedFormatFixes = 'later',
-  cause?: unknown,
-): RaftError {
-  return new RaftError('ERR_UNSUPPORTED_FORMAT', problem, unsupportedFormatFixes[writer], undefined, cause)
+export function unsupportedFormatError(problem: string, cause?: unknown): RaftError {
+  return new RaftError('ERR_UNSUPPORTED_FORMAT', problem, unsupportedFormatFix, undefined, cause)
 }
 
 export function isUnsupportedFormat(error: unknown): error is RaftError {

@@ -12,6 +12,5 @@ export function assertFormatVersion(subject: string, version: number, readable: 
   if (version >= oldest && version <= current) return
   throw unsupportedFormatError(
     `Cannot read ${subject}: it has format version ${version}, and this release reads versions ${oldest} to ${current}`,
-    version > current ? 'later' : 'earlier',
   )
 }

@@ -27,11 +27,12 @@ import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { take } from '../machines/cluster.ts'
 import { quorate } from '../support/command.ts'
 import { until } from '../support/recorder.ts'
+import { setVersion } from '../support/wal.ts'
 import { frame, RawClient } from '../transport/tcp/nodes.ts'
 import { commonOptions, type Connection, list, machines, migratedMachines } from './application.ts'
 
 const fixtures = fileURLToPath(new URL('fixtures', import.meta.url))
-const versions = readdirSync(fixtures).filter((name) => name !== 'unsupported')
+const versions = readdirSync(fixtures)
 /** The versions that share no protocol version with this release. */
 const refusedPeers = ['1.0.0-rc.1']
 const compatiblePeers = versions.filter((version) => !refusedPeers.includes(version))
@@ -116,16 +117,25 @@ function filesIn(directory: string): string[][] {
 }
 
 const code = 'ERR_UNSUPPORTED_FORMAT'
-const message = expect.stringMatching(/format version.*was not changed/) as string
+const message = expect.stringMatching(/format version.*Upgrade quorate-raft/) as string
 
-test('a backup of an unpublished format is refused', async () => {
+const unknownVersion = 99
+
+function copyWithUnknownVersion(kind: string): string {
+  const directory = copyFixture(versions[0]!, kind)
+  for (const name of readdirSync(join(directory, 'raft')).filter((one) => /MANIFEST|\.wal$/.test(one)))
+    setVersion(join(directory, 'raft', name), unknownVersion)
+  return directory
+}
+
+test.each([2, unknownVersion])('a backup of format version %i is refused', async (version) => {
   const directory = temporaryDirectory()
-  const backup = createReadStream(join(fixtures, 'unsupported', 'node.backup'))
+  const backup = [readFileSync(join(fixtures, versions[0]!, 'node.backup')).with('QRTB'.length, version)]
   await expect(restoreBackup({ name: 'a', directory, backup })).rejects.toMatchObject({ code, message })
 })
 
-describe.each(['node', 'host'])(
-  'a %s directory of an unpublished format is refused, and left intact',
+describe.each(['node', 'machines'])(
+  'a %s directory of an unknown format is refused, and left intact',
   (kind) => {
     const backup = join(fixtures, versions[0]!, 'node.backup')
 
@@ -142,7 +152,7 @@ describe.each(['node', 'host'])(
         (directory) => restoreBackup({ name: 'a', directory, backup: [readFileSync(backup)] }),
       ],
     ])('by %s', async (_, open) => {
-      const directory = copyFixture('unsupported', kind)
+      const directory = copyWithUnknownVersion(kind)
       const before = filesIn(directory)
       await expect(open(directory)).rejects.toMatchObject({ code, message })
       expect(filesIn(directory)).toEqual(before)
@@ -153,7 +163,7 @@ describe.each(['node', 'host'])(
       ['recover', [], { code, message }],
       ['restore', [backup, '--name', 'a'], { code, message }],
     ])('by `quorate-raft %s`', async (command, args, error) => {
-      const directory = copyFixture('unsupported', kind)
+      const directory = copyWithUnknownVersion(kind)
       const before = filesIn(directory)
       const { code: exitCode, out } = await quorate(command, ...args, directory, '--yes', '--json')
       expect([exitCode, JSON.parse(out)]).toMatchObject([2, { error }])

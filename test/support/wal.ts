@@ -1,5 +1,7 @@
 /** Helpers for the WAL tests. */
 
+import { readFileSync, writeFileSync } from 'node:fs'
+import { crc32 } from 'node:zlib'
 import type { AsyncStorage, Entry, Storage, WriteBatch } from 'quorate-raft'
 import { WalError, type WalOptions, WalStorage } from 'quorate-raft/wal'
 import type { FileCall } from '../../src/storage/fs/file-system.ts'
@@ -131,4 +133,12 @@ export async function walErrorOf(call: () => unknown): Promise<WalError> {
     throw error
   }
   throw new Error('expected a WalError, but nothing was thrown')
+}
+
+export function setVersion(file: string, version: number): void {
+  const bytes = readFileSync(file)
+  const header = file.endsWith('MANIFEST') ? bytes : bytes.subarray(0, 512)
+  header.writeUInt32LE(version, 8)
+  header.writeUInt32LE(crc32(header.subarray(0, -4)), header.length - 4)
+  writeFileSync(file, bytes)
 }

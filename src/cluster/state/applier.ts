@@ -419,7 +419,6 @@ export class Applier {
     } catch (cause) {
       throw unsupportedFormatError(
         `This version of quorate cannot decode the entry at index ${state.index} (term ${state.term}): ${describeCause(cause)}`,
-        'later',
         cause,
       )
     }

@@ -4,7 +4,6 @@
  */
 
 import { crc32 } from 'node:zlib'
-import { unsupportedFormatFixes } from '../../base/errors.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { type FileSteps, writeFileAtomic } from '../fs/steps.ts'
 import { WalError } from '../fs/wal-error.ts'
@@ -307,8 +306,6 @@ function readHeader<Content>(
       'ERR_UNSUPPORTED_FORMAT',
       `Expected format version ${oldestFormatVersion} to ${formatVersion}, got ${version}`,
       { file },
-      undefined,
-      unsupportedFormatFixes[version > formatVersion ? 'later' : 'earlier'],
     )
   }
   return read(new ByteReader(bytes.subarray(12)))

@@ -3,16 +3,24 @@
  * The only exception is a final record with a zeroed sector, which looks like a torn write.
  */
 
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { crc32 } from 'node:zlib'
 import { WalError, WalStorage } from 'quorate-raft/wal'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { confState } from '../../support/entries.ts'
 import { samePath } from '../../support/paths.ts'
-import { batchOf, contentsOf, diskWith, entriesFrom, entryOf, filesOf, openOn } from '../../support/wal.ts'
+import {
+  batchOf,
+  contentsOf,
+  diskWith,
+  entriesFrom,
+  entryOf,
+  filesOf,
+  openOn,
+  setVersion,
+} from '../../support/wal.ts'
 
 const recoveryErrors = new Set(['ERR_WAL_CORRUPT', 'ERR_UNSUPPORTED_FORMAT', 'ERR_WAL_ID_MISMATCH'])
 /** Distance between corrupted bytes. Set `QUORATE_FLIPS=1` to corrupt every byte. */
@@ -348,14 +356,6 @@ describe('missing and misplaced files', () => {
 function filesIn(directory: string): Record<string, string> {
   const fileNames = readdirSync(directory).filter((name) => !/^(LOCK|snapshots)/.test(name))
   return Object.fromEntries(fileNames.map((name) => [name, readFileSync(join(directory, name), 'base64')]))
-}
-
-function setVersion(file: string, version: number): void {
-  const bytes = readFileSync(file)
-  const header = file.endsWith('MANIFEST') ? bytes : bytes.subarray(0, 512)
-  header.writeUInt32LE(version, 8)
-  header.writeUInt32LE(crc32(header.subarray(0, -4)), header.length - 4)
-  writeFileSync(file, bytes)
 }
 
 test.each(['MANIFEST', '.wal'])(
