@@ -450,7 +450,9 @@ export class Applier {
         // `completeRecovery` carries out the skip, after the whole log has been applied.
         break
       case 'startRevisions':
-        if (state.revision === 0) state.revision = batch.previousRevision = operation.revision
+        if (state.revision !== 0) break
+        state.revision = operation.revision
+        batch.previousRevision = operation.revision
         break
       case 'closeSession':
         state.revision++
