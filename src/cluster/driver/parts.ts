@@ -35,7 +35,6 @@ import { LeaderTasks } from '../requests/leader-tasks.ts'
 import { Proposals } from '../requests/proposals.ts'
 import { Reads } from '../requests/reads.ts'
 import { Succession } from '../requests/succession.ts'
-import { Versions } from '../requests/versions.ts'
 import type { NodeConfig } from '../runtime/config.ts'
 import { CoreHandle } from '../runtime/core-handle.ts'
 import { Lifecycle } from '../runtime/lifecycle.ts'
@@ -46,6 +45,9 @@ import { WriteQueue } from '../runtime/write-queue.ts'
 import { Snapshots } from '../snapshots/snapshots.ts'
 import { Applier } from '../state/applier.ts'
 import { effectsOf } from '../state/effects.ts'
+import { ManualActivation } from '../versions/manual-activation.ts'
+import { Rejoins } from '../versions/rejoins.ts'
+import { Versions } from '../versions/versions.ts'
 import { idleWhenShutOut } from './shut-out.ts'
 
 export interface Parts {
@@ -81,6 +83,7 @@ export interface Parts {
   readonly stopHooks: StopHooks
   readonly checksums: Checksums
   readonly versions: Versions
+  readonly activation: ManualActivation
   readonly succession: Succession
   readonly snapshots: Snapshots
   readonly formation: Formation
@@ -147,7 +150,8 @@ export function createParts(config: NodeConfig, identity: Identity): Parts {
   const requests = { ...cluster, backlog, appender, evaluator, intake, proposals, reads }
 
   const leaderTasks = new LeaderTasks(config, requests)
-  const versions = new Versions(config, requests)
+  const rejoins = new Rejoins(config, applier)
+  const versions = new Versions(config, { ...requests, rejoins })
   const succession = new Succession(config, requests)
   const snapshots = new Snapshots(config, requests)
   const checksums = new Checksums(config, { ...requests, snapshots })
@@ -161,6 +165,7 @@ export function createParts(config: NodeConfig, identity: Identity): Parts {
     stopHooks: new StopHooks(config, lifecycle),
     checksums,
     versions,
+    activation: new ManualActivation(config, { ...requests, rejoins }),
     succession,
     snapshots,
     formation,

@@ -100,7 +100,7 @@ const workingHealth = /* @__PURE__ */ new Set<Health | null>([
 ])
 
 export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopilot'> }): ClusterStatus {
-  const { config, core, applier, identity, reports, liveness, versions } = parts
+  const { config, core, applier, identity, reports, liveness, activation } = parts
   const { membership } = applier
   const { commit, term } = core.status()
 
@@ -171,7 +171,7 @@ export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopi
       : zones.every((lost) => tolerance(members.filter(({ zone }) => zone !== lost)) >= 0),
     version: applier.version,
     formatLevel: applier.formatLevel,
-    blockedBy: versions.blockedBy(),
+    blockedBy: activation.blockedBy(),
     revoked: [...membership.revoked],
     members,
   }

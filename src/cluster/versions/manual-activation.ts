@@ -1,0 +1,105 @@
+/**
+ * Activates the newest version and format level at an operator's request.
+ *
+ * Only an operator raises the format level of an existing cluster. A new version of quorate can arrive
+ * unnoticed with any release of the application, and activating its format level would prevent the rollback
+ * of that release.
+ */
+
+import { RefusedError } from '../../common/errors.ts'
+import type { RequestContext } from '../../common/waiters.ts'
+import { memberIds } from '../../core/conf-state.ts'
+import type { NodeId } from '../../core/types.ts'
+import {
+  type ClusterVersion,
+  describeUpgrade,
+  exceeds,
+  firstClusterVersion,
+  nextActivation,
+} from '../api/cluster-version.ts'
+import type { Liveness } from '../peers/health/liveness.ts'
+import type { Reports } from '../peers/health/reports.ts'
+import type { Peers } from '../peers/identity/peers.ts'
+import type { Proposals } from '../requests/proposals.ts'
+import type { Config } from '../runtime/config.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+import type { Applier } from '../state/applier.ts'
+import type { Rejoins } from './rejoins.ts'
+
+type Options = Config<'clock'>
+
+interface Parts {
+  readonly tasks: Tasks
+  readonly applier: Applier
+  readonly peers: Pick<Peers, 'nameOf'>
+  readonly liveness: Liveness
+  readonly reports: Reports
+  readonly proposals: Pick<Proposals, 'propose'>
+  readonly rejoins: Rejoins
+}
+
+export class ManualActivation {
+  readonly #options: Options
+  readonly #parts: Parts
+
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+  }
+
+  /** What {@link ManualActivation.activate} would put into effect. */
+  get newest(): ClusterVersion {
+    const { applier, reports } = this.#parts
+    const members = memberIds(applier.membership.confState)
+    return nextActivation(
+      applier,
+      members.map((id) => reports.latest(id) ?? firstClusterVersion),
+    )
+  }
+
+  /**
+   * Returns the names of the members that prevent the activation of the newest version, because they are
+   * older, down or rejoining.
+   * @param maxSilenceMs - a member whose latest report is older counts as down
+   */
+  blockedBy(maxSilenceMs?: number): readonly string[] {
+    const { applier, peers, reports, liveness, rejoins } = this.#parts
+    const { newest } = this
+    if (!exceeds(newest, applier)) return []
+    const isDown = (id: NodeId): boolean => liveness.isDown(id, maxSilenceMs)
+    const members = memberIds(applier.membership.confState)
+      .filter((id) => isDown(id) || exceeds(newest, reports.latest(id) ?? firstClusterVersion))
+      .map((id) => peers.nameOf(id))
+    // A joint configuration still has the old id of a rejoining member.
+    return [...new Set([...members, ...rejoins.awaited()])]
+  }
+
+  /** Activates the newest version regardless of `holdVersion`. See {@link RaftNode.activateVersion}. */
+  async activate(context: RequestContext): Promise<number> {
+    const { tasks, applier, reports, proposals } = this.#parts
+    const { clock } = this.#options
+    const startedAt = clock.now()
+    // Only reports from after the call count, because a member may just have been killed in order to be
+    // rolled back.
+    const blockedBy = (): readonly string[] => this.blockedBy(clock.now() - startedAt)
+    reports.refresh()
+    while (exceeds(this.newest, applier)) {
+      await tasks.waitAsRequest(
+        () => blockedBy().length === 0,
+        context,
+        ({ reason, message, cause }) =>
+          new RefusedError(
+            reason === 'timeout' ? 'version-blocked' : reason,
+            `Cannot activate ${describeUpgrade(this.newest, applier)} while these members are down, are rejoining or run an earlier version: ${blockedBy().join(', ')} (${message})`,
+            { cause },
+          ),
+      )
+      const { confIndex } = applier.membership
+      const { newest } = this
+      await proposals.propose({ type: 'activateVersion', ...newest, confIndex }, context)
+      // The applier skips the activation if the membership has changed meanwhile. The loop then tries again.
+      if (!exceeds(newest, applier)) break
+    }
+    return applier.version
+  }
+}

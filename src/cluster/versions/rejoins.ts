@@ -1,0 +1,47 @@
+/**
+ * Tracks the members that still count for an activation between the removal of their old id and the addition
+ * of their new id.
+ *
+ * Suppose that the last member on version 1 loses its disk. Once its old id is removed, the whole
+ * configuration runs version 2. An activation would lock that member out, and prevent a rollback.
+ */
+
+import type { NodeId } from '../../core/types.ts'
+import type { Config } from '../runtime/config.ts'
+import type { Applier } from '../state/applier.ts'
+
+type Options = Config<'clock' | 'electionTimeoutMs'>
+
+/**
+ * The time for which a process waits for a rejoining member, which may never return, in election timeouts.
+ */
+const rejoinTimeouts = 60
+
+export class Rejoins {
+  readonly #options: Options
+  readonly #applier: Applier
+  /** The end of each wait. The key is the member's old id, so a later rejoin has its own deadline. */
+  readonly #deadlines = new Map<NodeId, number>()
+
+  constructor(options: Options, applier: Applier) {
+    this.#options = options
+    this.#applier = applier
+  }
+
+  /** Returns the names of the rejoining members whose wait has not ended. */
+  awaited(): readonly string[] {
+    const now = this.#options.clock.now()
+    return [...this.#applier.membership.rejoining]
+      .filter(([id]) => now < (this.#deadlines.get(id) ?? Infinity))
+      .map(([, name]) => name)
+  }
+
+  update(): void {
+    const { clock, electionTimeoutMs } = this.#options
+    const { rejoining } = this.#applier.membership
+    const deadlines = this.#deadlines
+    for (const id of deadlines.keys()) if (!rejoining.has(id)) deadlines.delete(id)
+    for (const id of rejoining.keys())
+      if (!deadlines.has(id)) deadlines.set(id, clock.now() + rejoinTimeouts * electionTimeoutMs)
+  }
+}

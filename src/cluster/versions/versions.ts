@@ -1,0 +1,159 @@
+/**
+ * Appends the changes of the application's version that need no operator.
+ *
+ * A new cluster first activates the version that its initial members share. After that, the leader activates
+ * a version once every member has confirmed that it runs that version. The leader reverts a version of
+ * machines whose confirmation no longer holds, unless its migration has completed.
+ */
+
+import { packageVersion } from '../../base/package-version.ts'
+import { promiseTry } from '../../common/async.ts'
+import { memberIds } from '../../core/conf-state.ts'
+import type { LogIndex, Term } from '../../core/types.ts'
+import { exceeds, firstClusterVersion, supportedFormatLevel } from '../api/cluster-version.ts'
+import type { Reports } from '../peers/health/reports.ts'
+import type { Identity } from '../peers/identity/identity.ts'
+import type { Proposals } from '../requests/proposals.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle } from '../runtime/core-handle.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+import type { Applier } from '../state/applier.ts'
+import type { Operation } from '../state/envelope.ts'
+import { Confirmation } from './confirmation.ts'
+import type { Rejoins } from './rejoins.ts'
+
+type Options = Config<'id' | 'clock' | 'log' | 'version' | 'holdVersion' | 'electionTimeoutMs'>
+
+interface Parts {
+  readonly lifecycle: Lifecycle
+  readonly tasks: Tasks
+  readonly core: Pick<CoreHandle, 'leader' | 'leaderTerm'>
+  readonly applier: Applier
+  readonly identity: Pick<Identity, 'version' | 'formatLevel'>
+  readonly reports: Reports
+  readonly proposals: Pick<Proposals, 'propose' | 'appendAsLeader'>
+  readonly rejoins: Rejoins
+}
+
+export class Versions {
+  readonly #options: Options
+  readonly #parts: Parts
+  readonly #confirmation: Confirmation
+  /** The version in effect at the latest update. */
+  #current = firstClusterVersion
+  /** The latest entry that this node has appended as the leader. */
+  #appended: { readonly term: Term; readonly index: LogIndex } | null = null
+  /** Whether an activation has been sent to the leader. */
+  #isProposing = false
+
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+    this.#confirmation = new Confirmation(options, parts)
+    parts.reports.provide('version', () => options.version)
+    parts.reports.provide('allowedVersion', () => Math.min(options.version, options.holdVersion))
+    parts.reports.provide('formatLevel', () => supportedFormatLevel)
+    parts.reports.provide('packageVersion', () => packageVersion)
+  }
+
+  /**
+   * Reports a new version in effect, and appends an activation or a reversion if either is due. Follows each
+   * applied batch.
+   */
+  update(): void {
+    const { id, log } = this.#options
+    const { lifecycle, core, applier, rejoins } = this.#parts
+    if (!lifecycle.hasCore || lifecycle.hasStopped()) return
+    rejoins.update()
+    if (exceeds(applier, this.#current) || exceeds(this.#current, applier)) {
+      const { version, formatLevel } = applier
+      if (version !== this.#current.version)
+        log('info', `version ${version} of the application is in effect`, { version })
+      if (formatLevel > this.#current.formatLevel)
+        log('info', `format level ${formatLevel} is in effect`, { formatLevel })
+      this.#current = { version, formatLevel }
+      this.#confirmation.cancel()
+    }
+    if (core.leader !== id) return
+    this.#activateInitial()
+    this.#revertUnconfirmed()
+    // A lone member has nobody to wait for. Until its timer fires, the member would run the new release's
+    // commands on the old data.
+    if (this.#supportsLater() && memberIds(applier.membership.confState).length === 1)
+      this.#activateConfirmed()
+  }
+
+  onTimer(): void {
+    const { id } = this.#options
+    const { core, applier } = this.#parts
+    this.update()
+    if (!this.#supportsLater() || core.leader === null) return
+    if (core.leader === id) this.#activateConfirmed()
+    // Initial members that bootstrapped with different majorities may have agreed on a later version than the
+    // leader.
+    else if (!applier.isInitialized && applier.term >= core.leaderTerm) this.#activateInitial()
+  }
+
+  /** Returns whether this member supports a later version or format level than the one in effect. */
+  #supportsLater(): boolean {
+    return exceeds({ version: this.#options.version, formatLevel: supportedFormatLevel }, this.#parts.applier)
+  }
+
+  #activateConfirmed(): void {
+    const { formatLevel, membership } = this.#parts.applier
+    const { confIndex } = membership
+    const version = this.#confirmation.advance()
+    if (version !== null) this.#append({ type: 'activateVersion', version, formatLevel, confIndex })
+  }
+
+  /**
+   * Reverts a version that a member no longer runs, or whose migration an earlier leader has left pending.
+   * The next attempt then needs another activation.
+   *
+   * Suppose that a migration has failed for a transient reason, and that the leader is stopped to be rolled
+   * back. If its successor simply tried again and succeeded, the rollback would end on data that the earlier
+   * release cannot read.
+   */
+  #revertUnconfirmed(): void {
+    const { core, applier, reports } = this.#parts
+    const { upgrade, requiredVersion } = applier
+    if (upgrade === undefined || applier.version <= requiredVersion) return
+    const reported = memberIds(applier.membership.confState).flatMap(
+      (id) => reports.latest(id)?.version ?? [],
+    )
+    const version = Math.min(upgrade.confirmedVersion(core.leaderTerm), ...reported)
+    if (version < applier.version) this.#append({ type: 'revertVersion', version })
+  }
+
+  /** Activates the version that the initial members share, which needs no confirmation. */
+  #activateInitial(): void {
+    const { id, electionTimeoutMs } = this.#options
+    const { tasks, core, applier, identity, proposals } = this.#parts
+    if (!exceeds(identity, applier)) return
+    const { version, formatLevel } = identity
+    const activation = { type: 'activateVersion', version, formatLevel, confIndex: null } as const
+    if (core.leader === id) return this.#append(activation)
+    if (this.#isProposing) return
+    this.#isProposing = true
+    promiseTry(() => proposals.propose(activation, tasks.backgroundContext(4 * electionTimeoutMs)))
+      .catch(() => {})
+      .finally(() => (this.#isProposing = false))
+  }
+
+  #canAppend(): boolean {
+    const { lifecycle, core, applier } = this.#parts
+    const isPending = this.#appended?.term === core.leaderTerm && this.#appended.index > applier.index
+    return !isPending && applier.term >= core.leaderTerm && lifecycle.isServing
+  }
+
+  /**
+   * Appends an entry unless an earlier entry is pending. A refusal needs no handling, because the timer
+   * repeats the attempt.
+   */
+  #append(operation: Operation): void {
+    const { core, proposals } = this.#parts
+    const index = this.#canAppend() ? proposals.appendAsLeader(operation) : null
+    if (index !== null) this.#appended = { term: core.leaderTerm, index }
+  }
+}
