@@ -6,6 +6,11 @@ import { digits } from './schemas.ts'
 
 const maxClients = 64
 const pingIntervalMs = 15_000
+/**
+ * A ping waits behind the lines in the socket buffers, which a slow reader can take longer than the interval
+ * to read. With pings between the lines, a reader keeps responding for as long as it makes progress.
+ */
+const linesPerPing = 100
 
 /** Registers `/events`, which streams the node's event feed over a read-only WebSocket. */
 export const eventRoutes: FastifyPluginCallback<{ feed: EventFeed }> = (app, { feed }, done) => {
@@ -29,9 +34,13 @@ export const eventRoutes: FastifyPluginCallback<{ feed: EventFeed }> = (app, { f
       throw new HttpError(426, 'ERR_UPGRADE', '/events requires a WebSocket connection')
     },
     wsHandler(client, { query: { types, incarnation = '', after } }) {
+      let lines = 0
       const unsubscribe = feed.open(
         {
-          write: (line, callback) => client.send(line, callback),
+          write(line, callback) {
+            client.send(line, callback)
+            if (++lines % linesPerPing === 0) client.ping()
+          },
           end: () => client.close(1001, 'feed closed'),
         },
         {

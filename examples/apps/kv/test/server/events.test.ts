@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises'
 import websocket from '@fastify/websocket'
 import { fastify } from 'fastify'
 import type { NodeEvent, NodeStatus } from 'quorate-raft/cluster'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { WebSocket } from 'ws'
 import { EventFeed } from '../../feed/event-feed.ts'
 import type { FeedLine } from '../../feed/format.ts'
@@ -14,7 +14,7 @@ import { eventually, TestCluster } from '../support/cluster.ts'
 /** Serves the feed of a fake node. */
 async function serve(): Promise<{
   emit: (event: NodeEvent) => void
-  connect: (query?: string) => Promise<WebSocket>
+  connect: (query?: string, options?: { autoPong: boolean }) => Promise<WebSocket>
 }> {
   const source = new PassThrough({ objectMode: true })
   const feed = new EventFeed({
@@ -30,8 +30,8 @@ async function serve(): Promise<{
   onTestFinished(() => app.close())
   return {
     emit: (event) => source.write(event),
-    async connect(query = '') {
-      const socket = new WebSocket(`${url}/events${query}`)
+    async connect(query = '', options) {
+      const socket = new WebSocket(`${url}/events${query}`, options)
       onTestFinished(() => socket.terminate())
       await once(socket, 'open')
       return socket
@@ -74,6 +74,31 @@ test('drops events for a slow client and accounts for them in a summary', async 
   await expect.poll(() => totals.received + totals.missed, { timeout: 20_000 }).toBe(count)
   expect(totals.missed).toBeGreaterThan(count / 4)
   await expect.poll(() => hasStateAfterSummary, { timeout: 20_000 }).toBe(true)
+})
+
+test('keeps a client that is far behind while it reads, and disconnects it when it stops', async () => {
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const { emit, connect } = await serve()
+  const socket = await connect('', { autoPong: false })
+  const frames: ('line' | 'ping')[] = []
+  socket.on('message', () => frames.push('line')).on('ping', () => frames.push('ping'))
+  for (let sequence = 1; sequence <= 1000; sequence++)
+    emit({ type: 'applied', node: 'n1', sequence, at: 0, index: sequence, revision: sequence })
+  while (frames.length < 1000) await once(socket, 'message')
+
+  // The client takes three intervals to process these frames, and responds only to the pings among them.
+  for (let interval = 0; interval < 3; interval++) {
+    vi.advanceTimersByTime(15_000)
+    if (frames.splice(0, 300).includes('ping')) socket.pong()
+    // The response to this ping shows that the server has received the pong.
+    socket.ping()
+    await Promise.race([once(socket, 'pong'), once(socket, 'close')])
+    expect(socket.readyState).toBe(WebSocket.OPEN)
+  }
+
+  vi.advanceTimersByTime(30_000)
+  expect((await once(socket, 'close'))[0]).toBe(1006)
 })
 
 test('disconnects a client that sends a message', async () => {
