@@ -127,12 +127,12 @@ export class LiveFeeds {
     }
 
     // The trace would keep showing the old cluster, or the old ID of a member that has lost its disk.
-    this.reset()
+    this.#reset()
     return false
   }
 
   /** Discards the trace and reconnects, which makes each node send its full state again. */
-  reset(): void {
+  #reset(): void {
     this.#owner.onReset()
     for (const feed of this.#feeds) {
       feed.node = null

@@ -18,7 +18,7 @@ import { MessageTracker, type Receiver } from './message-tracker.ts'
 import type { Badge, Source } from './source.ts'
 import { isValidLine } from './validate-line.ts'
 
-/** The trace is reset at this size, to bound memory. */
+/** The older half of the trace is discarded at this size, to bound memory. */
 const maxRecords = 150_000
 /** A healthy node reports heartbeats or vote requests much more often than this. */
 const silenceTimeout = 3_000_000
@@ -142,7 +142,6 @@ export class LiveSource implements Source {
 
   advance(): void {
     this.#messages.settle(this.endTime, (id) => this.#receiverState(id))
-    if (this.trace.records.length > maxRecords) this.#feeds.reset()
   }
 
   badge(): Badge {
@@ -234,8 +233,6 @@ export class LiveSource implements Source {
   }
 
   #handleLine(feed: Feed, text: string): void {
-    // `advance` is not called while the picture is paused or the tab is hidden.
-    if (this.trace.records.length > 2 * maxRecords) return this.#feeds.reset()
     const parsed = parseFeedLine(text)
     if (parsed.kind === 'line') {
       const { line } = parsed
@@ -286,6 +283,7 @@ export class LiveSource implements Source {
   }
 
   #emit(record: Untimed): void {
+    if (this.trace.records.length >= maxRecords) this.trace = this.trace.newerHalf()
     this.trace.push({ ...record, at: Math.max(this.trace.end, this.endTime) })
   }
 }

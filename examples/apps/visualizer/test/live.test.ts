@@ -6,6 +6,7 @@ import { LiveApi } from '../source/live-api.ts'
 import { LiveNode } from '../source/live-node.ts'
 import { LiveSource } from '../source/live.ts'
 import { MessageTracker } from '../source/message-tracker.ts'
+import { slotAt } from '../trace/log.ts'
 import { reduce } from '../trace/reduce.ts'
 import { formatStore, type StoreView } from '../trace/store.ts'
 import { TimeSeries } from '../trace/time-series.ts'
@@ -153,6 +154,43 @@ test('sends faults to a connected node that has not yet reported its faults', ()
   expect(source.act({ kind: 'crash', node: 1 }, () => {})).toBeNull()
   expect(source.act({ kind: 'delay', delay: 5000 }, () => {})).toBeNull()
   expect(faults.mock.calls).toEqual([[{ failed: true }], [{ delayMs: 5 }]])
+})
+
+test('discards old records without losing the picture or the connection', () => {
+  const socket = Object.assign(new EventTarget(), { close: vi.fn() })
+  vi.stubGlobal('WebSocket', function () {
+    return socket
+  })
+  vi.stubGlobal('fetch', () => new Promise(() => {}))
+  const source = new LiveSource(['node'], () => {})
+  onTestFinished(() => {
+    source.close()
+    vi.unstubAllGlobals()
+  })
+  const receive = (fields: object): void => {
+    const data = JSON.stringify({ v: 1, node: 1, sequence: 1, at: 1, ...fields })
+    socket.dispatchEvent(new MessageEvent('message', { data }))
+  }
+  const append = (index: number): void => {
+    const entries = [{ type: 'EntryNormal', term: 3, index, data: null }]
+    receive({ type: 'logAppended', from: index, to: index, truncatedFrom: null, entries, entryCount: 1 })
+  }
+
+  receive({ type: 'roleChanged', from: 'candidate', to: 'leader', term: 3 })
+  for (let index = 1; index <= 1500; index++) append(index)
+  while (source.trace.records.length <= 150_000)
+    source.trace.push({ type: 'raw', at: source.endTime, node: 1, text: '' })
+  append(1501)
+  source.advance()
+
+  const { trace } = source
+  expect(socket.close).not.toHaveBeenCalled()
+  expect(trace.records.length).toBeLessThan(80_000)
+  expect(trace.series.terms).toEqual([{ at: trace.start, value: 3 }])
+  for (const t of [trace.start, trace.end])
+    expect(trace.view(t).nodes).toMatchObject([{ isUp: true, status: { role: 'leader' } }])
+  const { log } = trace.view(trace.end).nodes[0]!
+  expect([500, 501, 1501].map((index) => slotAt(log, index)?.index)).toEqual([undefined, 501, 1501])
 })
 
 test.each([

@@ -79,6 +79,12 @@ export function compact(log: LogView, index: number): LogView {
   return index <= log.base ? log : index >= log.last ? emptyLog(index) : { ...log, base: index }
 }
 
+/** Returns a log with at most the last `count` entries. Unlike `compact`, it releases the others. */
+export function keepLast({ base, last, origin, slots }: LogView, count: number): LogView {
+  const newBase = Math.max(base, last - count)
+  return createLog(newBase, slots.slice(newBase - origin, last - origin))
+}
+
 const slotCache = new WeakMap<Entry, Slot>()
 
 /** Returns the displayed form of an entry. It is cached, so that `append` can compare by identity. */

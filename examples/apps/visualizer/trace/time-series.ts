@@ -39,6 +39,17 @@ export class TimeSeries {
     else if (record.type === 'failed') this.marks.push({ at: record.at, kind: 'violation' })
   }
 
+  /** Returns a copy whose marks and samples start at `start`. */
+  since(start: number): TimeSeries {
+    return Object.assign(new TimeSeries(), {
+      marks: this.marks.filter(({ at }) => at >= start),
+      terms: samplesSince(this.terms, start),
+      commits: samplesSince(this.commits, start),
+      elections: new Map(this.elections),
+      messages: this.messages.slice(),
+    })
+  }
+
   #addTraceEvent({ at, event }: Extract<TraceRecord, { type: 'traced' }>): void {
     if (event.type === 'electionStarted' && !event.preVote && !this.elections.has(event.term))
       this.elections.set(event.term, at)
@@ -69,6 +80,12 @@ export function rangeOf(from: number, end: number): TimeRange {
       }
     }
   }
+}
+
+/** Returns the samples after `start`, preceded by the value that holds at `start`. */
+function samplesSince(samples: readonly Sample[], start: number): Sample[] {
+  const current = samples.findLastIndex(({ at }) => at <= start)
+  return samples.slice(Math.max(0, current)).map(({ at, value }) => ({ at: Math.max(at, start), value }))
 }
 
 /** Appends `value` if it is a new maximum. */

@@ -1,3 +1,4 @@
+import { keepLast } from './log.ts'
 import type { TraceRecord } from './record.ts'
 import { reduce } from './reduce.ts'
 import { TimeSeries } from './time-series.ts'
@@ -5,18 +6,24 @@ import { type ClusterView, emptyView } from './view.ts'
 
 /** The number of records between cached views. It bounds the cost of a seek. */
 const checkpointInterval = 256
+/** The number of entries that each log keeps when older records are discarded. */
+const keptEntries = 1000
 
 /** An append-only list of records. `view(t)` is a pure function of the records up to time `t`. */
 export class Trace {
-  readonly #records: TraceRecord[] = []
-  readonly #checkpoints: ClusterView[] = [emptyView]
-  readonly series = new TimeSeries()
+  #records: TraceRecord[] = []
+  #checkpoints: ClusterView[] = [emptyView]
+  #series = new TimeSeries()
   #head: ClusterView = emptyView
   /** The last computed view. During playback, the next request is usually just after it. */
   #cursor: { readonly count: number; readonly view: ClusterView } = { count: 0, view: emptyView }
 
   get records(): readonly TraceRecord[] {
     return this.#records
+  }
+
+  get series(): TimeSeries {
+    return this.#series
   }
 
   /** The time of the first record. */
@@ -31,9 +38,22 @@ export class Trace {
 
   push(record: TraceRecord): void {
     this.#records.push(record)
-    this.series.add(record)
+    this.#series.add(record)
     this.#head = reduce(this.#head, record)
     if (this.#records.length % checkpointInterval === 0) this.#checkpoints.push(this.#head)
+  }
+
+  /** Returns a trace that continues this one without the older half of its records. */
+  newerHalf(): Trace {
+    const checkpoint = Math.floor(this.#checkpoints.length / 2)
+    const trace = new Trace()
+    trace.#records = this.#records.slice(checkpoint * checkpointInterval)
+    trace.#checkpoints = this.#checkpoints.slice(checkpoint)
+    trace.#cursor = { count: 0, view: this.#checkpoints[checkpoint] as ClusterView }
+    trace.#series = this.#series.since(trace.start)
+    const nodes = this.#head.nodes.map((node) => ({ ...node, log: keepLast(node.log, keptEntries) }))
+    trace.#head = { ...this.#head, nodes }
+    return trace
   }
 
   /** Returns the number of records at or before `t`. */
