@@ -12,11 +12,12 @@ const comment = /^#|^(?:;|\/[/*]|--|<!--).*\s|\s(?:#|;|\/\/)/
  * Returns the secrets in a `secret` option: a text with one secret per line, such as the contents of a file,
  * or a list of such texts. A byte order mark, blank lines and surrounding spaces are ignored. `TcpTransport`
  * calls this function itself; it is exported for a transport of your own.
- * @throws OptionsError if the text has a comment or is UTF-16, a secret has fewer than 16 characters, or
- * there are not 1 to 4 secrets. The error does not contain the text
+ * @throws OptionsError if the text has a comment or is UTF-16 or RTF, a secret has fewer than 16 characters,
+ * or there are not 1 to 4 secrets. The error does not contain the text
  * @experimental
  */
 export function parseSecrets(option: string | readonly string[]): string[] {
+  // The command prints no `fix`, so `expected` must name the cause.
   const refuse = (expected: string, fix: string): never => {
     throw new OptionsError('secret', expected, redacted, fix)
   }
@@ -25,13 +26,16 @@ export function parseSecrets(option: string | readonly string[]): string[] {
   if (texts.some((text) => typeof text !== 'string')) refuse('a string, or a list of strings', generate)
 
   const text = texts.join('\n')
-  if (text.includes('\0')) refuse('UTF-8 text', 'It is UTF-16 or binary. Save the file as UTF-8')
+  if (text.includes('\0')) refuse('UTF-8 text, not UTF-16 or binary', 'Save the file as UTF-8')
   // `trim` also removes a byte order mark.
   const secrets = text.split(/[\r\n]/).flatMap((line) => line.trim() || [])
+  // Each line of the markup would be a secret that anyone can guess.
+  if (secrets.some((line) => line.startsWith('{\\rtf')))
+    refuse('plain text, not rich text (RTF)', 'Save the file as plain text')
   if (secrets.some((line) => comment.test(line)))
     refuse(
-      'only secrets',
-      'A line has a comment, which anyone could guess. Delete it, or replace a secret that looks like one',
+      'secrets without comments',
+      'Anyone could guess a comment. Delete it, or replace a secret that looks like one',
     )
   if (secrets.length === 0 || secrets.some((secret) => secret.length < 16))
     refuse('at least 16 characters for each secret', generate)

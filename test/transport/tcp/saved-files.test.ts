@@ -10,6 +10,7 @@ import { TlsLoader } from '../../../src/transport/tcp/tls-files.ts'
 import { readTls } from '../../../src/transport/tcp/tls.ts'
 import { TestCa } from '../../../tools/support/certificates.ts'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
+import { freeAddress } from '../../node/nodes.ts'
 import { quorate } from '../../support/command.ts'
 
 const utf16 = (text: string) => Buffer.from(`\uFEFF${text}`, 'utf16le').toString()
@@ -36,6 +37,19 @@ test.each([
 ])('refuses the secret file %j', (text, cause) => {
   expect(() => parseSecrets(text)).toThrow(cause)
   expect(() => parseSecrets(text.split('\n'))).toThrow(cause)
+})
+
+test.each([
+  ['comment', `# Ansible managed\n${secrets[0]}`],
+  ['UTF-16', utf16(`${secrets[0]}\r\n`)],
+  ['RTF', `{\\rtf1\\ansi\\ansicpg1252\n\\f0\\fs24 ${secrets[0]}}`],
+])('the command names the cause of a refused secret file: %s', async (cause, text) => {
+  const file = join(temporaryDirectory(), 'secret')
+  writeFileSync(file, text)
+  const { code, error } = await quorate('status', '--endpoints', await freeAddress(), '--secret-file', file)
+  expect(code).toBe(2)
+  expect(error).toContain(cause)
+  expect(error).not.toContain(secrets[0])
 })
 
 const issue = async (name: string) => {
