@@ -102,7 +102,7 @@ test.each<[string, unknown, number]>([
     maxDataBytes: Infinity,
     maxCommandMs: 1,
   }
-  const draft = set['quorate:effects'].draft(limits as never)
+  const draft = set['quorate:integration'].effects!.draft(limits as never)
   expect(draft.evaluate(['values', 'set', 'key', pack(value)], context).length).toBeLessThan(size + 200)
 })
 

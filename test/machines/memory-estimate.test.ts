@@ -35,7 +35,8 @@ test.each([
     const rows = Array.from({ length: 20 }, (__, i) => [`key-${first + i}`, `${text}${first + i}`])
     set.apply(['notes', 'putAll', rows], entry)
   }
-  const ratio = (retainedBytes() - before) / set['quorate:effects'].metrics()[0]!.dataBytes
+  const ratio =
+    (retainedBytes() - before) / set['quorate:integration'].metrics(() => 0).machines[0]!.dataBytes
   expect(ratio).toBeGreaterThan(0.6)
   expect(ratio).toBeLessThan(1.2)
 })

@@ -201,7 +201,7 @@ const entry = { revision: 1, term: 1, timestamp: 0, elapsed: 0, version: 1 }
 
 function draftWith(quota: number) {
   const limits = { clock: systemClock, maxEffectBytes: Infinity, maxCommandMs: Infinity, maxDataBytes: quota }
-  return new MachineSet({ notes: notes(), values: map() })['quorate:effects'].draft(limits)
+  return new MachineSet({ notes: notes(), values: map() })['quorate:integration'].effects!.draft(limits)
 }
 
 test('initial values are exempt, also in the effect of a command', () => {

@@ -39,7 +39,7 @@ clusterTest('a key from the log of rc.1 has revision 1 until its next write', as
     '[4,"",["values","write",[["state.values","a","7"]],["a"]]]\n{"type":"set","key":"a","value":7}'
   const entry = { revision: 5, term: 1, version: 1, elapsed: 0, timestamp: 0 }
   const set = cluster.host(1).machine as unknown as MachineSet
-  await set['quorate:effects'].apply(new TextEncoder().encode(effect), entry)
+  await set['quorate:integration'].effects!.apply(new TextEncoder().encode(effect), entry)
 
   expect(await values.getEntry('a')).toEqual({ value: 7, revision: 1 })
   const replace = () => values.update([{ key: 'a', value: 7, expectedRevision: 1 }])

@@ -5,7 +5,6 @@ import fc from 'fast-check'
 import { CommandRejectedError, HandlerError, RefusedError } from 'quorate-raft/cluster'
 import { defineMachine, type MachineNode, map, table } from 'quorate-raft/machines'
 import { expect, test } from 'vitest'
-import { type Effects, effectsOf } from '../../src/cluster/state/effects.ts'
 import { MachineSet } from '../../src/machines/machine-set.ts'
 import { encodeEffect } from '../../src/machines/replica/effect.ts'
 import { ClientConnection } from '../../src/node/client-service.ts'
@@ -381,7 +380,7 @@ clusterTest('an effect whose values cannot be decoded fails only those who read 
   const machine = () => {
     const stateMachine = new MachineSet(machines)
     const change = ['values', 'write', [['state.other', 'k', garbage]], [{ key: '', data: garbage }]] as const
-    const effects = effectsOf(stateMachine) as Effects
+    const effects = stateMachine['quorate:integration'].effects!
     const createDraft = effects.draft.bind(effects)
     effects.draft = (limits) => {
       const draft = createDraft(limits)

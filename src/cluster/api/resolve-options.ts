@@ -17,6 +17,7 @@ import { type AnyStateMachine, durableMethods } from '../../common/state-machine
 import { assertVersion } from '../../common/version-range.ts'
 import { type RaftOptions, storageMethods } from '../../core/options.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
+import { type Integration, integrationOf } from './integration.ts'
 import { defaultLimits, type Internals, internalsOf, type Limits } from './internals.ts'
 import { defaultVoterCount, isMemberName, validName } from './members.ts'
 import type { AnyOptions, AutopilotOptions, Codecs, SnapshotPolicy } from './options.ts'
@@ -48,6 +49,7 @@ export interface ResolvedNodeOptions extends Placement, Defined<Omit<AnyOptions,
   readonly autopilot: Defined<AutopilotOptions> | null
   readonly log: Log
   readonly stateMachine: AnyStateMachine
+  readonly integration: Integration
   /** The latest version of the application that this node supports. */
   readonly version: number
   readonly storage: AsyncStorage
@@ -118,6 +120,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
   const options = { ...given, heartbeatIntervalMs }
 
   assertStateMachine(options.stateMachine)
+  const integration = integrationOf(options.stateMachine)
   assertMethods('storage', options.storage, [...storageMethods, 'compact', 'metadata'])
   assertMethods('transport', transport, ['start', 'send', 'request', 'stop'])
   assertMethods('clock', options.clock, ['now', 'wallTime', 'setTimer', 'defer'])
@@ -135,7 +138,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
   for (const option of ['timeoutMs', 'joinTimeoutMs', 'checksumIntervalMs'] as const)
     assertPositive(option, options[option])
   if (options.maxDataBytes !== Infinity) assertInteger('maxDataBytes', options.maxDataBytes, 1)
-  if (input.maxDataBytes !== undefined && !('quorate:effects' in options.stateMachine))
+  if (input.maxDataBytes !== undefined && integration.effects === null)
     throw new OptionsError('maxDataBytes', 'omitted without `machines`', input.maxDataBytes)
   if (input.zone !== undefined && !isMemberName(input.zone))
     throw new OptionsError('zone', validName, input.zone)
@@ -162,6 +165,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     ...placement,
     limits,
     observe,
+    integration,
     storage: toAsyncStorage(options.storage),
     version: options.stateMachine.version ?? 1,
     voterCount: options.voterCount ?? Math.max(defaultVoterCount, placement.initialMembers?.length ?? 0),

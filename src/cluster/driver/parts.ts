@@ -44,7 +44,6 @@ import { Ticker } from '../runtime/ticker.ts'
 import { WriteQueue } from '../runtime/write-queue.ts'
 import { Snapshots } from '../snapshots/snapshots.ts'
 import { Applier } from '../state/applier.ts'
-import { effectsOf } from '../state/effects.ts'
 import { ManualActivation } from '../versions/manual-activation.ts'
 import { Rejoins } from '../versions/rejoins.ts'
 import { Versions } from '../versions/versions.ts'
@@ -140,12 +139,12 @@ export function createParts(config: NodeConfig, identity: Identity): Parts {
 
   const backlog = new Backlog(config, cluster)
   const appender = new Appender(config, cluster)
-  const effects = effectsOf(config.stateMachine)
+  const { effects } = config.integration
   const keyAdmission = new KeyAdmission(cluster)
   const evaluator =
-    effects === undefined ? null : new Evaluator(config, effects, { ...cluster, appender, keyAdmission })
+    effects === null ? null : new Evaluator(config, effects, { ...cluster, appender, keyAdmission })
   const intake = new Intake(config, { ...cluster, backlog, appender, evaluator, keyAdmission })
-  const proposals = new Proposals(config, incarnation, { ...cluster, intake, effects, backlog })
+  const proposals = new Proposals(config, incarnation, { ...cluster, intake, backlog })
   const reads = new Reads(config, cluster)
   const requests = { ...cluster, backlog, appender, evaluator, intake, proposals, reads }
 

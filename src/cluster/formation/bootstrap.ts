@@ -22,7 +22,9 @@ interface Parts {
  */
 export async function describeInitialState(applier: Applier): Promise<string> {
   const checksum = await applier.checksum()
-  return applier.initialVersion === 1 ? checksum : `${checksum} at version ${applier.initialVersion}`
+  return applier.versions.initialVersion === 1
+    ? checksum
+    : `${checksum} at version ${applier.versions.initialVersion}`
 }
 
 /**
@@ -31,11 +33,14 @@ export async function describeInitialState(applier: Applier): Promise<string> {
  */
 export function assertCanCreate({ applier, identity }: Parts, cluster: Cluster): void {
   const { version = 1 } = cluster
-  if (version >= applier.initialVersion || !cluster.initialMembers.some(({ id }) => id === identity.id))
+  if (
+    version >= applier.versions.initialVersion ||
+    !cluster.initialMembers.some(({ id }) => id === identity.id)
+  )
     return
   throw new OptionsError(
     'holdVersion',
-    `at least ${applier.initialVersion} on all initial members, because a new cluster starts at the \`initialVersion\` of the state machine`,
+    `at least ${applier.versions.initialVersion} on all initial members, because a new cluster starts at the \`initialVersion\` of the state machine`,
     version,
   )
 }

@@ -219,7 +219,7 @@ export class Formation {
     const { lifecycle, tasks, core, applier, identity, snapshots } = this.#parts
     lifecycle.enter('loading')
     if (cluster !== null) {
-      applier.checkRelease(cluster)
+      applier.versions.checkRelease(cluster)
       assertCanCreate(this.#parts, cluster)
     }
     const peersWithCluster = this.#handshake.peersWithCluster()
@@ -231,7 +231,7 @@ export class Formation {
     if (lifecycle.hasStopped()) return
 
     // The version of a restored backup is known only from its snapshot.
-    applier.checkRelease(identity)
+    applier.versions.checkRelease(identity)
     adoptMembership(this.#options, this.#parts)
     this.#conflict = null
     lifecycle.enter('catching-up')

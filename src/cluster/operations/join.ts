@@ -152,7 +152,7 @@ async function findCluster(
     version,
     formatLevel,
   }))
-  applier.checkRelease(highestOf(...versions))
+  applier.versions.checkRelease(highestOf(...versions))
   return discovery
 }
 

@@ -10,7 +10,6 @@ import { randomNodeId } from '../formation/node-id.ts'
 import { assertNoOtherCluster, assertNoPeers, soleMemberCluster } from '../formation/sole-member.ts'
 import { Identity } from '../peers/identity/identity.ts'
 import type { NodeConfig } from '../runtime/config.ts'
-import { effectsOf } from '../state/effects.ts'
 import { Admin } from './admin.ts'
 import { Autopilot } from './autopilot.ts'
 import { catchUp } from './catch-up.ts'
@@ -52,7 +51,7 @@ export async function startMember(
   { rejoin, neverLosesStorage = false, startsRevisionsFromTime, onStarted }: Embedding,
 ): Promise<StartedNode> {
   const { name, storage } = options
-  effectsOf(options.stateMachine)?.checkHoldVersion(options.holdVersion)
+  options.integration.checkHoldVersion(options.holdVersion)
   const identity = await Identity.open(options, await chooseId(options, rejoin))
   const isStandalone = options.isStandalone && !neverLosesStorage
   if (isStandalone) assertNoPeers(storage, identity, rejoin?.seeds ?? [])

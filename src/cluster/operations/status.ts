@@ -2,10 +2,9 @@
 
 import type { Status } from '../../core/status.ts'
 import type { NodeId } from '../../core/types.ts'
-import type { JobMetrics, Metrics } from '../api/metrics.ts'
+import type { Metrics } from '../api/metrics.ts'
 import type { Parts } from '../driver/parts.ts'
 import type { Config } from '../runtime/config.ts'
-import { effectsOf } from '../state/effects.ts'
 
 /**
  * The result of {@link RaftNode.status}. Of the fields of the core's {@link Status}, only `id`, `role`,
@@ -66,13 +65,8 @@ export function statusOf(parts: Parts & { readonly config: Config<'id'> }): Node
   }
 }
 
-/** A state machine of this library that runs jobs. */
-interface HasJobs {
-  'quorate:jobs'(timestamp: number): readonly JobMetrics[]
-}
-
 export function metricsOf(
-  { stateMachine, maxDataBytes }: Config<'stateMachine' | 'maxDataBytes'>,
+  { integration, maxDataBytes }: Config<'integration' | 'maxDataBytes'>,
   parts: Parts,
 ): Metrics {
   const { core, peers, liveness, applier, monitor, snapshots, checksums, proposals, reads, writes } = parts
@@ -106,8 +100,7 @@ export function metricsOf(
         lagEntries: lastIndex - match,
         isActive: liveness.isActive(id),
       })),
-    jobs: (stateMachine as Partial<HasJobs>)['quorate:jobs']?.(parts.timekeeper.now().timestamp) ?? [],
-    machines: effectsOf(stateMachine)?.metrics() ?? [],
+    ...integration.metrics(() => parts.timekeeper.now().timestamp),
     maxDataBytes,
   }
 }

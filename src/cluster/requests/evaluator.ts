@@ -13,6 +13,7 @@ import { timeSliceMs } from '../../common/clock.ts'
 import { overloadedError, RefusedError } from '../../common/errors.ts'
 import type { ClusterTime, Revision } from '../../common/state-machine.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
+import type { Draft, EffectId, Effects } from '../api/effects.ts'
 import { isCommandError, Refusals } from '../peers/rpc/command-refusal.ts'
 import type { ProposeResponse } from '../peers/rpc/rpc.ts'
 import type { Timekeeper } from '../peers/time/timekeeper.ts'
@@ -22,7 +23,6 @@ import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Loop } from '../runtime/loop.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Applier } from '../state/applier.ts'
-import type { Draft, EffectId, Effects } from '../state/effects.ts'
 import {
   checksumOf,
   type CommandOperation,

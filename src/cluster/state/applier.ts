@@ -27,12 +27,12 @@ import { payloadSize } from '../../core/entry-size.ts'
 import { ConfChangeError } from '../../core/errors.ts'
 import type { ConfChangeEntry, Entry, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import { assertSupported, exceeds } from '../api/cluster-version.ts'
+import type { EffectId } from '../api/effects.ts'
 import type { Limits, StateObserver } from '../api/internals.ts'
 import type { Config } from '../runtime/config.ts'
 import { CommandExecutor, type Completion } from './command-executor.ts'
 import { copyForRead } from './copy-query.ts'
 import { Database } from './database.ts'
-import { type EffectId, effectsOf, type Upgrade } from './effects.ts'
 import {
   type ChecksumReport,
   type CommandOperation,
@@ -87,16 +87,12 @@ const maxChecksumLength = 256
 export class Applier {
   /** `null` if the state machine is in memory. */
   readonly database: Database | null
-  /** `undefined` unless the state machine has effects. */
-  readonly upgrade: Upgrade | undefined
-  /** The version of the state machine's own state, before the node has a log. */
-  readonly initialVersion: number
+  readonly versions: VersionChanges
   readonly #machine: AnyStateMachine
   readonly #executor: CommandExecutor
   readonly #clock: Clock
   readonly #incarnation: number
   readonly #identity: StoredIdentity
-  readonly #versionChanges: VersionChanges
   readonly #limits: Limits
   readonly #observer: StateObserver<SystemState, Envelope> | undefined
   #state: SystemState
@@ -130,20 +126,20 @@ export class Applier {
   #batchStartedAt = 0
 
   constructor(
-    config: Config<'id' | 'stateMachine' | 'codecs' | 'clock' | 'limits' | 'observe' | 'version'>,
+    config: Config<
+      'id' | 'stateMachine' | 'integration' | 'codecs' | 'clock' | 'limits' | 'observe' | 'version'
+    >,
     incarnation: number,
     identity: StoredIdentity,
   ) {
     const { stateMachine, clock, limits } = config
     this.database = isDurable(stateMachine) ? new Database(stateMachine, identity.stateId, config) : null
-    this.initialVersion = stateMachine.initialVersion ?? 1
     this.#machine = stateMachine
     this.#executor = new CommandExecutor(config)
-    this.upgrade = effectsOf(stateMachine)?.upgrade()
     this.#clock = clock
     this.#incarnation = incarnation
     this.#identity = identity
-    this.#versionChanges = new VersionChanges(config, identity, this.upgrade)
+    this.versions = new VersionChanges(config, identity)
     this.#limits = limits
     this.#observer = config.observe?.(config)
     this.#state = SystemState.empty(false, limits)
@@ -176,7 +172,7 @@ export class Applier {
 
   /** The earliest version of the application that can run on the state. */
   get requiredVersion(): number {
-    return this.#versionChanges.requiredVersion(this.#state)
+    return this.versions.requiredVersion(this.#state)
   }
 
   /** The format level in effect. */
@@ -276,16 +272,6 @@ export class Applier {
     return this.#runningQueries > 0
   }
 
-  /**
-   * Checks that this release can run in a cluster with the given version and format level. Call this method
-   * before the member reports its own version to that cluster.
-   * @throws the errors of {@link assertSupported} and {@link Upgrade.start}
-   */
-  checkRelease(cluster: Parameters<typeof assertSupported>[0]): void {
-    assertSupported(cluster, this.#versionChanges.supportedVersion)
-    this.upgrade?.start(cluster.version ?? 1)
-  }
-
   // Applying entries.
 
   enqueue(entries: readonly Entry[]): void {
@@ -374,7 +360,7 @@ export class Applier {
         }
       }
 
-      const stored = this.#versionChanges.storeAfterMigration()
+      const stored = this.versions.storeAfterMigration()
       if (stored !== undefined) yield stored
       this.#observer?.applied(entry, state)
 
@@ -471,10 +457,10 @@ export class Applier {
         // The activation is skipped if the membership has changed since the members confirmed the version,
         // because a member that was added meanwhile may not support that version.
         if ((operation.confIndex ?? Infinity) >= state.membership.confIndex)
-          pending = this.#versionChanges.activate(state, operation, operation.confIndex === null)
+          pending = this.versions.activate(state, operation, operation.confIndex === null)
         break
       case 'revertVersion':
-        pending = this.#versionChanges.revert(state, operation.version)
+        pending = this.versions.revert(state, operation.version)
         break
     }
 
@@ -569,7 +555,7 @@ export class Applier {
   }
 
   #context(): VersionContext {
-    return { version: this.index === 0 ? this.initialVersion : this.version }
+    return { version: this.index === 0 ? this.versions.initialVersion : this.version }
   }
 
   async #paused<T>(operation: () => Promise<T>): Promise<T> {
@@ -603,14 +589,14 @@ export class Applier {
   /** Starts a new cluster at index 1, with the state machine's current state as the initial state. */
   async initialize(membership: Membership): Promise<void> {
     const state = SystemState.empty(this.database !== null, this.#limits)
-    Object.assign(state, { index: 1, term: 1, membership, version: this.initialVersion })
+    Object.assign(state, { index: 1, term: 1, membership, version: this.versions.initialVersion })
     await this.database?.replaceRecords(state)
     this.#publish(state)
   }
 
   /** Continues from the system state that an on-disk state machine has stored. */
   resume(state: SystemState): void {
-    assertSupported(state, this.#versionChanges.supportedVersion)
+    assertSupported(state, this.versions.supportedVersion)
     this.#publish(state)
   }
 
@@ -645,12 +631,12 @@ export class Applier {
         this.#limits,
         new TimeSlice(this.#clock).pause,
       )
-      await this.#versionChanges.storeAndCheck(loaded)
+      await this.versions.storeAndCheck(loaded)
       await restoreMachine(this.#machine, reader.rest(), { version: loaded.version })
       return loaded
     })
 
-    await this.#versionChanges.storeAfterMigration()
+    await this.versions.storeAfterMigration()
     await this.database?.replaceRecords(state)
     this.#publish(state)
   }

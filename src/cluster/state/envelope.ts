@@ -10,7 +10,7 @@ import type { ClusterTime, Revision } from '../../common/state-machine.ts'
 import type { VersionRange } from '../../common/version-range.ts'
 import type { Entry, LogIndex, NodeId } from '../../core/types.ts'
 import type { ClusterVersion } from '../api/cluster-version.ts'
-import type { Evaluation } from './effects.ts'
+import type { Evaluation } from '../api/effects.ts'
 
 /**
  * Identifies a client session. It is a random positive integer, unique across clusters, restores and

@@ -12,7 +12,7 @@ import { CommandRejectedError, ResultCodecError, ResultOutdatedError } from '../
 import type { Codec, Revision } from '../../common/state-machine.ts'
 import type { VersionRange } from '../../common/version-range.ts'
 import { varintSize } from '../../core/entry-size.ts'
-import type { EffectResult } from './effects.ts'
+import type { EffectResult } from '../api/effects.ts'
 
 export interface EncodedResult {
   readonly kind: (typeof kinds)[number]

@@ -1,13 +1,14 @@
 /**
- * Changes the version of the replicated state on behalf of the applier, and keeps the stored version current.
+ * Owns the versions of a node, and changes them on behalf of the applier. `cluster/versions/` decides when
+ * such a change is appended to the log.
  *
  * A node deals with four versions of the application (ADR 0019):
  *
  * - The version in effect (`state.version`) is replicated state. Commands and queries run under it.
  * - The required version (`requiredVersion`) is the earliest version whose code can run on the state. It
  *   equals the version in effect, unless the state machine logs the effects of its commands, as machines do
- *   (`effects.ts`). Then it rises only when a migration completes, and until then the version in effect can
- *   be reverted.
+ *   (`api/effects.ts`). Then it rises only when a migration completes, and until then the version in effect
+ *   can be reverted.
  * - The stored version (`#identity.version`) is this node's durable record of the required version. It is
  *   kept outside the log, so that earlier code refuses to start without having to replay the log.
  * - The supported version (`supportedVersion`) is the version of the code that this process runs.
@@ -18,6 +19,7 @@
 
 import { callStateMachine } from '../../common/errors.ts'
 import type { AnyStateMachine } from '../../common/state-machine.ts'
+import type { Term } from '../../core/types.ts'
 import {
   assertSupported,
   type ClusterVersion,
@@ -25,8 +27,8 @@ import {
   firstClusterVersion,
   highestOf,
 } from '../api/cluster-version.ts'
+import type { Upgrade } from '../api/effects.ts'
 import type { Config } from '../runtime/config.ts'
-import type { Upgrade } from './effects.ts'
 import type { SystemState } from './system-state.ts'
 
 export interface StoredVersion {
@@ -40,21 +42,35 @@ export interface StoredVersion {
 }
 
 export class VersionChanges {
+  /** The version of the state machine's own state, before the node has a log. */
+  readonly initialVersion: number
   readonly supportedVersion: number
   readonly #machine: AnyStateMachine
   readonly #identity: StoredVersion
   /** `undefined` unless the state machine has effects. */
   readonly #upgrade: Upgrade | undefined
 
-  constructor(
-    config: Config<'stateMachine' | 'version'>,
-    identity: StoredVersion,
-    upgrade: Upgrade | undefined,
-  ) {
+  constructor(config: Config<'stateMachine' | 'integration' | 'version'>, identity: StoredVersion) {
+    this.initialVersion = config.stateMachine.initialVersion ?? 1
     this.supportedVersion = config.version
     this.#machine = config.stateMachine
     this.#identity = identity
-    this.#upgrade = upgrade
+    this.#upgrade = config.integration.effects?.upgrade
+  }
+
+  /**
+   * Checks that this release can run in a cluster with the given version and format level. Call this method
+   * before the member reports its own version to that cluster.
+   * @throws the errors of {@link assertSupported} and {@link Upgrade.start}
+   */
+  checkRelease(cluster: Parameters<typeof assertSupported>[0]): void {
+    assertSupported(cluster, this.supportedVersion)
+    this.#upgrade?.start(cluster.version ?? 1)
+  }
+
+  /** Returns the highest version that may stay in effect in `term` without another confirmation. */
+  confirmedVersion(term: Term): number {
+    return this.#upgrade?.confirmedVersion(term) ?? Infinity
   }
 
   requiredVersion(state: SystemState): number {

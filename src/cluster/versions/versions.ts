@@ -117,12 +117,11 @@ export class Versions {
    */
   #revertUnconfirmed(): void {
     const { core, applier, reports } = this.#parts
-    const { upgrade, requiredVersion } = applier
-    if (upgrade === undefined || applier.version <= requiredVersion) return
+    if (applier.version <= applier.requiredVersion) return
     const reported = memberIds(applier.membership.confState).flatMap(
       (id) => reports.latest(id)?.version ?? [],
     )
-    const version = Math.min(upgrade.confirmedVersion(core.leaderTerm), ...reported)
+    const version = Math.min(applier.versions.confirmedVersion(core.leaderTerm), ...reported)
     if (version < applier.version) this.#append({ type: 'revertVersion', version })
   }
 

@@ -6,7 +6,7 @@
 
 import assert from 'node:assert/strict'
 import { CommandRejectedError, RefusedError, UsageError } from 'quorate-raft/machines'
-import type { Draft, EffectResult } from '../../../src/cluster/state/effects.ts'
+import type { Draft, EffectResult } from '../../../src/cluster/api/effects.ts'
 import { systemClock } from '../../../src/common/clock.ts'
 import type { ApplyContext } from '../../../src/common/state-machine.ts'
 import type { MachineCall } from '../../../src/machines/api/call.ts'
@@ -80,9 +80,9 @@ export class System {
     this.#references = { bank: new Reference('bank', version), shop: new Reference('shop', version) }
     this.#moment = { release, version, now: 0, isConfirmed: false, completed: version, next: undefined }
     this.#leader = this.#createReplica()
-    this.#draft = this.#leader['quorate:effects'].draft(limits)
+    this.#draft = this.#leader['quorate:integration'].effects!.draft(limits)
     this.#setVersion(version)
-    this.#leader['quorate:effects'].upgrade().require(version)
+    this.#leader['quorate:integration'].effects!.upgrade.require(version)
     // This stores the initial values.
     for (const name of names) this.migrate(name)
     this.commit()
@@ -153,7 +153,7 @@ export class System {
     this.#inFlight = []
     this.#term++
     this.#moment = { ...this.#moment, isConfirmed: false }
-    this.#draft = this.#leader['quorate:effects'].draft(limits)
+    this.#draft = this.#leader['quorate:integration'].effects!.draft(limits)
   }
 
   /**
@@ -174,7 +174,7 @@ export class System {
    * that.
    */
   revert(reported: number): void {
-    const confirmed = this.#leader['quorate:effects'].upgrade().confirmedVersion(this.#term)
+    const confirmed = this.#leader['quorate:integration'].effects!.upgrade.confirmedVersion(this.#term)
     this.commit()
     this.#setVersion(Math.max(this.#moment.completed, Math.min(confirmed, reported)))
   }
@@ -226,7 +226,7 @@ export class System {
   }
 
   compare(): void {
-    assert.equal(this.#leader['quorate:effects'].upgrade().requiredVersion, this.#moment.completed)
+    assert.equal(this.#leader['quorate:integration'].effects!.upgrade.requiredVersion, this.#moment.completed)
     for (const name of names)
       assert.equal(
         JSON.stringify(this.#leader.data(name)),
@@ -258,7 +258,7 @@ export class System {
 /** Returns the result, or the reason of the rejection. */
 function apply(replica: Replica, effect: Uint8Array, context: ApplyContext): unknown {
   try {
-    return resultOf(replica['quorate:effects'].apply(effect, context) as EffectResult)
+    return resultOf(replica['quorate:integration'].effects!.apply(effect, context) as EffectResult)
   } catch (error) {
     if (error instanceof CommandRejectedError) return error.reason
     throw error

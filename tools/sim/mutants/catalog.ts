@@ -340,7 +340,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     invariant: 'Versions',
     description: 'a query receives the version of the release instead of that of the state',
     find: 'query(query, this.#context())',
-    replace: 'query(query, { version: this.#versionChanges.supportedVersion })',
+    replace: 'query(query, { version: this.versions.supportedVersion })',
     faults: ['upgrade'],
   },
   {

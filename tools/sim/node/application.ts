@@ -1,6 +1,7 @@
 /** The application under test. */
 
-import { type EffectResult, effectsOf } from '../../../src/cluster/state/effects.ts'
+import type { EffectResult } from '../../../src/cluster/api/effects.ts'
+import { integrationOf } from '../../../src/cluster/api/integration.ts'
 import { isThenable } from '../../../src/common/async.ts'
 import { jsonCodec } from '../../../src/common/codecs.ts'
 import type { AnyStateMachine, ApplyContext, Codec } from '../../../src/common/state-machine.ts'
@@ -59,7 +60,7 @@ export function execute(
   context: ApplyContext,
 ): unknown {
   if (evaluated !== undefined)
-    return resultOf(effectsOf(machine)?.apply(evaluated.effect, context) as EffectResult)
+    return resultOf(integrationOf(machine).effects?.apply(evaluated.effect, context) as EffectResult)
   if (id >= 0) return machine.apply(codec.decode(bytes), context)
   const pending: unknown = machine.migrate?.(context)
   return isThenable(pending) ? pending.then(() => undefined) : undefined

@@ -1,9 +1,9 @@
 /** Takes online backups, and verifies each one by starting a node from it. */
 
 import { describeCause } from '../../../src/base/errors.ts'
+import type { Upgrade } from '../../../src/cluster/api/effects.ts'
 import { restoreBackup } from '../../../src/cluster/operations/restore.ts'
 import { RaftNode } from '../../../src/cluster/raft-node.ts'
-import { effectsOf, type Upgrade } from '../../../src/cluster/state/effects.ts'
 import type { MinimalClusterTransport } from '../../../src/transport/cluster-transport.ts'
 import type { LogImage } from '../common/checkers/context.ts'
 import type { Rng } from '../common/env/rng.ts'
@@ -72,16 +72,17 @@ export async function checkBackup(deployment: Deployment, process: RunningProces
   const machine = new ObservedMachine(world, deployment.app, owner)
   // Timers and the code of a member would add to the commands of the cluster.
   // The node runs no command, so it may hold a version with which a machine would be paused.
-  const effects = effectsOf(machine.stateMachine)
+  const integration = machine.stateMachine['quorate:integration']
+  const { effects } = integration
   const stateMachine = {
     ...machine.stateMachine,
-    'quorate:attach': undefined,
-    'quorate:effects': effects && {
-      ...effects,
-      upgrade: () => withoutReverting(effects.upgrade()),
+    'quorate:integration': {
+      ...integration,
+      effects: effects && { ...effects, upgrade: withoutReverting(effects.upgrade) },
+      attach: () => null,
       checkHoldVersion(version: number) {
         try {
-          effects.checkHoldVersion(version)
+          integration.checkHoldVersion(version)
         } catch {
           world.exempt('releases: holdVersion not checked for a backup')
         }

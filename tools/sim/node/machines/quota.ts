@@ -3,7 +3,7 @@
  * nothing.
  */
 
-import type { Draft } from '../../../../src/cluster/state/effects.ts'
+import type { Draft } from '../../../../src/cluster/api/effects.ts'
 import { RefusedError } from '../../../../src/common/errors.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
 import type { World } from '../world.ts'

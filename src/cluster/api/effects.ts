@@ -48,15 +48,6 @@ import type { Encoded } from '../../common/encoded.ts'
 import type { ApplyContext } from '../../common/state-machine.ts'
 import type { VersionRange } from '../../common/version-range.ts'
 import type { Term } from '../../core/types.ts'
-import type { MachineMetrics } from '../api/metrics.ts'
-
-/**
- * A state machine of this library that has effects. The prefix keeps the property name from colliding with
- * the application's property names.
- */
-export interface HasEffects {
-  readonly 'quorate:effects': Effects
-}
 
 /**
  * The result of a command, or the reason, message and details of its rejection, in the encoding of the default
@@ -72,6 +63,7 @@ export interface EffectResult {
 }
 
 export interface Effects {
+  readonly upgrade: Upgrade
   /**
    * Returns a draft, which starts as a copy of the applied state. The draft is used only as long as every
    * effect that is applied has come from that draft.
@@ -82,13 +74,6 @@ export interface Effects {
    * @throws HandlerError if the command has failed, or RefusedError if its condition did not hold
    */
   apply(effect: Uint8Array, context: ApplyContext): EffectResult | Promise<EffectResult>
-  /** Returns the name of the machine whose migration is in progress, as of the applied state. */
-  migration(): string | null
-  /** @throws OptionsError if a machine cannot run while the cluster stays at this version */
-  checkHoldVersion(holdVersion: number): void
-  upgrade(): Upgrade
-  /** Returns the metrics of each machine, as of the applied state. */
-  metrics(): MachineMetrics[]
   /** Returns the sum of the limits of the machines' histories. */
   maxHistoryBytes(): number
 }
@@ -159,10 +144,6 @@ export interface Evaluation {
    * The CRC-32 of the command, which an idempotency key stores. The effect of a retry may have other bytes.
    */
   readonly checksum: number
-}
-
-export function effectsOf(machine: object): Effects | undefined {
-  return (machine as Partial<HasEffects>)['quorate:effects']
 }
 
 /**
