@@ -1,5 +1,5 @@
 /**
- * The time that a queued call must have left to be sent (docs/internals/architecture.md#clients-1). Under a lasting
+ * The time that a queued call must have left to be sent (docs/internals/architecture.md). Under a lasting
  * overload, the oldest call of a queue is always about to time out. Without a reserve, every command would be
  * applied after its caller has given up.
  */
