@@ -219,6 +219,9 @@ callerTest('refuses invalid arguments', async (cluster, start) => {
   ])
     await expect(values.register(key as string, value)).rejects.toMatchObject({
       code: 'ERR_INVALID_ARGUMENT',
+      message: expect.stringMatching(
+        /^Cannot call values.register, because argument (?![^]*codecs)/,
+      ) as unknown,
     })
   expect(usedTables(cluster)).toEqual([])
 })

@@ -74,7 +74,7 @@ export function createRegister(
   return async (key, value, options = {}) => {
     checkOptions(options, { ttlMs: leaseTime })
     const { ttlMs = 10_000 } = options
-    const copy = copyValue(value)
+    const copy = copyIfSupported(value)
     if (context.isStopping()) throw stoppingError(context)
     // The renewals outlive this call, and must not keep its async context.
     const lease =
@@ -204,6 +204,15 @@ class SharedLease {
     const expired = [...missing.values()]
     while (expired.length > 0)
       await Promise.all(expired.splice(0, maxConcurrentRestores).map((entry) => this.#claim(entry, true)))
+  }
+}
+
+/** Returns an unsupported value as it is, so that the schema of the call reports it. */
+function copyIfSupported(value: unknown): unknown {
+  try {
+    return copyValue(value)
+  } catch {
+    return value
   }
 }
 
