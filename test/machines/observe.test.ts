@@ -80,7 +80,9 @@ clusterTest('other names and plain requests are not leaders', async (cluster) =>
 
 clusterTest('a value must be small and plain', async (cluster) => {
   const on = await startMembers(cluster, { locks: locks() })
-  for (const value of ['x'.repeat(1023), () => {}, new URL('http://a/')])
+  const deep: unknown = JSON.parse('['.repeat(127) + ']'.repeat(127))
+  const unstorable = [{ port: NaN }, new Date(NaN), deep]
+  for (const value of ['x'.repeat(1023), () => {}, new URL('http://a/'), ...unstorable])
     expect(() => on(1).locks.election('leader', { value })).toThrow(/value.*plain data of at most 1024 bytes/)
   const election = on(1).locks.election('leader', { value: 'x'.repeat(1000) })
   expect(() => election.observe({ prefix: '' } as never)).toThrow(/prefix/)
