@@ -169,6 +169,37 @@ test('prints the same tables and rows from a running cluster and from its backup
   }
 })
 
+test('prints the rows of registered keys and of semaphores', async () => {
+  const { flags, mutexes, run, json } = await openOne()
+  const value = 'x'.repeat(3000)
+  await flags.register('kept', value, { ttlMs: 600_000 })
+  await flags.register('taken', 1, { ttlMs: 600_000 })
+  await flags.delete('taken')
+  const lock = await mutexes.acquire('moves', { limit: 3, ttlMs: 600_000 })
+  const file = join(temporaryDirectory(), 'app.backup')
+  await run(`backup ${file}`)
+
+  for (const source of ['', ` --backup ${file}`]) {
+    const rows = async (table: string) =>
+      ((await json(`machine rows ${table}${source}`)) as { rows: { key: string }[] }).rows
+    const leases = await rows('flags state.leases')
+    const lease = leases[0]?.key
+    expect(leases).toMatchObject([{ value: { renewedAt: expect.any(Number) as unknown } }])
+    expect(await rows('flags state.values')).toEqual([{ key: 'kept', value }])
+    expect(await rows('flags state.owners')).toEqual([{ key: 'kept', value: `${lease} 1` }])
+    expect(await rows('flags state.registrations')).toEqual([
+      { key: `${lease} 1`, value: 'kept' },
+      { key: `${lease} 2`, value: null },
+    ])
+    expect(await rows('mutexes state.semaphores')).toMatchObject([
+      { key: 'moves', value: { counts: { 3: 1 } } },
+    ])
+    // The names of a lease's timers contain a control character.
+    expect((await run(`machine rows flags timers${source}`)).out).toMatch(/^[^\0]*lease[^\0]*$/)
+  }
+  await lock.release()
+})
+
 test('--json keeps a character that starts an escape sequence of a terminal', async () => {
   const { flags, json } = await openOne()
   const text = 'a\u009B31mb'
