@@ -37,14 +37,20 @@ interface Move {
 
 export class Placement {
   readonly #options: SearchOptions
+  readonly #onConfirm: () => void
   #score = 0
   /** The address that the client has left for the leader. */
   #home: string | null = null
   #move: Move | null = null
   #pausedUntil = -Infinity
 
-  constructor(options: SearchOptions) {
+  /**
+   * @param onConfirm - is called when `isLeaving` may have become true. The client should not wait for its next
+   * call, because the positions of its watchers may drop out of the history meanwhile
+   */
+  constructor(options: SearchOptions, onConfirm: () => void) {
     this.#options = options
+    this.#onConfirm = onConfirm
   }
 
   /** Whether the client should leave its member as soon as no command is in flight. */
@@ -78,6 +84,7 @@ export class Placement {
       const status = probe.status as MemberStatus
       const hasRoom = !isWriter || status.clients <= clients + maxExtraClients
       move.isConfirmed = hasRoom && status.clusterId === clusterId
+      this.#onConfirm()
     }
     probe.opened.promise.then(confirm, () => {})
   }

@@ -63,6 +63,41 @@ clusterTest('a writer moves to the leader, and returns once it is idle', async (
   expect(warnings).toEqual([])
 })
 
+clusterTest('a watcher without events survives the moves on a busy map', async (cluster) => {
+  // The history holds the changes of 300 ms, which is less than the time between two statuses.
+  const small = { values: map<number>({ history: { maxBytes: 4000 } }) }
+  const on = await start(cluster, small)
+  const { client } = await connectTo(cluster, small)
+  const { values } = client.machines
+  const next = values.watch({ key: 'quiet' }).next()
+  next.catch(() => {})
+  await repeat(cluster, 1500, 20, (i) => values.set('key', i))
+  expect(client.member).toBe('n1')
+  await cluster.sleep(55_000)
+  expect(client.member).toBe('n1')
+  await repeat(cluster, 7000, 20, (i) => on(1).values.set('key', i))
+  expect(client.member).toBe('n2')
+
+  await values.set('quiet', 1)
+  expect((await next).value).toMatchObject({ event: { key: 'quiet' } })
+})
+
+clusterTest('a watcher without events survives a move that waits for many commands', async (cluster) => {
+  const small = { values: map<number>({ history: { maxBytes: 4000 } }) }
+  await start(cluster, small)
+  const { client, network } = await connectTo(cluster, small)
+  const { values } = client.machines
+  const next = values.watch({ key: 'quiet' }).next()
+  next.catch(() => {})
+  // The commands in flight have more changes than the history holds.
+  network.route = (message) => (message.includes('"type":"command"') ? 200 : 1)
+  await repeat(cluster, 1500, 5, (i) => values.set('key', i))
+  expect(client.member).toBe('n1')
+
+  await values.set('quiet', 1)
+  expect((await next).value).toMatchObject({ event: { key: 'quiet' } })
+})
+
 clusterTest('overlapping commands keep their order, and none is sent twice', async (cluster) => {
   await start(cluster, machines)
   const { client, network } = await connect(cluster)
