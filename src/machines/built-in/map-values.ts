@@ -6,7 +6,7 @@
 
 import { isBytes, isObject } from '../../base/validate.ts'
 import { encodeRow, largeLength, parseValue } from '../../common/codecs.ts'
-import { type Encoded, toBytes } from '../../common/encoded.ts'
+import { type Encoded, isSameEncoding, toBytes } from '../../common/encoded.ts'
 import { withoutFix } from '../../common/errors.ts'
 import { PlainData, valueLimits } from '../../common/plain-data.ts'
 
@@ -82,4 +82,32 @@ export function validateValue(packed: unknown): string | null {
 /** Any value may be expected, even one that a map cannot hold. */
 export function validateExpected(packed: unknown): string | null {
   return isBytes(packed) ? validateValue(packed) : null
+}
+
+/** Returns whether a stored value equals a packed one. `undefined` stands for a missing key. */
+export function matches(stored: Encoded | undefined, expected: unknown): boolean {
+  if (stored === undefined) return expected === undefined
+  // Equal values may have different encodings.
+  return (
+    (isBytes(expected) && isSameEncoding(stored, expected)) || isEqual(parseValue(stored), unpack(expected))
+  )
+}
+
+/**
+ * Compares values of the default codec. The order of properties does not matter, but the order of the items
+ * in a collection does.
+ */
+function isEqual(a: unknown, b: unknown): boolean {
+  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return Object.is(a, b)
+  if (Object.prototype.toString.call(a) !== Object.prototype.toString.call(b)) return false
+  if (a instanceof Date) return Object.is(Number(a), Number(b))
+  if (Symbol.iterator in a) {
+    const [first, second] = [[...(a as Iterable<unknown>)], [...(b as Iterable<unknown>)]]
+    return first.length === second.length && first.every((item, i) => isEqual(item, second[i]))
+  }
+  const properties = new Map(Object.entries(b))
+  return (
+    Object.keys(a).length === properties.size &&
+    Object.entries(a).every(([name, item]) => properties.has(name) && isEqual(item, properties.get(name)))
+  )
 }

@@ -3,7 +3,7 @@
  */
 
 import type { Machine } from '../../../../src/machines/api/definition.ts'
-import type { MapClient } from '../../../../src/machines/built-in/map.ts'
+import type { MapClient } from '../../../../src/machines/built-in/map-client.ts'
 import { isTemporary } from '../../../../src/machines/built-in/waiting.ts'
 import { keysWithoutTtl } from './registrations.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'

@@ -1,7 +1,7 @@
 /** Registers keys on every member and client. `MapChecks` checks what becomes of them. */
 
 import type { Machine } from '../../../../src/machines/api/definition.ts'
-import type { MapClient } from '../../../../src/machines/built-in/map.ts'
+import type { MapClient } from '../../../../src/machines/built-in/map-client.ts'
 import { isTemporary } from '../../../../src/machines/built-in/waiting.ts'
 import { registrationTtlMs } from './map-checks.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'

@@ -1,0 +1,166 @@
+/** The methods of a map, as a member or a client exposes them. */
+
+import type { ClientContext, MachineCallOptions } from '../api/client.ts'
+import type { WatchOptions } from '../api/watch.ts'
+import { follow, type Followed, type FollowOptions } from './follow.ts'
+import type { MapEntry, MapEvent, MapPage, MapRange, MapUpdate, SetOptions } from './map-types.ts'
+import { pack, packUpdates, unpack } from './map-values.ts'
+import { createRegister, type LeaseCalls, type RegisterOptions, type Registration } from './registration.ts'
+
+/** The commands and queries of a map. Values are copied, and compared by their contents. */
+export interface MapMethods<Value> {
+  /** Returns the value, or `undefined` if the key is missing. */
+  readonly get: (key: string) => Promise<Value | undefined>
+  /** Returns the value and the revision of its write, or `undefined` if the key is missing. */
+  readonly getEntry: (key: string) => Promise<MapEntry<Value> | undefined>
+  /**
+   * Sets a key to a value of the default codec. Like every write, fails with `ERR_INVALID_ARGUMENT`
+   * if the value is `undefined`, contains `NaN` or an invalid `Date`, or has more than 128 levels.
+   */
+  readonly set: (key: string, value: Value, options?: SetOptions) => Promise<void>
+  /** Returns whether the key existed. */
+  readonly delete: (key: string) => Promise<boolean>
+  /**
+   * Sets a key if the key has the expected value, and returns whether the key was set. To require a missing
+   * key, expect `undefined`. The new value must not be `undefined`; for a conditional deletion, use `update`.
+   */
+  readonly compareAndSet: (
+    key: string,
+    expected: Value | undefined,
+    value: Value,
+    options?: SetOptions,
+  ) => Promise<boolean>
+  /**
+   * Makes up to 1,000 changes atomically if every key has its expected value and revision, and returns
+   * whether the changes were made. Fails with `ERR_INVALID_ARGUMENT` if it would set a key twice, or both set
+   * and delete it.
+   */
+  readonly update: (updates: readonly MapUpdate<Value>[]) => Promise<boolean>
+  /**
+   * Adds `by`, or 1, to a number atomically, and returns the sum. A missing key counts as 0. The key keeps its
+   * time to live. Fails with `ERR_INVALID_ARGUMENT` unless `by` is a finite number.
+   * @throws CommandRejectedError (`not-a-number`) if the key has another type of value, or (`inexact-result`)
+   * if the sum would be rounded, or would exceed `Number.MAX_SAFE_INTEGER` in magnitude
+   */
+  readonly increment: (key: string, by?: number) => Promise<number>
+  /**
+   * Returns entries in the order of their keys. A page ends at `limit`, or once the page has 10,000 entries
+   * or 1 MiB.
+   * @throws CommandRejectedError (`range-too-large`) if there is no `limit`, and the range does not fit into
+   * one page
+   */
+  readonly list: (range?: MapRange) => Promise<MapPage<Value>>
+}
+
+/** A map as `node.machines` exposes it. */
+export interface MapClient<Value> extends MapMethods<Value> {
+  /** Returns the methods with these options, as in `flags.with({ signal }).get('beta')`. */
+  with(options: MachineCallOptions): MapMethods<Value>
+  /**
+   * Sets a key, and keeps it for as long as this process lives. Renewals cause no event. A stop of the node or
+   * the client deletes the key at once. If the key expires while the process is cut off, the process sets it
+   * again when it returns, unless the key exists.
+   *
+   * Any later write, deletion or registration of the key takes it over, and ends this registration. The call
+   * fails like `set`, and the key is then not kept.
+   * @throws OptionsError if an option is unknown or invalid
+   *
+   * @example
+   * ```ts
+   * import { map } from 'quorate-raft/machines'
+   * import { openNode } from 'quorate-raft/node'
+   *
+   * const node = await openNode({ name: 'a', directory: 'data/services', machines: { services: map<string>() } })
+   * const registration = await node.machines.services.register('api/a', '10.0.0.1:8080')
+   * await registration.unregister()
+   * await node.stop()
+   * ```
+   */
+  register(key: string, value: Value, options?: RegisterOptions): Promise<Registration>
+  /**
+   * Streams committed changes in order, once each. The stream ends when the signal is aborted or the node is
+   * stopped.
+   * @throws PositionError, from the stream, if `after` is unknown or the watcher is behind the retained
+   * history
+   * @throws RefusedError, from the stream, if the node fails, is removed or cannot catch up with `after`.
+   * With `failIfStale`, also if the member is cut off
+   */
+  watch(options?: WatchOptions): AsyncIterableIterator<MapEvent<Value>>
+  /**
+   * Streams the present contents of the map, and then its contents after each change. The stream reads a map
+   * of any size in pages, waits through outages, and reads the map again after falling behind the history.
+   * The stream ends and fails like the stream of `watch`.
+   *
+   * @example
+   * ```ts
+   * import { map } from 'quorate-raft/machines'
+   * import { openNode } from 'quorate-raft/node'
+   *
+   * const node = await openNode({
+   *   name: 'app-0',
+   *   directory: 'data/flags',
+   *   machines: { flags: map<boolean>() },
+   * })
+   * for await (const { entries } of node.machines.flags.follow()) console.log(entries)
+   * ```
+   */
+  follow(options?: FollowOptions): AsyncIterableIterator<Followed<Value>>
+}
+
+/** @param machine - has a method for each command and query of the map */
+export function createMapClient<Value>(machine: object, context: ClientContext): MapClient<Value> {
+  // The compiler cannot resolve the types of the methods for a generic value.
+  const packed = machine as AllCalls<Value> & CommonCalls<Value>
+  const calls: typeof packed = {
+    ...withPacking(packed),
+    with: (callOptions) => withPacking(packed.with(callOptions)),
+    watch: packed.watch,
+  }
+  return {
+    ...withoutLeaseCalls(calls),
+    with: (callOptions) => withoutLeaseCalls(calls.with(callOptions)),
+    watch: calls.watch,
+    follow: (followOptions) => follow(calls, context, followOptions),
+    register: createRegister(calls, context),
+  }
+}
+
+type AllCalls<Value> = MapMethods<Value> & LeaseCalls
+
+interface CommonCalls<Value> {
+  readonly with: (options: MachineCallOptions) => AllCalls<Value>
+  readonly watch: MapClient<Value>['watch']
+}
+
+/** Wraps the calls whose arguments or results have values. See map-values.ts. */
+function withPacking<Value>(calls: AllCalls<Value>): AllCalls<Value> {
+  return {
+    ...calls,
+    get: async (key) => unpack(await calls.get(key)),
+    async getEntry(key) {
+      const entry = await calls.getEntry(key)
+      return entry && { ...entry, value: unpack(entry.value) }
+    },
+    async list(range) {
+      const page = await calls.list(range)
+      for (const entry of page.entries) entry[1] = unpack(entry[1])
+      return page
+    },
+    set: (key, value, options) => calls.set(key, pack(value), options),
+    compareAndSet: (key, expected, value, options) =>
+      calls.compareAndSet(key, pack(expected), pack(value), options),
+    update: (updates, ...rest) => calls.update(packUpdates(updates), ...rest),
+    register: (key, value, ...rest) => calls.register(key, pack(value), ...rest),
+  }
+}
+
+function withoutLeaseCalls<Value>(calls: AllCalls<Value>): MapMethods<Value> {
+  const {
+    register: _register,
+    renew: _renew,
+    unregister: _unregister,
+    registrations: _list,
+    ...methods
+  } = calls
+  return methods
+}

@@ -1,0 +1,134 @@
+/** Checks the arguments of a map's commands and queries. */
+
+import type { SchemaResult, StandardSchema } from '../api/schema.ts'
+import { assertSelector } from '../data/table.ts'
+import { isLeaseName } from './map-leases.ts'
+import type { MapRange, MapUpdate, SetOptions } from './map-types.ts'
+import { validateExpected, validateValue } from './map-values.ts'
+import {
+  boolean,
+  checkOptions,
+  optional,
+  optionsSchema,
+  positiveInteger,
+  schema,
+  string,
+  text,
+} from './schemas.ts'
+
+/** Bounds the time for which one call blocks the event loop. */
+const maxUpdates = 1000
+
+const anyValue = { expected: 'any value', accepts: () => true }
+
+export function mapSchemas(): ReadonlyMap<string, readonly StandardSchema[]> {
+  const setOptions = optionsSchema<SetOptions>({ ttlMs: positiveInteger })
+  const noOptions = schema('no options; set `ttlMs` in each update', (value) => typeof value !== 'object')
+  const leaseName = schema<string>('the name of a lease', isLeaseName)
+  const registrationId = schema<number>(positiveInteger.expected, positiveInteger.accepts)
+  const flag = schema<boolean>(boolean.expected, boolean.accepts)
+
+  return new Map(
+    Object.entries<StandardSchema[]>({
+      set: [text, valueSchema(validateValue), setOptions],
+      delete: [text],
+      compareAndSet: [text, valueSchema(validateExpected), valueSchema(validateValue), setOptions],
+      update: [updatesSchema(), noOptions],
+      increment: [text, optional(schema<number>('a finite number', Number.isFinite))],
+      register: [text, valueSchema(validateValue), leaseName, registrationId, flag],
+      renew: [leaseName],
+      unregister: [leaseName, registrationId],
+      registrations: [leaseName, optional(registrationId)],
+      get: [text],
+      getEntry: [text],
+      list: [optional(schema<MapRange>('a range', checkRange))],
+    }),
+  )
+}
+
+/** @throws OptionsError if the range is invalid */
+function checkRange(range: unknown): true {
+  checkOptions(range, {
+    prefix: string,
+    after: string,
+    before: string,
+    reverse: boolean,
+    limit: positiveInteger,
+  })
+  assertSelector(range as object, 'prefix')
+  return true
+}
+
+export function isDeletion(update: object): boolean {
+  return 'delete' in update && update.delete === true
+}
+
+function valueSchema(findProblem: (value: unknown) => string | null): StandardSchema {
+  const validate = (value: unknown): SchemaResult<unknown> => {
+    const message = findProblem(value)
+    return message === null ? { value } : { issues: [{ message }] }
+  }
+  return { '~standard': { validate } }
+}
+
+function updatesSchema(): StandardSchema<readonly MapUpdate<unknown>[]> {
+  const validate = (input: unknown): SchemaResult<readonly MapUpdate<unknown>[]> => {
+    const updates = input as readonly MapUpdate<unknown>[]
+    if (
+      !Array.isArray(input) ||
+      updates.some((one) => typeof (one as Partial<typeof one> | null)?.key !== 'string')
+    )
+      return { issues: [{ message: 'expected an array of objects with a string as `key`' }] }
+    if (updates.length > maxUpdates)
+      return { issues: [{ message: `expected at most ${maxUpdates} updates, got ${updates.length}` }] }
+
+    const writes = new Map<string, 'set' | 'delete'>()
+    for (const [i, update] of updates.entries()) {
+      const message = validateUpdate(update) ?? validateExpected(update.expected) ?? addWrite(writes, update)
+      if (message !== null) return { issues: [{ message, path: [i] }] }
+    }
+    return { value: updates }
+  }
+  return { '~standard': { validate } }
+}
+
+/**
+ * Returns a problem if the update conflicts with an earlier write of its key, or `null`. All conditions see
+ * the old values, so a transfer from an account to itself would create money.
+ */
+function addWrite(writes: Map<string, 'set' | 'delete'>, update: MapUpdate<unknown>): string | null {
+  if (!('value' in update) && !isDeletion(update)) return null
+  const [earlier, type] = [writes.get(update.key), isDeletion(update) ? 'delete' : 'set'] as const
+  writes.set(update.key, type)
+  return earlier === 'set' || (earlier === 'delete' && type === 'set')
+    ? 'expected a key that no earlier update of this call writes'
+    : null
+}
+
+/**
+ * Returns the problem of an update, or `null`.
+ * @throws OptionsError if a property is unknown or has the wrong type
+ */
+function validateUpdate(update: { readonly value?: unknown; readonly ttlMs?: unknown }): string | null {
+  checkOptions(update, {
+    key: string,
+    value: anyValue,
+    delete: boolean,
+    expected: anyValue,
+    expectedRevision: positiveInteger,
+    ttlMs: positiveInteger,
+  })
+
+  if ('value' in update) {
+    // `undefined` usually comes from a lookup that found nothing, so it must not delete the key.
+    if (update.value === undefined)
+      return 'expected a `value` other than undefined; to delete the key, pass `delete: true` instead'
+    return isDeletion(update)
+      ? 'expected either `value` or `delete: true`, but not both'
+      : validateValue(update.value)
+  }
+  if (update.ttlMs !== undefined) return 'expected a `value` to store with `ttlMs`'
+  return 'expected' in update || 'expectedRevision' in update || isDeletion(update)
+    ? null
+    : 'expected `value`, `delete: true`, `expected` or `expectedRevision`'
+}
