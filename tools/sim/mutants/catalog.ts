@@ -2,6 +2,7 @@
 
 import type { Invariant as RawNodeInvariant } from '../core/world.ts'
 import type { Config, FaultKind, MachineKind } from '../node/config.ts'
+import { lockWorkloadOf } from '../node/machines/built-in.ts'
 import type { Invariant as FullStackInvariant } from '../node/world.ts'
 
 export interface Mutant<Invariant = string> {
@@ -368,6 +369,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     replace: 'new RequestOrder(parts, name, () => {}).acquire(',
     faults: ['straggle', 'lateRequest', 'transfer'],
     machine: 'machines',
+    needs: ({ seed }) => lockWorkloadOf(seed) === 'locks',
   },
   {
     id: 'L01',
@@ -377,6 +379,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     replace: 'limit',
     faults: ['partition'],
     machine: 'machines',
+    needs: ({ seed }) => lockWorkloadOf(seed) === 'semaphores',
   },
   {
     id: 'L02',
@@ -386,6 +389,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     replace: 'leaderOf(request) !== null && state.counts.get(name) === 1',
     faults: ['partition'],
     machine: 'machines',
+    needs: ({ seed }) => lockWorkloadOf(seed) === 'election',
   },
   {
     id: 'L03',
@@ -395,6 +399,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     replace: 'instance.begin(instance.isServable ? instance.store : storeOf(instance))',
     faults: ['partition', 'pause'],
     machine: 'machines',
+    needs: ({ seed }) => lockWorkloadOf(seed) !== 'locks',
   },
   {
     id: 'C03',

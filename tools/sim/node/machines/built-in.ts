@@ -9,7 +9,7 @@ import { locks } from '../../../../src/machines/built-in/locks.ts'
 import { map } from '../../../../src/machines/built-in/map.ts'
 import { isTemporary } from '../../../../src/machines/built-in/waiting.ts'
 import { sequenceOf } from '../../../../src/machines/watch/history.ts'
-import { mix } from '../../common/env/rng.ts'
+import { mix, Rng } from '../../common/env/rng.ts'
 import type { Application } from '../application.ts'
 import type { World } from '../world.ts'
 import { electionCoverage, runElection } from './elections.ts'
@@ -104,14 +104,21 @@ export function machinesApplication(seed: number): Application {
   }
 }
 
+const lockWorkloads = { locks: takeLocks, semaphores: takeSemaphores, election: runElection }
+
+/** One use of locks for each run keeps the runs short. */
+export function lockWorkloadOf(seed: number): keyof typeof lockWorkloads {
+  const rng = new Rng(seed).fork('run').fork('use of locks')
+  return rng.pick(['locks', 'locks', 'semaphores', 'election'] as const)
+}
+
 /** The code of each member and each client. */
 function run(member: Member, process: MemberProcess): Promise<unknown> {
   const { rng } = process.world
   // Members start earlier and have shorter round trips, so a client that competes with them rarely gets a
   // lease.
   const isLeftToClients = rng.fork('leases of clients').below(2) === 0
-  // One use of locks for each run keeps the runs short.
-  const useLocks = rng.fork('use of locks').pick([takeLocks, takeLocks, takeSemaphores, runElection])
+  const useLocks = lockWorkloads[lockWorkloadOf(process.world.config.seed)]
   const leases = isLeftToClients && process.client === undefined ? [] : [useLocks, runJob]
   return Promise.all(
     [watchFromStart, watch, followMap, registerKeys, ...leases].map((task) => task(member, process)),
