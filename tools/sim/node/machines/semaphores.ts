@@ -13,12 +13,11 @@ type Member = SimulatedMember<{ locks: Machine<LocksClient>; guarded: GuardedMac
 
 export async function takeSemaphores(member: Member, process: MemberProcess): Promise<void> {
   const { signal, sleep, random } = member
-  const ignoreFaults = (error: unknown): void => {
-    if (!signal.aborted && !isTemporary(error) && !(error instanceof LockLostError)) throw error
-  }
   for (await sleep(random.between(0, 1000)); !signal.aborted; await sleep(random.between(500, 4000))) {
     const requests = Array.from({ length: random.between(1, 3) }, () => take(member, process))
-    await Promise.all(requests.map((request) => request.catch(ignoreFaults)))
+    await Promise.all(
+      requests.map((request) => request.catch((error: unknown) => ignoreFaults(error, signal))),
+    )
   }
 }
 
@@ -37,5 +36,12 @@ async function take(member: Member, { world, stall }: MemberProcess): Promise<vo
     if (random.between(0, 7) === 0) stall(2000)
     await sleep(random.pick([10, 300]))
     await writeFenced(member, lock)
+    // This write races with the release, which the leader may have evaluated but not yet applied.
+    const lateWrite = sleep(random.between(1, 5)).then(() => writeFenced(member, lock))
+    world.spawn(lateWrite.catch((error: unknown) => ignoreFaults(error, signal)))
   })
+}
+
+function ignoreFaults(error: unknown, signal: AbortSignal): void {
+  if (!signal.aborted && !isTemporary(error) && !(error instanceof LockLostError)) throw error
 }
