@@ -265,7 +265,7 @@ describe('a member', () => {
     return Buffer.concat([encodeHeader(FrameType.data, [payload]), payload])
   }
   const request = (id: number, type: string, value = '', rest = {}): Buffer =>
-    frame(encodeMessage({ id, type, ...rest }, value))
+    frame(encodeMessage({ id, type, minVersion: 1, version: 1, ...rest }, value))
 
   /**
    * Returns an open connection, and the responses that it reads. It sends pings, so that the member cannot
