@@ -180,8 +180,8 @@ test('prints the rows of registered keys and of semaphores', async () => {
   await run(`backup ${file}`)
 
   for (const source of ['', ` --backup ${file}`]) {
-    const rows = async (table: string) =>
-      ((await json(`machine rows ${table}${source}`)) as { rows: { key: string }[] }).rows
+    const rows = async (args: string) =>
+      ((await json(`machine rows ${args}${source}`)) as { rows: { key: string }[] }).rows
     const leases = await rows('flags state.leases')
     const lease = leases[0]?.key
     expect(leases).toMatchObject([{ value: { renewedAt: expect.any(Number) as unknown } }])
