@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto'
 
 export type Value = string | Uint8Array | readonly unknown[]
-export type Entry = readonly [key: string, value: string]
+type Entry = readonly [key: string, value: string]
 
 /** Takes and returns JavaScript values, so each service pays for its own encoding. */
 export interface Store {

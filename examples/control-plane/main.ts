@@ -58,7 +58,7 @@ async function move(shard: string, worker: string, leadership: Fence): Promise<v
 
 /** Runs while this process is the controller. After an error, the leadership passes on. */
 async function control(leadership: Fence): Promise<void> {
-  for await (const _change of workers.follow({ signal: leadership.signal })) {
+  for await (const _ of workers.follow({ signal: leadership.signal })) {
     // Further workers may have come or gone during the previous moves.
     const live = (await workers.list()).entries.map(([worker]) => worker)
     const moves = plan(live, new Map((await shards.list()).entries))

@@ -161,10 +161,9 @@ export class LevelStorage implements AsyncStorage {
 
     // Every write is synced, whatever its `mustSync`. LevelDB syncs only its current log file, so a later
     // sync might not cover this write.
-    this.#lastWrite = this.#lastWrite.then(async () => {
-      await this.#database.batch(operations, { sync: true })
-      await this.#storeCount(state.writeCount)
-    })
+    this.#lastWrite = this.#lastWrite
+      .then(() => this.#database.batch(operations, { sync: true }))
+      .then(() => this.#storeCount(state.writeCount))
     return this.#lastWrite
   }
 

@@ -89,8 +89,8 @@ test.each<[string, unknown]>([
   expect(decode(encoded)).toStrictEqual(value)
 })
 
-const container = (text: string, ...rest: number[]) =>
-  Uint8Array.of(0xff, text.length, ...Buffer.from(text), ...rest)
+const container = (json: string, ...rest: number[]) =>
+  Uint8Array.of(0xff, json.length, ...Buffer.from(json), ...rest)
 
 test('a long byte array is attached as it is, and is decoded into its own buffer', () => {
   const bytes = Uint8Array.from({ length: 256 }, (_, i) => i)

@@ -48,7 +48,7 @@ describe('propose', () => {
     testNode.node.proposeBatch([scratch.fill('b')])
     scratch.fill('c')
     expect(testNode.node.ready().entries).toEqual(
-      ['a', 'b'].map((text) => expect.objectContaining({ data: bytes(text) })),
+      ['a', 'b'].map((text) => expect.objectContaining({ data: bytes(text) }) as unknown),
     )
   })
 

@@ -112,7 +112,7 @@ export function functionsOf(option: string, migration: unknown): unknown[] {
     throw new OptionsError(`${option}.events`, "a function or 'unchanged'", events)
   const conversions = events === 'unchanged' ? [] : [events]
   if (typeof name === 'string' && name.trim() !== '' && Object.keys(rest).length === 0) {
-    if (isObject(rows) && step === undefined) return [...Object.values(rows), ...conversions]
+    if (isObject(rows) && step === undefined) return [...(Object.values(rows) as unknown[]), ...conversions]
     if (rows === undefined && step !== undefined) return [step, ...conversions]
   }
   throw new OptionsError(option, '{ name, rows } or { name, step }, with a name that is not empty', migration)

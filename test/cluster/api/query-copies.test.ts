@@ -39,7 +39,9 @@ test('refuses a query or a result that cannot be copied, and keeps running', asy
   const node = await start(() => new URL('file:///secret'))
   const refusal = (subject: string) => ({
     code: 'ERR_INVALID_ARGUMENT',
-    message: expect.stringMatching(new RegExp(`the ${subject} cannot be copied.*\\. .*copyQueries`)),
+    message: expect.stringMatching(
+      new RegExp(`the ${subject} cannot be copied.*\\. .*copyQueries`),
+    ) as string,
   })
   await expect(node.read(() => {})).rejects.toMatchObject(refusal('query'))
   await expect(node.read(null)).rejects.toMatchObject(refusal('result'))

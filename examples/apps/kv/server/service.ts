@@ -1,7 +1,7 @@
 /** Runs the store on a cluster member. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ClusterTransport } from 'quorate-raft/cluster'
+import type { ClusterTransport, Member } from 'quorate-raft/cluster'
 import { openNode, type OpenNodeOptions } from 'quorate-raft/node'
 import type { Membership } from '../api.ts'
 import { FaultInjector } from './faults/injector.ts'
@@ -69,13 +69,12 @@ export async function announce({ node }: Service, http: string): Promise<void> {
 /** Returns the members that this node knows, with the HTTP addresses that they have announced. */
 export function listMembers({ node }: Service): Promise<Membership['members']> {
   const addresses = node.machines.addresses.with(localRead)
-  return Promise.all(
-    node.members().map(async (member) => ({
-      ...member,
-      leader: member.name === node.leader,
-      http: (await addresses.get(qualifiedName(node, member.name)).catch(() => null)) ?? null,
-    })),
-  )
+  const describe = async (member: Member): Promise<Membership['members'][number]> => ({
+    ...member,
+    leader: member.name === node.leader,
+    http: (await addresses.get(qualifiedName(node, member.name)).catch(() => null)) ?? null,
+  })
+  return Promise.all(node.members().map(describe))
 }
 
 /** Returns the size of this node's store, or zeros while the node cannot read it, as during a restore. */

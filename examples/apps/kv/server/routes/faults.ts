@@ -11,13 +11,13 @@ const body = strictObject({
 })
 
 /** The routes with which the dashboard observes and controls a node. */
-const dashboardRoutes = ['/faults', '/events', '/overview']
+const dashboardRoutes = new Set(['/faults', '/events', '/overview'])
 
 /** Registers `/faults`. While the node is failed or paused, only the dashboard's routes work. */
 export function addFaultRoutes(app: FastifyInstance, injector: FaultInjector): void {
   app.addHook('onRequest', ({ routeOptions: { url } }, _reply, done) => {
     const fault = (['failed', 'paused'] as const).find((name) => injector.faults[name])
-    if (fault === undefined || dashboardRoutes.includes(url ?? '')) return done()
+    if (fault === undefined || dashboardRoutes.has(url ?? '')) return done()
     throw new HttpError(503, 'ERR_FAULT_INJECTED', `This node is ${fault} by fault injection`, {
       fix: `Send PATCH /faults with {"${fault}": false}`,
       applied: 'no',
