@@ -402,6 +402,15 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     needs: ({ seed }) => lockWorkloadOf(seed) !== 'locks',
   },
   {
+    id: 'T01',
+    invariant: 'Linearizability',
+    description: 'a query omits a key of a map before its time to live has ended',
+    find: 'downtimeMs - overdueMs',
+    replace: 'downtimeMs + overdueMs',
+    faults: ['partition'],
+    machine: 'machines',
+  },
+  {
     id: 'C03',
     invariant: 'GapFreeWatch',
     description: "a client's watcher continues from before the events that it has received",
