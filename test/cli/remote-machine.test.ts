@@ -68,6 +68,6 @@ test('a read-only member runs no command, even if it is sent as a query', async 
   const { invoke } = await open({ admin: 'read-only' })
   const flags = await findMachine(invoke({ machine: 'flags' }), 'map')
   await expect(flags.command('set', 'k', 1)).rejects.toThrow('read-only')
-  await expect(flags.query('set', 'k', 1)).rejects.toThrow('the queries of flags are get, list')
+  await expect(flags.query('set', 'k', 1)).rejects.toThrow('the queries of flags are get, getEntry')
   expect(await flags.query('get', 'k')).toBeUndefined()
 })
