@@ -357,7 +357,7 @@ clusterTest('a request of a client that cannot be decoded fails alone', async (c
   const caller = { name: 'script', authorize() {} }
   const connection = new ClientConnection(serverOf(cluster, 1).member, channel, caller)
   const ask = async (type: string, value: string): Promise<string | undefined> => {
-    connection.onMessage(`${JSON.stringify({ id: 1, type })}\n${value}`)
+    connection.onMessage(`${JSON.stringify({ id: 1, type, minVersion: 1, version: 1 })}\n${value}`)
     await cluster.sleep(20)
     return responses.pop()
   }

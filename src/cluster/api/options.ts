@@ -184,7 +184,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   /**
    * Serializes commands, which are stored in the log, and results, which are cached for retries. Must be the
    * same on every node.
-   * @defaultValue {@link jsonCodec}
+   * @defaultValue `jsonCodec()`
    */
   readonly codecs?: { readonly command?: Codec<Command>; readonly result?: Codec<Result> } | undefined
   /**

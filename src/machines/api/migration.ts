@@ -43,45 +43,45 @@ export type Migration<State, Event = never> = {
    * key, and `events` may be added to a migration that has already run.
    */
   readonly events?: ((event: never) => Event) | 'unchanged' | undefined
-} & DataMigration<State>
-
-type DataMigration<State> =
+} &
   /**
    * Converts tables of any size. Each function returns the row, even if the function has changed the row in
    * place or has left it unchanged. A result that is probably a mistake, such as `undefined`, `null`, a part
    * of the row, or a number for an object, fails the migration. If a part of the row is intended, return
    * a copy of it. For the other results, or to delete rows, use `step`.
    */
-  | {
-      readonly name: string
-      /** A function for each table to convert, by the name of the table. */
-      readonly rows: {
-        readonly [Name in TableNames<State>]?: (row: RowOf<State, Name>, key: string) => RowOf<State, Name>
+  (
+    | {
+        readonly name: string
+        /** A function for each table to convert, by the name of the table. */
+        readonly rows: {
+          readonly [Name in TableNames<State>]?: (row: RowOf<State, Name>, key: string) => RowOf<State, Name>
+        }
       }
-    }
-  /**
-   * Converts the state in place, and may assign and delete fields. `step` returns nothing when the conversion
-   * is complete. To convert a large state in parts, `step` returns the cursor for its next call.
-   */
-  | {
-      readonly name: string
-      /** Converts the next part. `cursor` is `undefined` in the first call. */
-      readonly step: (
-        context: {
-          readonly state: State
-          /**
-           * Like the `setTimer` of a command, but the machine needs no `onTimer`. The timer is set only if
-           * the migration completes.
-           */
-          readonly setTimer: (key: string, when: TimerOptions) => void
-          /** Cancels a timer if the migration completes. */
-          readonly clearTimer: (key: string) => void
-        },
-        cursor: string | undefined,
-      ) => string | undefined | void
-    }
+    /**
+     * Converts the state in place, and may assign and delete fields. `step` returns nothing when the conversion
+     * is complete. To convert a large state in parts, `step` returns the cursor for its next call.
+     */
+    | {
+        readonly name: string
+        /** Converts the next part. `cursor` is `undefined` in the first call. */
+        readonly step: (
+          context: {
+            readonly state: State
+            /**
+             * Like the `setTimer` of a command, but the machine needs no `onTimer`. The timer is set only if
+             * the migration completes.
+             */
+            readonly setTimer: (key: string, when: TimerOptions) => void
+            /** Cancels a timer if the migration completes. */
+            readonly clearTimer: (key: string) => void
+          },
+          cursor: string | undefined,
+        ) => string | undefined | void
+      }
+  )
 
-export type StepContext = Parameters<Extract<DataMigration<unknown>, { step: unknown }>['step']>[0]
+export type StepContext = Parameters<Extract<Migration<unknown>, { step: unknown }>['step']>[0]
 
 export type RowFunction = (row: unknown, key: string) => unknown
 

@@ -28,15 +28,16 @@ export async function runServer(): Promise<void> {
     timeoutMs: 60_000,
     logger: false as const,
   })
+  const alone = (name: string) => ({ ...options(name), tls: undefined })
 
   const address = reservedAddress(0)
-  await (await openNode(options('a'))).stop()
+  await (await openNode(alone('a'))).stop()
   const a = await openNode({ ...options('a'), listen: address, join: [reservedAddress(1)] })
   await a.propose(1)
   const b = await openNode({ ...options('b'), listen: reservedAddress(1), join: [address] })
   await b.propose(2)
   expectEqual([await a.read(), await b.read()], [3, 3])
-  const locked: unknown = await openNode(options('a')).catch((error: unknown) => error)
+  const locked: unknown = await openNode(alone('a')).catch((error: unknown) => error)
   expectEqual(locked instanceof WalError && locked.code, 'ERR_WAL_LOCKED')
   const portInUse: unknown = await openNode({ ...options('c'), listen: address }).catch(
     (error: unknown) => error,
@@ -51,7 +52,7 @@ export async function runServer(): Promise<void> {
     backup: createReadStream(join(root, 'backup')),
   })
   for (const total of [4, 5]) {
-    const d = await openNode(options('d'))
+    const d = await openNode(alone('d'))
     expectEqual((await d.propose(1)).result, total)
     await d.stop()
   }
@@ -64,7 +65,7 @@ export async function runServer(): Promise<void> {
   if ('bun' in process.versions || isDeno) {
     await expectRefusal(openNode({ ...withSecret('e'), listen: address }), 'secret')
   } else {
-    await (await openNode(options('e'))).stop()
+    await (await openNode(alone('e'))).stop()
     const e = await openNode({ ...withSecret('e'), listen: address, join: [reservedAddress(2)] })
     const f = await openNode({ ...withSecret('f'), listen: reservedAddress(2), join: [address] })
     expectEqual((await f.propose(6)).result, 6)
