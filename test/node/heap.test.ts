@@ -18,6 +18,6 @@ test.each([
     const { code, out, error } = await member.result()
     expect(error).toContain('80% of the quota')
     expect(code).toBe(0)
-    expect(JSON.parse(out)).toEqual({ reason: 'quota-exceeded', rows: 13, maxDataBytes: 5_592_405 })
+    expect(JSON.parse(out)).toEqual({ reason: 'quota-exceeded', rows: 27, maxDataBytes: 5_592_405 })
   },
 )

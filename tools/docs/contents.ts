@@ -80,6 +80,7 @@ export const searches: Readonly<Record<string, string>> = {
   'remove a member': 'guide/operations.html#removing-a-member',
   'leader election': 'guide/locks.html#leader-election',
   lock: 'guide/locks.html#locks',
-  snapshot: 'guide/raw-node.html#snapshots-with-rawnode',
+  snapshot: 'guide/raft-node.html#snapshots',
+  semaphore: 'guide/locks.html#semaphores',
   openNode: 'api/quorate-raft/node/functions/openNode.html#opennode',
 }

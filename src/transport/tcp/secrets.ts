@@ -14,6 +14,13 @@ const comment = /^#|^(?:;|\/[/*]|--|<!--).*\s|\s(?:#|;|\/\/)/
  * calls this function itself; it is exported for a transport of your own.
  * @throws OptionsError if the text has a comment or is UTF-16 or RTF, a secret has fewer than 16 characters,
  * or there are not 1 to 4 secrets. The error does not contain the text
+ * @example
+ * ```ts
+ * import { readFileSync } from 'node:fs'
+ * import { parseSecrets } from 'quorate-raft/tcp'
+ *
+ * const secrets = parseSecrets(readFileSync('/run/secrets/cluster', 'utf8'))
+ * ```
  * @experimental
  */
 export function parseSecrets(option: string | readonly string[]): string[] {

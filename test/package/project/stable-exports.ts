@@ -8,6 +8,7 @@ import {
   type Calendar,
   CommandRejectedError,
   type Election,
+  type Fence,
   type Followed,
   type FollowOptions,
   HandlerError,
@@ -15,6 +16,7 @@ import {
   type HistoryOptions,
   type JobInfo,
   type JobRun,
+  type Leader,
   type Lock,
   type LockInfo,
   LockLostError,
@@ -28,21 +30,27 @@ import {
   type MachineClients,
   type MachineNode,
   type Machines,
+  type MachinesOptions,
   map,
   type MapChange,
   type MapClient,
+  type MapEntry,
   type MapEvent,
   type MapMethods,
   type MapOptions,
   type MapPage,
   type MapRange,
   type MapUpdate,
+  type ObserveOptions,
   OptionsError,
   OutcomeUnknownError,
   PositionError,
   RaftError,
   RefusedError,
+  type RegisterOptions,
+  type Registration,
   ResultCodecError,
+  ResultOutdatedError,
   type ScheduleOptions,
   scheduler,
   type SchedulerClient,
@@ -183,3 +191,27 @@ export function describeError(error: unknown): string | null | undefined {
 }
 
 export const errorClasses = [LockLostError, ResultCodecError, TransportError, UsageError]
+
+export const releaseOptions: MachinesOptions = { droppedNames: ['flags'] }
+
+export async function useRecipes(app: MachineClients<App>, signal: AbortSignal): Promise<unknown[]> {
+  const registerOptions: RegisterOptions = { ttlMs: 5000 }
+  const registration: Registration = await app.prices.register('offer', 1, registerOptions)
+  await registration.unregister()
+
+  const entry: MapEntry<number> | undefined = await app.prices.getEntry('tea')
+  await app.prices.update([{ key: 'tea', value: 6, expectedRevision: entry?.revision }])
+  const increment = (fence: Fence): Promise<number> => app.prices.with({ fence }).increment('tea', 2)
+  const seen: unknown[] = [
+    await app.locks
+      .request('import', { limit: 3 }, increment)
+      .catch((error: unknown) => error instanceof ResultOutdatedError),
+  ]
+
+  const observeOptions: ObserveOptions = { failIfStale: true, signal }
+  for await (const item of app.locks.election('controller', { value: 'a:80' }).observe(observeOptions)) {
+    const leader: Leader<string> | null = item
+    seen.push(leader?.member, leader?.token, leader?.value)
+  }
+  return seen
+}
