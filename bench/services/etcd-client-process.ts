@@ -102,7 +102,8 @@ await serveApplication(
       await Promise.all([received, write()])
       await watcher.cancel()
     },
-    // The lock of etcd3 fails if it is held. Its election queues the callers, like the mutex of the Go client.
+    // The lock of etcd3 fails if it is held. Its election queues the callers, like the mutex of the Go
+    // client.
     async queueForLock(key) {
       const campaign = client.election(key).campaign(name)
       await campaign.wait()

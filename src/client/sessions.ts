@@ -44,8 +44,9 @@ export class Sessions {
   }
 
   /**
-   * Gives a command the next sequence number. Returns `null` while a session is being opened, or if the number
-   * would be more than `window` ahead, in which case the cluster would discard a result that a retry needs.
+   * Gives a command the next sequence number. Returns `null` while a session is being opened, or if the
+   * number would be more than `window` ahead, in which case the cluster would discard a result that a retry
+   * needs.
    */
   admit(window: number): Place | null {
     const session = this.#current

@@ -75,8 +75,8 @@ export function checkSignal(signal: AbortSignal | undefined): AbortSignal | null
 const abortListeners = /* @__PURE__ */ new WeakMap<AbortSignal, Set<() => void>>()
 
 /**
- * Calls `listener` when `signal` is aborted, unless that has already happened. Returns a function that removes
- * the listener, which must not throw.
+ * Calls `listener` when `signal` is aborted, unless that has already happened. Returns a function that
+ * removes the listener, which must not throw.
  *
  * All listeners of a signal share one event listener, because an application may pass one signal to many
  * calls, and Node.js 20 warns of a leak above ten event listeners.

@@ -81,8 +81,8 @@ function formatFields(fields: LogFields): string {
 }
 
 /**
- * Returns the codes and stack traces of an error and its causes, for the console and winston. Other properties of
- * an error are omitted, because they may hold a whole request with its credentials.
+ * Returns the codes and stack traces of an error and its causes, for the console and winston. Other
+ * properties of an error are omitted, because they may hold a whole request with its credentials.
  */
 function formatError(level: keyof Logger, error: unknown): string {
   if (!isObject(error)) return ''

@@ -1,6 +1,8 @@
 /** Keeps the application's text from forging a line or controlling a terminal. */
 
-/** Control characters, line separators, lone surrogates, and characters that are invisible or reorder text. */
+/**
+ * Control characters, line separators, lone surrogates, and characters that are invisible or reorder text.
+ */
 const unprintable = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}]/gu
 
 const shortEscapes: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' }

@@ -36,7 +36,8 @@ export function* moveLogFiles(path: string): FileSteps<string[]> {
     const names = yield* listDirectory(directory)
     const to = yield* unusedPath(directory, 'corrupt')
     yield* makeDirectory(to)
-    // The manifest goes first. After a crash, the remaining files then cannot open as the former member's log.
+    // The manifest goes first. After a crash, the remaining files then cannot open as the former member's
+    // log.
     for (const pattern of [new RegExp(`^${manifestFile}$`), /\.(wal|snapshot)$/]) {
       for (const name of names.filter((one) => pattern.test(one)))
         yield { op: 'rename', from: `${directory}/${name}`, to: `${to}/${name}` }

@@ -24,7 +24,8 @@ const open = (address: string) =>
 const [log, snapshot] = await Promise.all([open('log'), open('snapshot')])
 
 // Two large results evict `reused`, which is then applied again. `large-4` exceeds the limit by less than the
-// size of `evicted`. That key is therefore evicted alone, and remains in the block that it shares with `large-3`.
+// size of `evicted`. That key is therefore evicted alone, and remains in the block that it shares with
+// `large-3`.
 for (const command of [
   ['reused', 0],
   ['large-1', 16 * mib],

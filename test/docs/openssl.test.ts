@@ -66,7 +66,9 @@ test('each run of the commands in docs/reference/formats.md gives the CA another
   expect(first).not.toBe(second)
 })
 
-/** Returns the extensions of a certificate, except the key identifiers, which only some OpenSSL versions add. */
+/**
+ * Returns the extensions of a certificate, except the key identifiers, which only some OpenSSL versions add.
+ */
 function extensionsOf(pem: unknown): string[] {
   const text = execFileSync('openssl', ['x509', '-noout', '-text'], { input: String(pem), encoding: 'utf8' })
   const [, section = ''] = /X509v3 extensions:\n(.*?)\n +Signature Algorithm/s.exec(text) ?? []

@@ -20,8 +20,8 @@ async function startLocks(start: StartCallers) {
 type Process = Awaited<ReturnType<typeof startLocks>>['caller']
 
 /**
- * Queues a request for each word, such as `2s` for a shared one of process 2. Its place in the result is filled
- * when it is granted.
+ * Queues a request for each word, such as `2s` for a shared one of process 2. Its place in the result is
+ * filled when it is granted.
  */
 async function queue(cluster: NodeCluster, on: (id: number) => LocksClient, requests: string) {
   const held: (HeldLock | undefined)[] = []
@@ -294,7 +294,9 @@ describe('a forced release', () => {
 })
 
 describe('the requests of one process', () => {
-  /** Each disturbs the order in which the requests of process 3 reach the queue. `call` makes the requests. */
+  /**
+   * Each disturbs the order in which the requests of process 3 reach the queue. `call` makes the requests.
+   */
   const disturbances: Record<
     string,
     (cluster: NodeCluster, caller: Process, call: () => void) => Promise<void>

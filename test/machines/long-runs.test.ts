@@ -13,8 +13,8 @@ const minute = 60_000
 const never = () => new Promise(() => {})
 
 /**
- * Starts a job with a slot every 10 seconds, and returns at second 12, when its first run hangs in the worker.
- * Later runs return at once.
+ * Starts a job with a slot every 10 seconds, and returns at second 12, when its first run hangs in the
+ * worker. Later runs return at once.
  */
 async function hang(
   cluster: NodeCluster,

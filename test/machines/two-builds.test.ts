@@ -1,4 +1,6 @@
-/** A bundler or tsx may give an application the ES build of the package, and its machines the CommonJS one. */
+/**
+ * A bundler or tsx may give an application the ES build of the package, and its machines the CommonJS one.
+ */
 
 import { createRequire } from 'node:module'
 import { join } from 'node:path'

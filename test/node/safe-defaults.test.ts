@@ -1,4 +1,7 @@
-/** `openNode` opens no port that nobody has asked for, and does not start where its data is not or will not be. */
+/**
+ * `openNode` opens no port that nobody has asked for, and does not start where its data is not or will not
+ * be.
+ */
 
 import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { Server } from 'node:net'

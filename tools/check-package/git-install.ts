@@ -1,4 +1,6 @@
-/** Installs the package from a git URL. npm then builds it with the script `prepare`, and not with `prepack`. */
+/**
+ * Installs the package from a git URL. npm then builds it with the script `prepare`, and not with `prepack`.
+ */
 
 import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'

@@ -50,9 +50,9 @@ import type { VersionRange } from '../../common/version-range.ts'
 import type { Term } from '../../core/types.ts'
 
 /**
- * The result of a command, or the reason, message and details of its rejection, in the encoding of the default
- * codec. Only the proposer decodes it, so a value that cannot be decoded fails one call instead of stopping
- * every replica.
+ * The result of a command, or the reason, message and details of its rejection, in the encoding of the
+ * default codec. Only the proposer decodes it, so a value that cannot be decoded fails one call instead of
+ * stopping every replica.
  */
 export type ResultText = Encoded | readonly [rejection: string]
 

@@ -222,7 +222,8 @@ function assertStateMachine(machine: AnyStateMachine): void {
 function assertVersions(machine: AnyStateMachine): void {
   const { version = 1 } = machine
   assertVersion('stateMachine.version', version)
-  // Only a trial could show that `migrate` leaves the initial state unchanged, and it may write to a database.
+  // Only a trial could show that `migrate` leaves the initial state unchanged, and it may write to a
+  // database.
   const { initialVersion = version > 1 && machine.migrate !== undefined ? undefined : 1 } = machine
   if (!isIntegerAtLeast(initialVersion, 1) || initialVersion > version) {
     throw new OptionsError(

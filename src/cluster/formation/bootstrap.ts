@@ -17,8 +17,8 @@ interface Parts {
 }
 
 /**
- * Returns what the initial members compare. Equal states of different versions would diverge, because only one
- * of them would be migrated.
+ * Returns what the initial members compare. Equal states of different versions would diverge, because only
+ * one of them would be migrated.
  */
 export async function describeInitialState(applier: Applier): Promise<string> {
   const checksum = await applier.checksum()

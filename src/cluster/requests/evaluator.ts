@@ -295,7 +295,8 @@ export class Evaluator {
 
   /**
    * Returns the operation to append, and advances the prediction.
-   * @throws the errors of {@link KeyAdmission.admit} and {@link Draft.evaluate}, after which the prediction is unchanged
+   * @throws the errors of {@link KeyAdmission.admit} and {@link Draft.evaluate}, after which the prediction
+   * is unchanged
    */
   #evaluate(operation: Operation, prediction: Prediction, { timestamp, elapsed }: ClusterTime): Operation {
     const { draft, term, version, requests, head: base } = prediction

@@ -14,8 +14,8 @@ import type { Applier } from '../state/applier.ts'
 /** The argument of a {@link RaftNode.whileLeader} task. */
 export interface Leadership {
   /**
-   * Aborted when the node steps down, starts to transfer leadership, is split, has diverged, stops or fails, or
-   * the task throws or is cancelled.
+   * Aborted when the node steps down, starts to transfer leadership, is split, has diverged, stops or fails,
+   * or the task throws or is cancelled.
    */
   readonly signal: AbortSignal
   /**

@@ -1,7 +1,7 @@
 /**
  * Decides which requests are refused at the two ends of a queue: when they arrive, and when they are about to
- * start (docs/internals/architecture.md). The decision needs only the throughput, regardless of whether the state
- * machine, a disk or a link is the bottleneck.
+ * start (docs/internals/architecture.md). The decision needs only the throughput, regardless of whether the
+ * state machine, a disk or a link is the bottleneck.
  *
  * A request is never refused while it waits in between. The throughput is an estimate, and a single pause of
  * the network can lower the estimate. Applying the estimate to the whole queue would then refuse most of a

@@ -102,8 +102,8 @@ export class ProposalAdmission {
   }
 
   /**
-   * Counts a new proposal against `maxPendingBytes`, and returns `null`. If the proposal does not fit, returns
-   * a promise that rejects with `overloaded`. A single proposal is accepted whatever its size.
+   * Counts a new proposal against `maxPendingBytes`, and returns `null`. If the proposal does not fit,
+   * returns a promise that rejects with `overloaded`. A single proposal is accepted whatever its size.
    */
   reserveMemory(lane: Lane, bytes: number): Promise<never> | null {
     if (!isSheddable(lane)) return null

@@ -6,8 +6,8 @@
 import { argumentError, OptionsError, redacted } from '../../base/errors.ts'
 
 /**
- * The object that a lock, an election or a job gives to its callback, or a lock from `acquire`. A copy of that
- * object is not a fence.
+ * The object that a lock, an election or a job gives to its callback, or a lock from `acquire`. A copy of
+ * that object is not a fence.
  */
 export interface Fence {
   readonly token: number

@@ -59,8 +59,8 @@ export type Migration<State, Event = never> = {
         }
       }
     /**
-     * Converts the state in place, and may assign and delete fields. `step` returns nothing when the conversion
-     * is complete. To convert a large state in parts, `step` returns the cursor for its next call.
+     * Converts the state in place, and may assign and delete fields. `step` returns nothing when the
+     * conversion is complete. To convert a large state in parts, `step` returns the cursor for its next call.
      */
     | {
         readonly name: string

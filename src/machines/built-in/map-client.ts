@@ -37,8 +37,8 @@ export interface MapMethods<Value> {
    */
   readonly update: (updates: readonly MapUpdate<Value>[]) => Promise<boolean>
   /**
-   * Adds `by`, or 1, to a number atomically, and returns the sum. A missing key counts as 0. The key keeps its
-   * time to live. Fails with `ERR_INVALID_ARGUMENT` unless `by` is a finite number.
+   * Adds `by`, or 1, to a number atomically, and returns the sum. A missing key counts as 0. The key keeps
+   * its time to live. Fails with `ERR_INVALID_ARGUMENT` unless `by` is a finite number.
    * @throws CommandRejectedError (`not-a-number`) if the key has another type of value, or (`inexact-result`)
    * if the sum would be rounded, or would exceed `Number.MAX_SAFE_INTEGER` in magnitude
    */
@@ -57,9 +57,9 @@ export interface MapClient<Value> extends MapMethods<Value> {
   /** Returns the methods with these options, as in `flags.with({ signal }).get('beta')`. */
   with(options: MachineCallOptions): MapMethods<Value>
   /**
-   * Sets a key, and keeps it for as long as this process lives. Renewals cause no event. A stop of the node or
-   * the client deletes the key at once. If the key expires while the process is cut off, the process sets it
-   * again when it returns, unless the key exists.
+   * Sets a key, and keeps it for as long as this process lives. Renewals cause no event. A stop of the node
+   * or the client deletes the key at once. If the key expires while the process is cut off, the process sets
+   * it again when it returns, unless the key exists.
    *
    * Any later write, deletion or registration of the key takes it over, and ends this registration. The call
    * fails like `set`, and the key is then not kept.

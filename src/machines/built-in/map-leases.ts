@@ -56,7 +56,9 @@ const ticksPerLease = 20
 /** The ticks of a term start at this interval and slow down, so that most of a short term counts too. */
 const firstIntervalMs = 10
 const intervalGrowth = 1.25
-/** A leader whose tick is later than this share of a lease has stalled, and has accepted no renewals either. */
+/**
+ * A leader whose tick is later than this share of a lease has stalled, and has accepted no renewals either.
+ */
 const maxLateShare = 0.2
 
 export function createLeaseState(): LeaseState {

@@ -182,7 +182,9 @@ class SharedLease {
     return true
   }
 
-  /** Compares the cluster's registrations of this lease with those of this process, and removes differences. */
+  /**
+   * Compares the cluster's registrations of this lease with those of this process, and removes differences.
+   */
   async #reconcile(signal: AbortSignal): Promise<void> {
     const calls = this.#calls.with({ signal })
     const missing = new Map(this.#entries)

@@ -1,4 +1,6 @@
-/** The life cycle of a stream that reads a state and then watches its changes, as `follow` and `observe` do. */
+/**
+ * The life cycle of a stream that reads a state and then watches its changes, as `follow` and `observe` do.
+ */
 
 import { onAbort } from '../../common/async.ts'
 import { RefusedError } from '../../common/errors.ts'

@@ -1,7 +1,7 @@
 /**
- * Counts the requests with a `limit` that may hold a lock together. Such requests are admitted in the order of
- * the queue, as long as their number is within the limit of every one of them. The count is stored, so that
- * the cost of a command does not grow with the limit.
+ * Counts the requests with a `limit` that may hold a lock together. Such requests are admitted in the order
+ * of the queue, as long as their number is within the limit of every one of them. The count is stored, so
+ * that the cost of a command does not grow with the limit.
  */
 
 /** The admitted requests of one lock, which are the start of its queue. */

@@ -2,9 +2,9 @@
  * Measures the time that `elapsed` omits, so that the keys of a map can expire by it: the time in which no
  * member ran, and the idle time before a crash (ADR 0018).
  *
- * Such time increases the offset of `timestamp` from `elapsed`, and so does a step of the clocks. To tell them
- * apart, each leader keeps the offset and its own term in a row. A process that has known the leader of that
- * term has run ever since, so any change of the offset is a step. For any other process, it is downtime.
+ * Such time increases the offset of `timestamp` from `elapsed`, and so does a step of the clocks. To tell
+ * them apart, each leader keeps the offset and its own term in a row. A process that has known the leader of
+ * that term has run ever since, so any change of the offset is a step. For any other process, it is downtime.
  */
 
 import type { ClusterTime } from '../../common/state-machine.ts'

@@ -45,8 +45,8 @@ export function convertedFields(name: string, shape: Shape, initial: Store): Map
 }
 
 /**
- * Describes a new field whose initial value a pending migration would convert again. That happens in a cluster
- * that has skipped the release which added the field.
+ * Describes a new field whose initial value a pending migration would convert again. That happens in a
+ * cluster that has skipped the release which added the field.
  */
 export function findEarlyField(converted: ReadonlyMap<string, number>, store: Store): string | undefined {
   for (const [field, version] of converted) {

@@ -28,7 +28,8 @@ export const nodeExemptions = [
   'mistake: no progress without a recovery',
   // No node has a log from which to recover, so the run ends without the checks of a healed cluster.
   'mistake: no cluster left',
-  // A recovered cluster does no work while another one has a leader (guide/backup-and-recovery.md#split-clusters).
+  // A recovered cluster does no work while another one has a leader
+  // (guide/backup-and-recovery.md#split-clusters).
   'mistake: split ended by the operator',
 
   // The autopilot may be off, and does not remove a voter for which it has no replacement.

@@ -54,8 +54,8 @@ export type EntryContext = ApplyContext & EntryId
 interface AppliedCommand extends ExecutedCommand, EntryContext {
   readonly result: Observation
   /**
-   * Whether the result is a `HandlerError` or `lock-lost`. Such an attempt counts as not applied, so it may be
-   * repeated.
+   * Whether the result is a `HandlerError` or `lock-lost`. Such an attempt counts as not applied, so it may
+   * be repeated.
    */
   readonly hasFailed: boolean
   /** The events of machines, on the replica that applied the command first. */

@@ -57,7 +57,9 @@ export class Computer {
   repairing: History | null = null
   #history: History | null = null
   #starts = 0
-  /** Whether the node has started with a cluster. Its options then list peers, even after a loss of its disk. */
+  /**
+   * Whether the node has started with a cluster. Its options then list peers, even after a loss of its disk.
+   */
   #listsPeers = false
 
   constructor(
@@ -105,7 +107,8 @@ export class Computer {
     const all = this.#all
     if (name === undefined)
       return { id: this.number, bootstrap: initialMembers === null ? undefined : { voters: initialMembers } }
-    // The only member of a cluster refuses to start beside another cluster, so the operator replaces its peers.
+    // The only member of a cluster refuses to start beside another cluster, so the operator replaces its
+    // peers.
     if (this.joinError?.reason === 'other-cluster' && this.history !== null)
       return { name, join: [vacantAddress] }
     if (this.isReplica && contacts === null) return { name, join: [serviceName] }

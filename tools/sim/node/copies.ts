@@ -169,8 +169,8 @@ export class Copies {
     // must lose anyway.
     const isClockBehind = isOutranked({ ...next, startedAt: 0 }) && rng.below(2) === 0
     const join = this.#deployment.all.filter((one) => one !== computer).map((one) => one.address)
-    // The same limit applies to a node that was evicted, or that joins later. The copy of a sole voter needs no
-    // other member to replicate its entries to such a node.
+    // The same limit applies to a node that was evicted, or that joins later. The copy of a sole voter needs
+    // no other member to replicate its entries to such a node.
     const isCutOffFrom = (number: number): boolean => {
       const other = this.#deployment.all.find((one) => one.number === number && one !== computer)
       if (!isInPlace || !isOwnQuorum || other === undefined) return false

@@ -66,7 +66,9 @@ export class EventList {
     })
   }
 
-  /** Extends the search to the first `count` records. It starts again if the trace or a filter has changed. */
+  /**
+   * Extends the search to the first `count` records. It starts again if the trace or a filter has changed.
+   */
   #searchUpTo(trace: Trace, count: number): Search {
     const [topic, node] = [this.#topic.value, this.#node.value]
     if (this.#search?.trace !== trace || this.#search.topic !== topic || this.#search.node !== node)

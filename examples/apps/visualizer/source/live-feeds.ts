@@ -67,7 +67,9 @@ export class LiveFeeds {
     return this.#feeds.find(({ node }) => node?.id === id)
   }
 
-  /** Returns whether the feed leads to a member that has no other feed. All do until the members are known. */
+  /**
+   * Returns whether the feed leads to a member that has no other feed. All do until the members are known.
+   */
   isExpected(feed: Feed): boolean {
     const { members } = this.#membership
     const leadsTo = ({ id, http }: Membership['members'][number]): boolean => {

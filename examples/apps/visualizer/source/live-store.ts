@@ -4,7 +4,9 @@ import type { Overview } from '../../kv/api.ts'
 import type { StoreQuery, StoreView } from '../trace/store.ts'
 import { formatBytes, fromBase64 } from '../trace/text.ts'
 
-/** The pause after a read bounds the load on the node. It grows with the time of the read, up to the maximum. */
+/**
+ * The pause after a read bounds the load on the node. It grows with the time of the read, up to the maximum.
+ */
 const [minPauseMs, maxPauseMs] = [100, 1000]
 
 /** Runs one read at a time. All changes during a read lead to one further read. */

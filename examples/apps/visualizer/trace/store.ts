@@ -36,7 +36,9 @@ export function storesDiffer(a: StoreView, b: StoreView): boolean {
   return a.keys !== b.keys || versions(a) !== versions(b)
 }
 
-/** Formats the keys that the user has searched for. Without a search, counts the keys unless all of them fit. */
+/**
+ * Formats the keys that the user has searched for. Without a search, counts the keys unless all of them fit.
+ */
 export function formatStore({ query, keys, items, more }: StoreView, maxLength: number): string {
   const text = formatPairs(items, maxLength, more)
   if (query.prefix !== '') return text || 'no match'

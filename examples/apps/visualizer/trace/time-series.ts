@@ -23,7 +23,9 @@ export class TimeSeries {
   readonly marks: Mark[] = []
   readonly terms: Sample[] = []
   readonly commits: Sample[] = []
-  /** The start times of elections by term. A term has one election, whatever its number of candidates (§5.1). */
+  /**
+   * The start times of elections by term. A term has one election, whatever its number of candidates (§5.1).
+   */
   readonly elections = new Map<number, number>()
   /** Messages sent, by bucket. */
   readonly messages: number[] = []

@@ -39,7 +39,9 @@ export class Directories {
     this.#parts.reports.refresh()
   }
 
-  /** Returns the error for new commands, or `null` if the voters that have their directories are a majority. */
+  /**
+   * Returns the error for new commands, or `null` if the voters that have their directories are a majority.
+   */
   refusal(): RefusedError | null {
     const { applier, peers } = this.#parts
     const { confState } = applier.membership

@@ -1,6 +1,6 @@
 /**
- * Checks `register`, `increment` and the expiry of keys against the commands of the log. The serial model runs
- * the map's own handlers, so it cannot reveal their bugs.
+ * Checks `register`, `increment` and the expiry of keys against the commands of the log. The serial model
+ * runs the map's own handlers, so it cannot reveal their bugs.
  */
 
 import type { ApplyContext } from '../../../../src/common/state-machine.ts'

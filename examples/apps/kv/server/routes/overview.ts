@@ -11,8 +11,8 @@ const keySchema = { type: 'string', maxLength: maxKeyBytes }
 const schema = { querystring: strictObject({ prefix: keySchema, after: keySchema }) }
 
 /**
- * Registers `/overview`, from which the dashboard shows this node's store. Unlike a page of `/kv`, its response
- * is small whatever the values, and it does not count as a client request in the metrics.
+ * Registers `/overview`, from which the dashboard shows this node's store. Unlike a page of `/kv`, its
+ * response is small whatever the values, and it does not count as a client request in the metrics.
  */
 export const overviewRoutes: FastifyPluginCallback<{ service: Service }> = (app, { service }, done) => {
   const { node } = service
