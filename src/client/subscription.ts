@@ -19,6 +19,7 @@ export interface Subscriber {
   readonly machine: string
   readonly request: Request
   readonly selection: { readonly key: string | undefined; readonly prefix: string | undefined }
+  /** @param isLast - whether the event is the last one of its command that the subscriber has selected */
   onEvent(event: PushedEvent, isLast: boolean): void
   onError(error: Error): void
 }

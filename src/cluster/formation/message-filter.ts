@@ -49,9 +49,9 @@ export class MessageFilter {
     // Nodes use requests in place of these messages, so such a message that arrives here has bypassed the
     // checks of those requests.
     if (type === 'MsgProp' || type === 'MsgSnap' || type === 'MsgTransferLeader') return false
-    // A reader counts toward the quorum of its read, so all later checks apply to the reader too.
-    // Otherwise an old copy of a member, which has forgotten the latest term, could read stale data from a
-    // deposed leader.
+    // Only a member may ask for a read index. A reader counts toward the quorum of its read, so it must also
+    // pass the checks below. Otherwise an old copy of a member, which has forgotten the latest term, could
+    // read stale data from a deposed leader.
     if (type === 'MsgReadIndex' && !isMember(applier.membership.confState, from)) return false
     if (!this.isSameCluster(from, fingerprint)) return this.#greet(from)
     if (!strangers.accepts(from)) return false

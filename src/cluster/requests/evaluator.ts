@@ -140,7 +140,6 @@ export class Evaluator {
       index: 0,
       entrySizes: [],
       refusals: new Refusals(),
-      // A character may take several bytes, and the last refusal exceeds the room.
     })
     if (this.#isScheduled) return
     const isFinished = this.#run()
@@ -355,6 +354,7 @@ export class Evaluator {
   }
 
   #isResponseFull({ refusals }: QueuedBatch): boolean {
+    // Only a quarter, because a character may take several bytes, and the last refusal exceeds the limit.
     return refusals.characters >= this.#options.maxBatchBytes / 4
   }
 }

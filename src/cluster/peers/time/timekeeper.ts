@@ -53,9 +53,9 @@ export class Timekeeper {
   }
 
   /**
-   * Asks for the clocks of the other voters after a start, and if this node would set the time back from the
-   * last command of an earlier term. This node must be the leader of `term`, and must have applied an entry
-   * of that term.
+   * Asks for the clocks of the other voters in two cases: this node has just started, or its agreed time is
+   * too far before the last command of an earlier term. This node must be the leader of `term`, and must have
+   * applied an entry of that term.
    */
   prepare(term: Term): void {
     const { agreedClock } = this.#parts
