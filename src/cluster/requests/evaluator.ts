@@ -166,29 +166,35 @@ export class Evaluator {
 
   /** Evaluates for as long as this turn of the event loop has time. Returns whether the queue is empty. */
   #run(): boolean {
-    const { lifecycle, loop, tasks } = this.#parts
-    for (let batch = this.#queue[0]; batch !== undefined; batch = this.#queue[0]) {
-      try {
-        const prediction = this.#admit(batch)
-        if (prediction === null) return false
-        if (!loop.hasBudget) {
-          tasks.wake()
-          return false
-        }
-        try {
-          this.#appendSlice(batch, prediction)
-        } finally {
-          this.#parts.keyAdmission.endBatch(prediction.lastIndex)
-        }
-      } catch (error) {
-        if (error instanceof RefusedError) this.#finish(error)
-        else {
-          lifecycle.fail(error)
-          break
-        }
-      }
+    try {
+      for (let batch = this.#queue[0]; batch !== undefined; batch = this.#queue[0])
+        if (this.#advance(batch) === 'must-wait') return false
+    } catch (error) {
+      this.#parts.lifecycle.fail(error)
     }
     return true
+  }
+
+  /** Appends the next slice of the first batch in the queue, or refuses the rest of that batch. */
+  #advance(batch: QueuedBatch): 'advanced' | 'must-wait' {
+    const { loop, tasks, keyAdmission } = this.#parts
+    try {
+      const prediction = this.#admit(batch)
+      if (prediction === null) return 'must-wait'
+      if (!loop.hasBudget) {
+        tasks.wake()
+        return 'must-wait'
+      }
+      try {
+        this.#appendSlice(batch, prediction)
+      } finally {
+        keyAdmission.endBatch(prediction.lastIndex)
+      }
+    } catch (error) {
+      if (!(error instanceof RefusedError)) throw error
+      this.#finish(error)
+    }
+    return 'advanced'
   }
 
   /**

@@ -1,7 +1,9 @@
 import { CommandRejectedError, jsonCodec, RefusedError } from 'quorate-raft/cluster'
-import { describe, expect } from 'vitest'
+import { describe, expect, vi } from 'vitest'
+import { InvariantError } from '../../../src/base/errors.ts'
 import { withInternals } from '../../../src/cluster/api/internals.ts'
 import { encodeErrorResponse, encodeResponse } from '../../../src/cluster/peers/rpc/request-envelope.ts'
+import { ProposalWindow } from '../../../src/cluster/requests/proposal-window.ts'
 import { decodeEnvelopes } from '../../../src/cluster/state/envelope.ts'
 import { callsOf } from '../../support/node-calls.ts'
 import { clusterTest } from '../../support/node-cluster.ts'
@@ -268,6 +270,28 @@ describe('leader changes', () => {
         expect(await cluster.converged()).toEqual(['first', 'a', 'session', 'b'])
       },
     )
+})
+
+describe('a failed assertion stops a follower', () => {
+  const refusal = encodeErrorResponse(new RefusedError('not-leader', 'No'))
+
+  for (const [response, method] of [
+    ['an acceptance', 'appended'],
+    ['a refusal', 'failed'],
+  ] as const)
+    clusterTest(`while it handles ${response} of its batch`, async (cluster) => {
+      await cluster.bootstrap(3)
+      if (method === 'failed')
+        cluster.intercept = ({ type }, send) => (type === 'propose' ? Promise.resolve(refusal) : send())
+      const error = new InvariantError('the window is consistent')
+      const spy = vi.spyOn(ProposalWindow.prototype, method).mockImplementationOnce(() => {
+        throw error
+      })
+      const outcome = await outcomeOf(cluster.node(2).propose('a'))
+      spy.mockRestore()
+      expect(outcome).toBe('OutcomeUnknownError')
+      expect(await cluster.failure(2)).toBe(error)
+    })
 })
 
 describe('timeouts and aborts', () => {
