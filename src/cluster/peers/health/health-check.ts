@@ -49,7 +49,10 @@ const problems: Readonly<Partial<Record<Health, string>>> = {
 export class HealthCheck {
   readonly #options: Options
   readonly #parts: Parts
+  /** The health in the latest `healthChanged` event. */
   #reported: Health = 'starting'
+  /** The health that the log last showed: one of the `problems`, or `ready`. */
+  #logged: Health = 'ready'
   /** The time at which the health last ceased to be stale. */
   #staleAt = -Infinity
   /** The time at which this node last refused a request with `overloaded`. */
@@ -157,21 +160,23 @@ export class HealthCheck {
     return Math.max(0, commit - applier.index)
   }
 
-  /** If the health has changed, emits `healthChanged`, and logs the start or the end of a problem. */
+  /** Logs the start or the end of a problem, and emits `healthChanged` if the health has changed. */
   #report(): void {
-    const { log, electionTimeoutMs } = this.#options
     const [from, to] = [this.#reported, this.value]
+    if (to !== this.#logged && this.#log(to)) this.#logged = to
     if (from === to) return
     this.#reported = to
     if (isStale(from)) this.#staleAt = this.#options.clock.now()
     this.#parts.events.enqueue('healthChanged', { from, to })
-    const problem = problems[to]
-    if (problem !== undefined) {
-      log('warn', `this node is not ready: ${problem} for ${stallTimeouts * electionTimeoutMs} ms`, {
-        health: to,
-      })
-    } else if (to === 'ready' && problems[from] !== undefined) {
-      log('info', 'this node is ready again', { health: to })
-    }
+  }
+
+  /** Returns false if this file does not log that health, or the message was suppressed as a repetition. */
+  #log(health: Health): boolean {
+    const { log, electionTimeoutMs } = this.#options
+    if (health === 'ready') return log('info', 'this node is ready again', { health })
+    const problem = problems[health]
+    if (problem === undefined) return false
+    const limitMs = stallTimeouts * electionTimeoutMs
+    return log('warn', `this node is not ready: ${problem} for ${limitMs} ms`, { health })
   }
 }

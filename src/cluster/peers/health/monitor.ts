@@ -1,4 +1,9 @@
-/** Reports elections, membership changes, lost peers and a blocked event loop, and counts leader changes. */
+/**
+ * Reports elections, membership changes, lost peers and a blocked event loop, and counts leader changes.
+ *
+ * `log` suppresses a message that it has written within the last minute. A change of state therefore counts as
+ * reported only once `log` has returned true. Otherwise the log could end with a state that no longer holds.
+ */
 
 import { memberIds } from '../../../core/conf-state.ts'
 import type { LogIndex, NodeId, Term } from '../../../core/types.ts'
@@ -98,12 +103,15 @@ export class Monitor {
   /** Reports a lost or restored quorum. */
   #reportQuorum(): void {
     const { log, electionTimeoutMs } = this.#options
-    const { activeLeader: leader, hasNoQuorum } = this.#parts.liveness
+    const { hasNoQuorum } = this.#parts.liveness
     if (hasNoQuorum === this.#hasReportedNoQuorum) return
-    this.#hasReportedNoQuorum = hasNoQuorum
+    const term = this.#leaderTerm
     const problem = `no leader for ${noQuorumTimeouts * electionTimeoutMs} ms: this node cannot reach a majority of the voters`
-    if (leader === null) log('warn', problem)
-    else log('info', `the quorum is restored in term ${this.#leaderTerm}`, { term: this.#leaderTerm })
+    // The term distinguishes one outage from the next, so that the warning is not suppressed.
+    const isLogged = hasNoQuorum
+      ? log('warn', term === 0 ? problem : `${problem} (the last leader had term ${term})`)
+      : log('info', `the quorum is restored in term ${term}`, { term })
+    if (isLogged) this.#hasReportedNoQuorum = hasNoQuorum
   }
 
   /** On a leader, reports lost and regained peers. */
@@ -118,11 +126,12 @@ export class Monitor {
       // A member that was added just now has not had the time to respond.
       if (isLost === this.#lost.has(peer) || (isLost && peers.isNew(peer))) continue
       const fields = { peer: peers.nameOf(peer), address: membership.addresses.get(peer) }
-      if (isLost) this.#lost.add(peer)
-      else this.#lost.delete(peer)
-      if (isLost && reports.hasStopped(peer)) log('info', `node ${fields.peer} has stopped`, fields)
-      else if (isLost) log('warn', `lost contact with node ${fields.peer}`, fields)
-      else log('info', `regained contact with node ${fields.peer}`, fields)
+      if (isLost) {
+        const isLogged = reports.hasStopped(peer)
+          ? log('info', `node ${fields.peer} has stopped`, fields)
+          : log('warn', `lost contact with node ${fields.peer}`, fields)
+        if (isLogged) this.#lost.add(peer)
+      } else if (log('info', `regained contact with node ${fields.peer}`, fields)) this.#lost.delete(peer)
     }
   }
 

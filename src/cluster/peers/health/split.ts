@@ -32,6 +32,8 @@ export class Split {
   readonly #parts: Parts
   /** Whether this member has itself found another cluster with a leader. */
   #isFound = false
+  /** Whether the log last showed a split. It lags while `log` suppresses a message as a repetition. */
+  #isLoggedAsSplit = false
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
@@ -72,7 +74,7 @@ export class Split {
    * the split.
    */
   onTimer(): void {
-    if (this.#parts.suspension.has('split')) this.#update()
+    if (this.#parts.suspension.has('split') || this.#isLoggedAsSplit) this.#update()
   }
 
   #update(): void {
@@ -81,13 +83,13 @@ export class Split {
     const finder = memberIds(applier.membership.confState).find((id) =>
       id === self ? this.#isFound : liveness.isAlive(id) && reports.latest(id)?.hasFoundSplit === true,
     )
-    if ((finder !== undefined) === suspension.has('split')) return
     if (finder === undefined) {
-      suspension.end('split')
-      return void log('info', 'this node is no longer split')
+      if (suspension.has('split')) suspension.end('split')
+      if (this.#isLoggedAsSplit) this.#isLoggedAsSplit = !log('info', 'this node is no longer split')
+      return
     }
     const message = `the cluster is split, because a peer of the restored or recovered node ${peers.nameOf(finder)} belongs to another cluster that has a leader`
-    log('error', `refusing all calls, locks and jobs: ${message}`)
-    suspension.begin({ reason: 'split', message })
+    this.#isLoggedAsSplit ||= log('error', `refusing all calls, locks and jobs: ${message}`)
+    if (!suspension.has('split')) suspension.begin({ reason: 'split', message })
   }
 }

@@ -31,6 +31,9 @@ interface Sample {
   readonly expiresAt: number
 }
 
+/** Whether this node's wall clock is close to the agreed time. `disputed` means that no majority agrees. */
+type Condition = 'right' | 'wrong' | 'disputed'
+
 /**
  * The most by which a clock may differ from the agreed time, and thus the most by which wrong clocks can
  * change the agreed time.
@@ -52,7 +55,8 @@ export class AgreedClock {
   readonly #lastIndexAtStart: LogIndex
   /** How far this node's clock is ahead of the agreed time, or `null` if there is no agreement now. */
   #offsetMs: number | null = null
-  #condition: 'right' | 'wrong' | 'disputed' = 'right'
+  #condition: Condition = 'right'
+  #loggedCondition: Condition = 'right'
   /** The inputs of the latest comparison and the time at which it expires. `null` forces a comparison. */
   #compared: { readonly voters: readonly NodeId[]; readonly own: number; readonly until: number } | null =
     null
@@ -207,28 +211,26 @@ export class AgreedClock {
     this.#options.log('warn', message, { stepMs })
   }
 
-  #setCondition(condition: 'right' | 'wrong' | 'disputed'): void {
+  #setCondition(condition: Condition): void {
+    if (condition !== this.#loggedCondition && this.#logCondition(condition))
+      this.#loggedCondition = condition
     if (condition === this.#condition) return
     this.#condition = condition
+    this.#parts.events.enqueue('clockChanged', { agrees: condition === 'right', offsetMs: this.#offsetMs })
+  }
+
+  /** Returns false if the message was suppressed as a repetition. */
+  #logCondition(condition: Condition): boolean {
     const { log } = this.#options
     const offsetMs = this.#offsetMs
     const fields = { clockOffsetMs: offsetMs }
-    if (condition === 'right') {
-      log('info', 'the clock of this host agrees with the voters again', fields)
-    } else if (offsetMs === null) {
-      log(
-        'warn',
-        `no majority of the voters' clocks agrees within ${maxClockErrorMs} ms; timestamps advance by monotonic time`,
-        fields,
-      )
-    } else {
-      log(
-        'warn',
-        `the clock of this host is ${Math.abs(offsetMs)} ms ${offsetMs > 0 ? 'ahead of' : 'behind'} a majority of the voters, and is ignored`,
-        fields,
-      )
-    }
-    this.#parts.events.enqueue('clockChanged', { agrees: condition === 'right', offsetMs })
+    if (condition === 'right')
+      return log('info', 'the clock of this host agrees with the voters again', fields)
+    const problem =
+      offsetMs === null
+        ? `no majority of the voters' clocks agrees within ${maxClockErrorMs} ms; timestamps advance by monotonic time`
+        : `the clock of this host is ${Math.abs(offsetMs)} ms ${offsetMs > 0 ? 'ahead of' : 'behind'} a majority of the voters, and is ignored`
+    return log('warn', problem, fields)
   }
 }
 
