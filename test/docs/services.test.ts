@@ -1,5 +1,6 @@
 /** Follows the instructions of the README and the guides with real processes. */
 
+import { execFileSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
@@ -161,7 +162,7 @@ test('the service on RawNode needs a bootstrap, and keeps its total after the lo
   const cwd = join(project, 'docs/guide')
   const ids = ['1', '2', '3']
   const run = (file: string, id: string) => new TestProcess([runnable(cwd, file), id], { cwd }).result()
-  expect(await runInHost('raw-server.ts', ['1'])).toMatchObject(failure('Node 1 has no data'))
+  expect(await run('raw-server.ts', '1')).toMatchObject(failure('Node 1 has no data'))
   for (const id of ids) expect(await run('raw-init.ts', id)).toMatchObject({ code: 0 })
 
   const nodes = cluster('raw-server.ts', cwd, ids)
@@ -211,3 +212,28 @@ test('the service of the tutorial survives a lost disk, and is restored from a b
   await waitFor([0, 1, 2], '/A1', sold)
   await waitFor([0, 1, 2], '/A2', 'null')
 })
+
+test.for([
+  { file: 'member.ts', names: ['a', 'b', 'c'], started: 'waiting for the initial members' },
+  { file: 'server.ts', names: ['0', '1', '2'], started: 'waiting for the initial members' },
+  { file: 'raw-server.ts', names: ['1', '2', '3'], started: 'total 0', setUp: 'raw-init.ts' },
+])(
+  '$file exits with 1 after a failed write to its log',
+  async ({ file, names, started, setUp }, { skip }) => {
+    skip(process.platform !== 'linux', 'requires prlimit')
+    const cwd = join(project, 'docs/guide')
+    rmSync(join(cwd, 'data'), { recursive: true, force: true })
+    if (setUp !== undefined)
+      for (const name of names)
+        expect(await new TestProcess([runnable(cwd, setUp), name], { cwd }).exited).toBe(0)
+    const nodes = cluster(file, cwd, names)
+    nodes.start(0)
+    const node = nodes.get(0)!
+    await vi.waitFor(() => expect(node.output).toContain(started), 30_000)
+
+    // The node writes to its log once its peers are running.
+    execFileSync('prlimit', [`--pid=${node.child.pid}`, '--fsize=1'])
+    nodes.start(1, 2)
+    expect(await node.result()).toMatchObject(failure('ERR_WAL_FAILED'))
+  },
+)
