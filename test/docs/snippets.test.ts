@@ -365,3 +365,34 @@ test('the restoreFrom of the state machine guide accepts chunks of every size', 
   writeFileSync(join(project, 'chunks.ts'), code + check)
   expect(runNode([runnable(project, 'chunks.ts')], project)).toMatchObject({ status: 0, stderr: '' })
 })
+
+test('the compact of the RawNode guide skips a state that is too large, until it has shrunk', () => {
+  const code = `
+    import { bootstrapBatch, RawNode } from 'quorate-raft'
+    import { WalStorage } from 'quorate-raft/wal'
+    import { compact } from './compact.ts'
+    import { createReadyLoop } from './ready-loop.ts'
+    const storage = await WalStorage.open({ directory: 'data/large-state', cluster: 'sum', node: 1 })
+    await storage.write(bootstrapBatch({ voters: [1] }))
+    const raw = new RawNode({ id: 1, storage })
+    let size = 0
+    const machine = { snapshot: () => new Uint8Array(size) }
+    const app = { apply() {}, afterReady: () => compact(raw, storage, machine) }
+    const loop = createReadyLoop(raw, storage, { send() {} }, app, console.error)
+
+    raw.campaign()
+    const limit = 64 * 2 ** 20
+    for (const step of [[0, 0], [limit + 1, 500], [limit + 1, 499], [limit, 1]]) {
+      size = step[0]
+      for (let i = 0; i < step[1]; i++) raw.propose(Uint8Array.of(1))
+      loop.schedule()
+      await loop.idle()
+      console.log(raw.status().applied, storage.snapshot().index)
+    }
+    await storage.close()`
+  expect(runBesideGuides('large-state.ts', code)).toEqual({
+    status: 0,
+    stdout: '2 1\n502 1\n1001 1\n1002 1002\n',
+    stderr: 'Cannot compact the log: the snapshot has 67108865 bytes, and the limit is 67108864\n',
+  })
+})
