@@ -1,4 +1,7 @@
-/** The part of `loading` in which an initial member writes the first state of a new cluster. */
+/**
+ * Writes the first state of a new cluster, on each initial member. `formation.ts` calls these functions,
+ * mostly in the state `loading` (see `runtime/states.ts`).
+ */
 
 import { OptionsError, RaftError } from '../../base/errors.ts'
 import type { InitialMember } from '../api/members.ts'
@@ -17,8 +20,8 @@ interface Parts {
 }
 
 /**
- * Returns what the initial members compare. Equal states of different versions would diverge, because only
- * one of them would be migrated.
+ * Returns the text by which the initial members compare their states. It includes the version, because equal
+ * states of different versions would diverge when only one of them is migrated.
  */
 export async function describeInitialState(applier: Applier): Promise<string> {
   const checksum = await applier.checksum()
@@ -33,11 +36,8 @@ export async function describeInitialState(applier: Applier): Promise<string> {
  */
 export function assertCanCreate({ applier, identity }: Parts, cluster: Cluster): void {
   const { version = 1 } = cluster
-  if (
-    version >= applier.versions.initialVersion ||
-    !cluster.initialMembers.some(({ id }) => id === identity.id)
-  )
-    return
+  const isInitialMember = cluster.initialMembers.some(({ id }) => id === identity.id)
+  if (!isInitialMember || version >= applier.versions.initialVersion) return
   throw new OptionsError(
     'holdVersion',
     `at least ${applier.versions.initialVersion} on all initial members, because a new cluster starts at the \`initialVersion\` of the state machine`,

@@ -37,7 +37,7 @@ export async function completeRecovery(
 export function skipTarget(log: LogReader): LogIndex | null {
   const last = log.lastIndex()
   const hardState = log.hardState()
-  // With this check, most starts do not need to read the last entry.
+  // A recovery commits the whole log and clears the vote. Most other logs differ, so no entry need be read.
   if (last < log.firstIndex() || hardState?.commit !== last || hardState.vote !== null) return null
   const [entry] = log.entries(last, last + 1, Infinity) as Entry[]
   if (entry?.type !== 'EntryNormal' || entry.data === null) return null

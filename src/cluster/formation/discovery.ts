@@ -1,4 +1,7 @@
-/** Finds out which cluster runs at the configured addresses. Unlike a hello, discovery needs no node ids. */
+/**
+ * Finds out which cluster runs at the configured addresses. Unlike a hello, discovery needs no node ids. A
+ * seed is an address from the `members` or `join` option, and may resolve to several nodes.
+ */
 
 import { describeCause } from '../../base/errors.ts'
 import { isNodeId } from '../../base/validate.ts'
@@ -58,6 +61,13 @@ export interface Discovery {
   readonly problems: string
   /** Whether any node responded, even a node that is not a member yet. */
   readonly isReachable: boolean
+}
+
+interface DiscoveryOptions {
+  /** Selects the responses that count. Any other response is reported as that of another cluster. */
+  readonly accepts?: ((description: Description) => boolean) | undefined
+  /** Whether the request invites an empty node to join this one. See `operations/invite.ts`. */
+  readonly isInvitation?: boolean
 }
 
 /**
@@ -132,8 +142,7 @@ function listMembers(
 export async function discover(
   { transport, clock, electionTimeoutMs }: Config<'transport' | 'clock' | 'electionTimeoutMs'>,
   seeds: readonly string[],
-  accepts: (description: Description) => boolean = () => true,
-  isInvitation = false,
+  { accepts = () => true, isInvitation = false }: DiscoveryOptions = {},
 ): Promise<Discovery> {
   const responses: (Description & { readonly address: string })[] = []
   const nonMembers: Discovery['nonMembers'][number][] = []

@@ -1,6 +1,10 @@
 /**
- * Draws the conclusions from the peers' hellos, and decides when a node with an empty storage may take part
- * in a cluster.
+ * The rules for hellos, the requests in which two nodes compare their identities (`peers/identity/hello.ts`).
+ * This class builds this node's hello, judges the hello of a peer, and decides when a new node may take part
+ * in a cluster. `hellos.ts` sends the hellos and acts on the verdicts.
+ *
+ * - A new node has not recorded a cluster in its storage.
+ * - A node's origin is the initial members and the initial state with which its cluster began or would begin.
  */
 
 import { invariant } from '../../base/errors.ts'
@@ -44,8 +48,8 @@ export class Handshake {
   #initialState: string | null = null
   /** Until this node has a cluster: the latest hello of each reachable peer. */
   readonly #hellos = new Map<NodeId, Hello>()
-  /** The time since which all initial members have agreed. */
-  #readySince: number | null = null
+  /** The time since which all initial members have agreed, or `null` while they do not. */
+  #agreedSince: number | null = null
 
   constructor(options: Options, identity: Identity) {
     this.#options = options
@@ -93,24 +97,10 @@ export class Handshake {
       return verdict
     }
 
-    if (hello.cluster === null) {
-      if (membership.removed.has(peer)) return compatible
-      const known = this.#storageIdOf(peer, membership)
-      if (known === hello.storageId) return compatible
-      if (known !== null) {
-        return mismatch(
-          membership.names.has(peer)
-            ? `node ${membership.names.get(peer)} has lost its storage; it will rejoin under a new id`
-            : `node ${peer} has lost its storage; remove it and add it under a new id`,
-        )
-      }
-      if (hello.bootstrap !== null)
-        return compareOrigins(peer, cluster, { ...hello, initialMembers: hello.bootstrap })
-      return isMember(membership.confState, peer) ? { type: 'peer-needs-admission' } : compatible
-    }
+    if (hello.cluster === null) return this.#judgeNewPeer(peer, hello, cluster, membership)
 
-    const theirs = hello.cluster
-    const verdict = compareClusters(peer, cluster, theirs)
+    const verdict = compareClusters(peer, cluster, hello.cluster)
+    // A peer that has been removed itself is not believed about this node's removal.
     if (verdict.type === 'mismatch' || membership.removed.has(peer)) return verdict
     return hello.recipient.isRemoved ? { type: 'removed' } : compatible
   }
@@ -145,12 +135,9 @@ export class Handshake {
   awaited(): readonly NodeId[] {
     return this.contacts().filter((id) => {
       const hello = this.#hellos.get(id)
-      // The first condition also holds if there is no hello from the member.
-      return (
-        hello?.cluster !== null ||
-        hello.bootstrap === null ||
-        this.#compareOrigin(id, hello).type === 'mismatch'
-      )
+      if (hello === undefined) return true
+      const isBootstrapping = hello.cluster === null && hello.bootstrap !== null
+      return !isBootstrapping || this.#judgeOrigin(id, hello).type === 'mismatch'
     })
   }
 
@@ -162,21 +149,24 @@ export class Handshake {
     return null
   }
 
-  /** Returns the cluster that this new node may bootstrap or join now, or `null` if it must keep waiting. */
+  /**
+   * Returns the cluster that this new node may bootstrap or join now, or `null` if it must keep waiting. The
+   * delay before a bootstrap counts from the first call at which all initial members agree.
+   */
   decide(now: number): Cluster | null {
     const confirmation = this.confirmationOfAdmission()
     if (confirmation !== null) return confirmation.hello.cluster
     const { name, electionTimeoutMs } = this.#options
     const { initialMembers } = this.#identity
     if (initialMembers === null || this.awaited().length > 0) {
-      this.#readySince = null
+      this.#agreedSince = null
       return null
     }
-    this.#readySince ??= now
+    this.#agreedSince ??= now
     // All initial members may have been wiped, and a recovered node that they do not list needs time to
     // invite them.
     const delayMs = name !== null && initialMembers.length > 1 ? electionTimeoutMs / 2 : 0
-    return now - this.#readySince < delayMs ? null : this.#newCluster(initialMembers)
+    return now - this.#agreedSince < delayMs ? null : this.#newCluster(initialMembers)
   }
 
   /** Returns the peers whose latest hello shows that they already have a cluster. */
@@ -195,19 +185,38 @@ export class Handshake {
     this.#hellos.clear()
   }
 
+  /** Judges the hello of a new node, if this node has a cluster. */
+  #judgeNewPeer(peer: NodeId, hello: Hello, cluster: Cluster, membership: Membership): Verdict {
+    const known = this.#storageIdOf(peer, membership)
+    // A removed peer learns of its removal from this node's hello.
+    if (membership.removed.has(peer) || known === hello.storageId) return compatible
+    if (known !== null) {
+      return mismatch(
+        membership.names.has(peer)
+          ? `node ${membership.names.get(peer)} has lost its storage; it will rejoin under a new id`
+          : `node ${peer} has lost its storage; remove it and add it under a new id`,
+      )
+    }
+    if (hello.bootstrap !== null)
+      return compareOrigins(peer, cluster, { ...hello, initialMembers: hello.bootstrap })
+    return isMember(membership.confState, peer) ? { type: 'peer-needs-admission' } : compatible
+  }
+
+  /** Judges any hello while this node is new, and keeps the hello for {@link Handshake.decide}. */
   #receiveAsNewNode(peer: NodeId, hello: Hello): Verdict {
     const { storageId, isRemoved, hasRun } = hello.recipient
-    // The node has derived its id from `members`, but that member was replaced. The node must join under
-    // another id.
+    // A named node has derived its id from `members`, but that member was replaced, so the node must join
+    // under another id.
     if (isRemoved) return { type: this.#options.name === null ? 'removed' : 'wiped' }
     if (storageId !== null && storageId !== this.#identity.storageId) return { type: 'wiped' }
     // The storage was rolled back to a time before it had a cluster, and the member may have voted since.
     if (hasRun && this.#options.name !== null) return { type: 'wiped' }
     this.#hellos.set(peer, hello)
-    return this.#compareOrigin(peer, hello)
+    return this.#judgeOrigin(peer, hello)
   }
 
-  #compareOrigin(peer: NodeId, { cluster, bootstrap, initialState, voterCount }: Hello): Verdict {
+  /** Compares a peer's origin with that of this node, which is new. */
+  #judgeOrigin(peer: NodeId, { cluster, bootstrap, initialState, voterCount }: Hello): Verdict {
     const ours = this.#identity.initialMembers
     const theirs = cluster ?? (bootstrap && { initialMembers: bootstrap, initialState })
     if (ours === null || theirs === null) return compatible

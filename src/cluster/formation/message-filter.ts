@@ -1,4 +1,13 @@
-/** Decides which messages and requests a node accepts, and whether the node sends any messages. */
+/**
+ * Keeps the messages and requests of the wrong nodes from the core and the other parts. Each carries two
+ * values:
+ *
+ * - The fingerprint identifies the sender's cluster (`peers/identity/cluster-record.ts`).
+ * - The incarnation identifies the sender's process, which tells a member from a copy of that member
+ *   (`peers/health/incarnations.ts`).
+ *
+ * If either value is unexpected, this node exchanges hellos with the sender, which may resolve the doubt.
+ */
 
 import { RefusedError } from '../../common/errors.ts'
 import { isMember } from '../../core/conf-state.ts'
@@ -22,7 +31,7 @@ interface Parts {
   readonly strangers: Pick<Strangers, 'accepts'>
   readonly incarnations: Pick<Incarnations, 'accepts' | 'shutOut'>
   readonly succession: Pick<Succession, 'mustBeSilent'>
-  readonly formation: Pick<Formation, 'greet'>
+  readonly formation: Pick<Formation, 'hellos'>
 }
 
 export class MessageFilter {
@@ -40,46 +49,50 @@ export class MessageFilter {
   }
 
   /**
-   * Returns whether the core may see the message. If the sender's identity is in doubt, the node exchanges
-   * hellos with the sender.
+   * Judges a message and acts on the verdict, which may shut this node out. Returns whether the core may see
+   * the message.
    */
   accepts(message: TransportMessage): boolean {
+    const { incarnations, formation } = this.#parts
+    const verdict = this.#judge(message)
+    if (verdict === 'sender-in-doubt') formation.hellos.greet(message.from)
+    if (verdict !== 'accepted') return false
+
+    // The commit index of a heartbeat never exceeds what this member has acknowledged. If the log is shorter,
+    // this node's own storage has been rolled back.
+    const { storage } = this.#options
+    if (message.type !== 'MsgHeartbeat' || message.commit <= storage.lastIndex()) return true
+    void incarnations.shutOut(
+      `it has acknowledged entries up to ${message.commit}, but its log ends at ${storage.lastIndex()}`,
+    )
+    return false
+  }
+
+  #judge(message: TransportMessage): 'accepted' | 'dropped' | 'sender-in-doubt' {
     const { applier, strangers, incarnations } = this.#parts
     const { type, from, fingerprint, incarnation } = message
     // Nodes use requests in place of these messages, so such a message that arrives here has bypassed the
     // checks of those requests.
-    if (type === 'MsgProp' || type === 'MsgSnap' || type === 'MsgTransferLeader') return false
-    // Only a member may ask for a read index. A reader counts toward the quorum of its read, so it must also
-    // pass the checks below. Otherwise an old copy of a member, which has forgotten the latest term, could
-    // read stale data from a deposed leader.
-    if (type === 'MsgReadIndex' && !isMember(applier.membership.confState, from)) return false
-    if (!this.isSameCluster(from, fingerprint)) return this.#greet(from)
-    if (!strangers.accepts(from)) return false
-    if (!incarnations.accepts(from, incarnation)) return this.#greet(from)
-    const { storage } = this.#options
-    // The commit index of a heartbeat never exceeds what this member has acknowledged.
-    if (type === 'MsgHeartbeat' && message.commit > storage.lastIndex()) {
-      void incarnations.shutOut(
-        `it has acknowledged entries up to ${message.commit}, but its log ends at ${storage.lastIndex()}`,
-      )
-      return false
-    }
-    return true
+    if (type === 'MsgProp' || type === 'MsgSnap' || type === 'MsgTransferLeader') return 'dropped'
+    // Unlike other messages, a request for a read index is never accepted from a stranger.
+    if (type === 'MsgReadIndex' && !isMember(applier.membership.confState, from)) return 'dropped'
+    if (!this.isSameCluster(from, fingerprint)) return 'sender-in-doubt'
+    if (!strangers.accepts(from)) return 'dropped'
+    // This check matters even for a MsgReadIndex, because a reader counts toward the quorum of its read. An
+    // old copy of a member, which has forgotten the latest term, could read stale data from a deposed leader.
+    return incarnations.accepts(from, incarnation) ? 'accepted' : 'sender-in-doubt'
   }
 
   /**
+   * Checks the sender of a request, and greets a sender that fails the check.
    * @throws RefusedError unless the sender of a request is part of this node's cluster, and is not a clone or
    * an old copy
    */
   authorize(peer: NodeId, fingerprint: unknown, incarnation: unknown): void {
-    const { lifecycle, applier, peers, incarnations } = this.#parts
-    if (
-      lifecycle.handlesInput &&
-      this.isSameCluster(peer, fingerprint) &&
-      incarnations.accepts(peer, incarnation)
-    )
-      return
-    this.#greet(peer)
+    const { lifecycle, applier, peers, incarnations, formation } = this.#parts
+    const isSameCluster = lifecycle.handlesInput && this.isSameCluster(peer, fingerprint)
+    if (isSameCluster && incarnations.accepts(peer, incarnation)) return
+    formation.hellos.greet(peer)
     if (applier.membership.removed.has(peer))
       throw new RefusedError('removed', `Node ${peers.nameOf(peer)} has been removed from the cluster`)
     throw new RefusedError(
@@ -93,10 +106,5 @@ export class MessageFilter {
     const { lifecycle, applier, identity } = this.#parts
     if (!lifecycle.hasCore || lifecycle.shutOut !== null || applier.membership.removed.has(peer)) return false
     return fingerprint === identity.fingerprint
-  }
-
-  #greet(peer: NodeId): false {
-    this.#parts.formation.greet(peer)
-    return false
   }
 }

@@ -1,6 +1,8 @@
 /**
  * Keeps a cluster of one from running beside another cluster: the one that its options name, as after
  * restoring a backup on every member, or the one that it belonged to before it lost its disk.
+ *
+ * A standalone node is a named node that creates a cluster alone, and whose options list no peers.
  */
 
 import { OptionsError } from '../../base/errors.ts'
@@ -18,7 +20,7 @@ export const growthGuide = 'quorate-raft/docs/guide/operations.md#growing-a-clus
 
 /**
  * A standalone node cannot tell a lost disk from its first start. If it had peers, it would then create a
- * second cluster beside them. `LeaderAdmin` keeps a running node from gaining peers.
+ * second cluster beside them. `operations/leader-checks.ts` keeps a running node from gaining peers.
  * @param recordedPeers - the addresses of the peers that are known from outside the log
  * @throws OptionsError if the node's cluster has other members
  */

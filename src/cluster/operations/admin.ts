@@ -1,7 +1,7 @@
 /**
  * Membership changes and leadership transfers, on the member that is called. That member passes each
- * operation to the current leader's `leader-admin.ts`, and repeats or resumes the operation
- * if leadership changes.
+ * operation to the current leader (`leader-admin.ts`, `leader-transfer.ts`), and repeats or resumes the
+ * operation if leadership changes.
  */
 
 import { argumentError, describeValue } from '../../base/errors.ts'
@@ -12,18 +12,16 @@ import {
   RefusedError,
   withoutFix,
 } from '../../common/errors.ts'
-import { refusalError, type RequestContext, unknownOutcomeError } from '../../common/waiters.ts'
+import { type RequestContext, unknownOutcomeError } from '../../common/waiters.ts'
 import { isMember } from '../../core/conf-state.ts'
 import type { LogIndex, NodeId, Term } from '../../core/types.ts'
 import { isMemberName, type Member, withKnownRole } from '../api/members.ts'
-import type { Parts as AllParts } from '../driver/parts.ts'
 import { LostRequestError } from '../peers/rpc/rpc-client.ts'
-import type { Config } from '../runtime/config.ts'
 import type { RequestedChange } from '../state/membership-change.ts'
-import { type ChangeResult, incomplete, type LeaderAdmin } from './leader-admin.ts'
-
-type Options = Config<'id' | 'clock' | 'tickMs'>
-type Parts = Pick<AllParts, 'lifecycle' | 'tasks' | 'core' | 'applier' | 'peers' | 'liveness' | 'rpc'>
+import { anyConfIndex, type ChangeResult, incomplete, type LeaderAdmin } from './leader-admin.ts'
+import { waitOrRefuse } from './leader-checks.ts'
+import { transferAsLeader } from './leader-transfer.ts'
+import type { NodeParts } from './node-parts.ts'
 
 interface LeaderOperation<T> {
   /** Whether the operation may be sent to a new leader while the old leader has not responded. */
@@ -33,12 +31,10 @@ interface LeaderOperation<T> {
 }
 
 export class Admin {
-  readonly #options: Options
-  readonly #parts: Parts
+  readonly #parts: NodeParts
   readonly #leaderAdmin: LeaderAdmin
 
-  constructor(options: Options, parts: Parts, leaderAdmin: LeaderAdmin) {
-    this.#options = options
+  constructor(parts: NodeParts, leaderAdmin: LeaderAdmin) {
     this.#parts = parts
     this.#leaderAdmin = leaderAdmin
   }
@@ -50,7 +46,7 @@ export class Admin {
       return liveness.activeLeader !== null
     }
     for (;;) {
-      await this.#until(hasLeader, context, 'No leader has been elected')
+      await waitOrRefuse(this.#parts, hasLeader, context, 'No leader has been elected')
       const leader = liveness.activeLeader
       if (leader !== null) return leader
     }
@@ -66,6 +62,7 @@ export class Admin {
     context: RequestContext,
   ): Promise<readonly Member[]> {
     const { rpc } = this.#parts
+    // The error of the latest attempt that has carried out some of the steps.
     let partial: IncompleteChangeError | null = null
     for (;;) {
       // Another caller may have changed the membership in the meantime, for example removed the learner that
@@ -85,13 +82,9 @@ export class Admin {
         await this.#awaitLocally(result, context)
         return result.members.map(withKnownRole)
       } catch (error) {
-        if (error instanceof IncompleteChangeError && isRetryable(error)) {
-          partial = error
-        } else {
-          throw partial !== null && error instanceof RefusedError
-            ? incomplete(error, partial.confIndex)
-            : error
-        }
+        if (partial !== null && error instanceof RefusedError) throw incomplete(error, partial.confIndex)
+        if (!(error instanceof IncompleteChangeError && isRetryable(error))) throw error
+        partial = error
       }
     }
   }
@@ -102,12 +95,13 @@ export class Admin {
    */
   async #awaitLocally({ confState, index }: ChangeResult, context: RequestContext): Promise<void> {
     const { lifecycle, tasks, applier } = this.#parts
-    const { id } = this.#options
+    const { id } = this.#parts.config
     if (!isMember(confState, id)) {
       // A node that has left during the call may rejoin, so it is not removed for good.
       const { evicted, names } = applier.membership
       const hasLeft = evicted.has(id) || (lifecycle.departure === 'leaving' && names.has(id))
-      return hasLeft ? undefined : lifecycle.markRemoved()
+      if (!hasLeft) lifecycle.markRemoved()
+      return
     }
     await tasks.waitAsRequest(
       () => applier.index >= index,
@@ -130,18 +124,18 @@ export class Admin {
         name,
       )
     }
-    await this.changeMembership({ revoke: name }, null, context).catch((error: unknown) => {
+    await this.changeMembership({ revoke: name }, anyConfIndex, context).catch((error: unknown) => {
       // If the leader had that name, this node has closed the connection on which the response would have
       // arrived.
       if (!applier.membership.revoked.has(name)) throw error
-      return this.changeMembership({ revoke: name }, null, context)
+      return this.changeMembership({ revoke: name }, anyConfIndex, context)
     })
   }
 
   transferLeadership(target: NodeId | null, context: RequestContext): Promise<NodeId> {
     return this.#onLeader(context, {
       isIdempotent: target !== null,
-      local: () => this.#leaderAdmin.transfer(target, context),
+      local: () => transferAsLeader(this.#parts, target, context),
       remote: (leader, term, timeoutMs) =>
         this.#parts.rpc.request(
           leader,
@@ -151,11 +145,17 @@ export class Admin {
     })
   }
 
-  /** Runs an operation locally or on the leader, and repeats it while a change of leadership prevents it. */
+  /**
+   * Runs an operation on the leader, which may be this node. An attempt is repeated if it ends as:
+   *
+   * - `refused`: the node that was asked cannot carry out the operation now, as during an election.
+   * - `lost`: the request has not reached the leader.
+   * - `unanswered`: the leader was replaced before it responded, and may have carried out the operation.
+   */
   async #onLeader<T>(context: RequestContext, operation: LeaderOperation<T>): Promise<T> {
-    const { clock, tickMs } = this.#options
+    const { clock, tickMs } = this.#parts.config
     const { core, rpc } = this.#parts
-    let isInDoubt = false
+    let mayHaveRun = false
     let resends = 0
 
     try {
@@ -168,16 +168,17 @@ export class Admin {
         })
         if (typeof result === 'object') return result.value
 
-        isInDoubt ||= result === 'unanswered'
+        mayHaveRun ||= result === 'unanswered'
         // The delay after a lost request applies only as long as the leader is the same.
         const retryAt = clock.now() + tickMs
         const resendAt = clock.now() + (result === 'lost' ? rpc.resendDelayMs(resends++) : 0)
         const mayRetry = (): boolean =>
           clock.now() >= retryAt && (clock.now() >= resendAt || core.leader !== leader)
-        await this.#until(mayRetry, context, 'No leader has accepted the request')
+        await waitOrRefuse(this.#parts, mayRetry, context, 'No leader has accepted the request')
       }
     } catch (error) {
-      if (!isInDoubt || !(error instanceof RefusedError)) throw error
+      // A refusal promises that the operation had no effect.
+      if (!mayHaveRun || !(error instanceof RefusedError)) throw error
       throw new OutcomeUnknownError(
         `An earlier leader did not respond, and a retry failed: ${withoutFix(error)}`,
       )
@@ -190,7 +191,7 @@ export class Admin {
     operation: LeaderOperation<T>,
     context: RequestContext,
   ): Promise<{ readonly value: T } | 'unanswered'> {
-    const { id, clock } = this.#options
+    const { id, clock } = this.#parts.config
     const { tasks, core, peers } = this.#parts
     if (leader === id) return { value: await operation.local() }
 
@@ -211,15 +212,5 @@ export class Admin {
         unknownOutcomeError(`The request was forwarded to node ${peers.nameOf(leader)}`, cancellation),
     )
     return (hasResponded as boolean) ? { value: await response } : 'unanswered'
-  }
-
-  /**
-   * Waits for `condition`, and reports a cancellation as a refusal. `#onLeader` converts that refusal to an
-   * unknown outcome if an earlier attempt is unanswered.
-   */
-  #until(condition: () => boolean, context: RequestContext, what: string): Promise<void> {
-    return this.#parts.tasks.waitAsRequest(condition, context, (cancellation) =>
-      refusalError(what, cancellation),
-    )
   }
 }

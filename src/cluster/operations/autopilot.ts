@@ -1,7 +1,7 @@
 /**
- * The leader's management of the membership (ADR 0016). The autopilot
- * observes the members, carries out the plan of `voter-plan.ts`, tells members when they may start or leave,
- * and evicts dead learners.
+ * The leader's management of the membership (ADR 0016). The autopilot carries out the plan of
+ * `voter-plan.ts`, evicts dead learners, and answers the requests for a clearance: a member's permission to
+ * become ready or to leave (`clearance.ts`).
  *
  * The autopilot works in rounds, one at a time. A round first confirms the leadership and the configuration,
  * then asks every live member for a new report, and only then plans. Earlier reports are not enough: a change
@@ -14,28 +14,16 @@ import { RefusedError, withoutFix } from '../../common/errors.ts'
 import type { RequestContext } from '../../common/waiters.ts'
 import { isMember, memberIds } from '../../core/conf-state.ts'
 import type { ConfState, LogIndex, NodeId } from '../../core/types.ts'
-import type { Parts as AllParts } from '../driver/parts.ts'
 import type { MemberReport } from '../peers/rpc/member-report.ts'
 import type { Clearance } from '../peers/rpc/rpc.ts'
-import type { Config } from '../runtime/config.ts'
-import { membersOf } from '../state/membership.ts'
-import type { LeaderAdmin } from './leader-admin.ts'
+import { anyConfIndex, type LeaderAdmin } from './leader-admin.ts'
+import { transferAsLeader } from './leader-transfer.ts'
 import type { ResolvedChange } from './membership-plan.ts'
-import {
-  type ClusterFacts,
-  type MemberFacts,
-  planVoters,
-  precedenceOf,
-  substitutesFor,
-  type VoterPlan,
-} from './voter-plan.ts'
+import type { NodeParts } from './node-parts.ts'
+import { clusterFacts, deadLearners } from './observations.ts'
+import { planVoters, type VoterPlan } from './voter-plan.ts'
 
-type Options = Config<'id' | 'log' | 'limits' | 'autopilot' | 'electionTimeoutMs'>
-type Parts = Pick<
-  AllParts,
-  'lifecycle' | 'tasks' | 'core' | 'applier' | 'identity' | 'peers' | 'reports' | 'liveness'
->
-
+/** A member's request for a clearance. */
 interface Request {
   readonly member: NodeId
   readonly clearance: Clearance
@@ -43,15 +31,13 @@ interface Request {
 }
 
 export class Autopilot {
-  readonly #options: Options
-  readonly #parts: Parts
+  readonly #parts: NodeParts
   readonly #leaderAdmin: LeaderAdmin
   /** The requests that the next round answers, at most one per member and kind. */
   readonly #requests: Request[] = []
   #isWorking = false
 
-  constructor(options: Options, parts: Parts, leaderAdmin: LeaderAdmin) {
-    this.#options = options
+  constructor(parts: NodeParts, leaderAdmin: LeaderAdmin) {
     this.#parts = parts
     this.#leaderAdmin = leaderAdmin
   }
@@ -64,7 +50,7 @@ export class Autopilot {
         liveness.observe()
         void this.#work()
       }
-      await tasks.sleep(this.#options.electionTimeoutMs)
+      await tasks.sleep(this.#parts.config.electionTimeoutMs)
     }
   }
 
@@ -74,33 +60,20 @@ export class Autopilot {
    * @throws RefusedError if this node is not the leader
    */
   clear(member: NodeId, clearance: Clearance): Promise<boolean> {
-    const request = this.#requests.find((one) => one.member === member && one.clearance === clearance) ?? {
-      member,
-      clearance,
-      answer: deferred<boolean>(),
-    }
-    if (!this.#requests.includes(request)) this.#requests.push(request)
+    const queued = this.#requests.find((one) => one.member === member && one.clearance === clearance)
+    const request = queued ?? { member, clearance, answer: deferred<boolean>() }
+    if (queued === undefined) this.#requests.push(request)
     void this.#work()
     return request.answer.promise
   }
 
-  /** Returns the learners that may take the vote of a voter that is being removed, best first. */
-  async substitutesFor(voter: NodeId, timeoutMs: number): Promise<readonly NodeId[]> {
-    const { applier, reports, liveness } = this.#parts
-    const { learners } = applier.membership.confState
-    const alive = learners.filter((id) => liveness.isAlive(id))
-    const responses = await reports.poll(alive, timeoutMs)
-    const reportOf = (id: NodeId) =>
-      learners.includes(id) ? (responses.get(id) ?? null) : liveness.recentReport(id)
-    return substitutesFor(voter, this.#facts(reportOf))
-  }
-
   #isLeader(): boolean {
-    return this.#parts.core.leader === this.#options.id && this.#parts.lifecycle.isServing
+    return this.#parts.core.leader === this.#parts.config.id && this.#parts.lifecycle.isServing
   }
 
   /** Runs rounds while they have an effect or a member is waiting. Never rejects. */
   async #work(): Promise<void> {
+    const { log } = this.#parts.config
     if (this.#isWorking) return
     this.#isWorking = true
     let isDue = this.#isLeader() && this.#seemsToHaveWork()
@@ -111,12 +84,9 @@ export class Autopilot {
       } catch (error) {
         isDue = false
         for (const { answer } of requests) answer.reject(error)
-        if (this.#isLeader()) {
-          this.#options.log(
-            error instanceof RefusedError && error.reason === 'learner-behind' ? 'warn' : 'info',
-            `an automatic membership change is not complete; retrying: ${withoutFix(error)}`,
-          )
-        }
+        const level = error instanceof RefusedError && error.reason === 'learner-behind' ? 'warn' : 'info'
+        if (this.#isLeader())
+          log(level, `an automatic membership change is not complete; retrying: ${withoutFix(error)}`)
       }
     }
     this.#isWorking = false
@@ -127,8 +97,10 @@ export class Autopilot {
    * further messages.
    */
   #seemsToHaveWork(): boolean {
-    const { next, successors } = planVoters(this.#facts((id) => this.#parts.liveness.recentReport(id)))
-    return next !== null || successors.length > 0 || this.#deadLearners().size > 0
+    const { next, successors } = planVoters(
+      clusterFacts(this.#parts, (id) => this.#parts.liveness.recentReport(id)),
+    )
+    return next !== null || successors.length > 0 || deadLearners(this.#parts).size > 0
   }
 
   /** Answers the requests, and makes at most one change. Returns whether a change was made. */
@@ -142,14 +114,13 @@ export class Autopilot {
       throw new RefusedError('membership-changed', 'The membership or the leader has changed')
 
     liveness.observe()
-    const plan = planVoters(this.#facts((id) => responses.get(id) ?? null))
+    const plan = planVoters(clusterFacts(this.#parts, (id) => responses.get(id) ?? null))
     const remaining = this.#grantClearedRequests(requests, plan, confState)
 
     const leaving = plan.cleared.leave.filter((id) =>
       requests.some(({ member, clearance }) => member === id && clearance === 'eviction'),
     )
-    let hasChanged = await this.#evict(leaving, confIndex)
-    if (!hasChanged) hasChanged = await this.#moveVotes(plan, confIndex)
+    const hasChanged = (await this.#evict(leaving, confIndex)) || (await this.#moveVotes(plan, confIndex))
 
     this.#answerRemainingRequests(remaining, leaving, hasChanged)
     return hasChanged
@@ -161,12 +132,12 @@ export class Autopilot {
    * but waits like any other change.
    */
   #awaitAppliedConfiguration(): Promise<unknown> {
-    return this.#change({ evict: [] }, null)
+    return this.#change({ evict: [] }, anyConfIndex)
   }
 
   /** Asks the other live members for a new report. A member that has sent a request counts as live. */
   #pollLiveMembers(requests: readonly Request[]): Promise<ReadonlyMap<NodeId, MemberReport>> {
-    const { id: self, electionTimeoutMs } = this.#options
+    const { id: self, electionTimeoutMs } = this.#parts.config
     const { applier, reports, liveness } = this.#parts
     const isLive = (id: NodeId): boolean =>
       liveness.isActive(id) || requests.some(({ member }) => member === id)
@@ -210,28 +181,25 @@ export class Autopilot {
 
   /**
    * Evicts the leaving and the dead learners in one change, so that a large scale-in takes no longer than a
-   * small one.
+   * small one. Returns whether any learner was evicted.
    */
   async #evict(leaving: readonly NodeId[], confIndex: LogIndex): Promise<boolean> {
-    const dead = [...this.#deadLearners()].filter(([id]) => !leaving.includes(id))
+    const { config, peers } = this.#parts
+    const dead = [...deadLearners(this.#parts)].filter(([id]) => !leaving.includes(id))
     const evict = [...leaving, ...dead.map(([id]) => id)]
     if (evict.length === 0) return false
     await this.#change({ evict }, confIndex)
-    for (const [id, cause] of dead) {
-      this.#options.log(
-        'warn',
-        `removed node ${this.#parts.peers.nameOf(id)}, ${cause}; it rejoins if it returns`,
-      )
-    }
+    for (const [id, cause] of dead)
+      config.log('warn', `removed node ${peers.nameOf(id)}, ${cause}; it rejoins if it returns`)
     return true
   }
 
   /** Changes the voters, or transfers leadership if the plan says so. Returns whether the voters changed. */
   async #moveVotes({ next, successors }: VoterPlan, confIndex: LogIndex): Promise<boolean> {
-    const { log, autopilot } = this.#options
+    const { log, autopilot } = this.#parts.config
     const { applier, peers, reports, liveness } = this.#parts
     if (next === null) {
-      if (successors.length > 0) await this.#leaderAdmin.transfer(successors, this.#context())
+      if (successors.length > 0) await transferAsLeader(this.#parts, successors, this.#context())
       return false
     }
 
@@ -266,68 +234,6 @@ export class Autopilot {
   }
 
   #context(): RequestContext {
-    return this.#parts.tasks.backgroundContext(5 * this.#options.electionTimeoutMs)
-  }
-
-  /** @param reportOf - returns the report that shows that a member is running, or `null` */
-  #facts(reportOf: (id: NodeId) => MemberReport | null): ClusterFacts {
-    const { id: self, autopilot } = this.#options
-    const { applier, identity, reports, liveness } = this.#parts
-    const { membership } = applier
-    const initialNames = new Set(identity.cluster?.initialMembers.map(({ name }) => name))
-
-    const members = membersOf(membership).map(({ id, name, role }): MemberFacts => {
-      const current = id === self ? null : reportOf(id)
-      const report = current ?? reports.latest(id)
-      const state = liveness.stateOf(id, role === 'voter', current)
-      // Without the autopilot, the operator chooses the voters. A voter that has lost its disk keeps its
-      // place.
-      const isEligible = autopilot === null ? membership.vacancies.has(name) : membership.names.has(id)
-      return {
-        id,
-        precedence: precedenceOf(name, initialNames.has(name)),
-        zone: report?.zone ?? null,
-        state,
-        departure: report?.departure ?? null,
-        isVoter: role === 'voter',
-        mayVote: isEligible && report?.role !== 'learner',
-        isStable: liveness.isStable(id),
-        isAwaitingVote: state === 'serving' && report?.isAwaitingVote === true,
-      }
-    })
-
-    const currentAndEligibleVoters = members.filter(
-      ({ isVoter, mayVote, state }) => isVoter || (mayVote && state === 'serving'),
-    )
-    return {
-      voterCount: autopilot === null ? currentAndEligibleVoters.length : membership.voterCount,
-      suspectsExpire: Number.isFinite(autopilot?.voterTimeoutMs),
-      leader: self,
-      members,
-    }
-  }
-
-  /**
-   * Returns the silent learners to evict, each with the cause. The number of silent learners is limited even
-   * without the autopilot, because the leader keeps connecting to each, and a release that crashes at startup
-   * can leave hundreds of them behind.
-   */
-  #deadLearners(): ReadonlyMap<NodeId, string> {
-    const { limits, autopilot } = this.#options
-    const { applier, reports, liveness } = this.#parts
-    const hasLeft = (id: NodeId): boolean => reports.latest(id)?.departure === 'leaving'
-    const silent = membersOf(applier.membership)
-      .filter(({ id, role }) => role === 'learner' && (applier.membership.names.has(id) || hasLeft(id)))
-      .filter(({ id }) => liveness.isSilent(id, 0))
-      .sort((a, b) => reports.silenceMs(a.id) - reports.silenceMs(b.id))
-    const timeoutMs = autopilot?.removalTimeoutMs ?? Infinity
-    const dead = new Map<NodeId, string>()
-    for (const [i, { id }] of silent.entries()) {
-      if (hasLeft(id)) dead.set(id, 'which stopped while it was leaving')
-      else if (liveness.isSilent(id, timeoutMs)) dead.set(id, `which has been silent for ${timeoutMs} ms`)
-      else if (i >= limits.maxDeadLearners)
-        dead.set(id, `because more than ${limits.maxDeadLearners} learners are silent`)
-    }
-    return dead
+    return this.#parts.tasks.backgroundContext(5 * this.#parts.config.electionTimeoutMs)
   }
 }

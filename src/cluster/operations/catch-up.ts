@@ -1,9 +1,17 @@
-/** The last part of a node's start, from `catching-up` to `started`. See `runtime/states.ts`. */
+/**
+ * The last part of a node's start, from `catching-up` to `started` (see `runtime/states.ts`). A learner that
+ * is about to be promoted stays in `awaiting-vote` until the leader grants the clearance `start`
+ * (`clearance.ts`).
+ */
 
 import { InvariantError } from '../../base/errors.ts'
 import { RefusedError, withoutFix } from '../../common/errors.ts'
 import { membersOf } from '../state/membership.ts'
-import { awaitClearance, type MemberParts } from './clearance.ts'
+import type { Admin } from './admin.ts'
+import { awaitClearance, type ClearanceParts } from './clearance.ts'
+import { anyConfIndex } from './leader-admin.ts'
+
+type Parts = ClearanceParts & { readonly admin: Admin }
 
 /**
  * The number of election timeouts after which a wait for a vote is reported. By default, a vote moves within
@@ -12,7 +20,7 @@ import { awaitClearance, type MemberParts } from './clearance.ts'
 const overdueTimeouts = 20
 
 /** Retries until the node has started or no longer serves. */
-export async function catchUp(parts: MemberParts): Promise<void> {
+export async function catchUp(parts: Parts): Promise<void> {
   const { config, lifecycle, tasks, liveness } = parts
   while (lifecycle.isServing) {
     try {
@@ -22,6 +30,7 @@ export async function catchUp(parts: MemberParts): Promise<void> {
       if (error instanceof InvariantError) return lifecycle.fail(error)
       if (!(lifecycle.isServing as boolean)) return
       if (liveness.activeLeader !== null) {
+        // These refusals of the node's new address are likely to need an operator.
         const isPersistent =
           error instanceof RefusedError && ['invalid-conf-change', 'quorum-at-risk'].includes(error.reason)
         config.log(isPersistent ? 'warn' : 'info', `startup is not complete; retrying: ${withoutFix(error)}`)
@@ -35,7 +44,7 @@ export async function catchUp(parts: MemberParts): Promise<void> {
  * Waits until the node has caught up, then updates a named node's address and waits for any vote that is due
  * to it.
  */
-async function attempt(parts: MemberParts): Promise<void> {
+async function attempt(parts: Parts): Promise<void> {
   const { config, lifecycle, tasks, reads, applier, admin } = parts
   const context = () => tasks.backgroundContext(5 * config.electionTimeoutMs)
   await reads.barrier('linearizable', context())
@@ -43,8 +52,8 @@ async function attempt(parts: MemberParts): Promise<void> {
   if (config.name === null || self === undefined) return lifecycle.enter('started')
   const address = config.transport.advertisedAddress ?? self.address
   if (address !== null && address !== self.address)
-    await admin.changeMembership({ update: self.id, address }, null, context())
-  if (mayAwaitVote(parts)) {
+    await admin.changeMembership({ update: self.id, address }, anyConfIndex, context())
+  if (isPromotable(parts)) {
     if (lifecycle.state === 'catching-up') lifecycle.enter('awaiting-vote')
     await awaitVote(parts)
     // The node's own view then shows whether it has become a voter.
@@ -54,7 +63,7 @@ async function attempt(parts: MemberParts): Promise<void> {
 }
 
 /** Waits until the leader has decided whether this node votes, and warns if that takes long. */
-async function awaitVote(parts: MemberParts, onDenied?: () => void): Promise<void> {
+async function awaitVote(parts: Parts, onDenied?: () => void): Promise<void> {
   const { clock, log, electionTimeoutMs } = parts.config
   const overdueMs = overdueTimeouts * electionTimeoutMs
   const cancel = clock.setTimer(overdueMs, () => {
@@ -68,7 +77,8 @@ async function awaitVote(parts: MemberParts, onDenied?: () => void): Promise<voi
   await awaitClearance(parts, 'start', parts.tasks.backgroundContext(Infinity), onDenied).finally(cancel)
 }
 
-function mayAwaitVote({ config, applier }: MemberParts): boolean {
+/** Returns whether this node is a learner that the leader may promote. */
+function isPromotable({ config, applier }: Parts): boolean {
   return (
     config.role === 'voter' &&
     config.name !== null &&
@@ -80,23 +90,25 @@ function mayAwaitVote({ config, applier }: MemberParts): boolean {
  * A member can also lose its vote without a restart, while it is cut off. This function keeps such a member
  * from being ready until its vote has returned.
  */
-function watchOwnVote(parts: MemberParts): void {
+function watchOwnVote(parts: Parts): void {
   const { lifecycle, events } = parts
   let isAsking = false
+  // The node stays ready unless the leader denies the clearance, which means that a vote is about to move.
+  const onDenied = (): void => {
+    if (isAsking && lifecycle.state === 'started' && lifecycle.departure === null)
+      lifecycle.enter('awaiting-vote')
+  }
   const ask = async (): Promise<void> => {
     isAsking = true
     // The request fails only if the node no longer serves.
-    await awaitVote(parts, () => {
-      if (isAsking && lifecycle.state === 'started' && lifecycle.departure === null)
-        lifecycle.enter('awaiting-vote')
-    }).catch(() => {})
+    await awaitVote(parts, onDenied).catch(() => {})
     isAsking = false
     if (lifecycle.state === 'awaiting-vote') lifecycle.enter('started')
   }
-  let wasLearner = mayAwaitVote(parts)
+  let wasPromotable = isPromotable(parts)
   events.listen('on', 'membershipChanged', () => {
-    const isLearner = mayAwaitVote(parts)
-    if (isLearner && !wasLearner && !isAsking && lifecycle.departure === null) void ask()
-    wasLearner = isLearner
+    const isDemoted = isPromotable(parts) && !wasPromotable
+    wasPromotable = isPromotable(parts)
+    if (isDemoted && !isAsking && lifecycle.departure === null) void ask()
   })
 }

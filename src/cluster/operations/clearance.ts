@@ -1,16 +1,19 @@
-/** How a member asks the leader whether it may become ready or leave. `autopilot.ts` answers. */
+/**
+ * Asks the leader for a clearance: its confirmation that a change in this member's state does not endanger
+ * the quorum. `autopilot.ts` answers. There are three kinds:
+ *
+ * - `start`: no vote is about to move to this member, so it may become ready.
+ * - `leave`: this member no longer votes.
+ * - `eviction`: the leader has taken this member out of the configuration.
+ */
 
 import { RefusedError } from '../../common/errors.ts'
 import { refusalError, type RequestContext } from '../../common/waiters.ts'
-import type { Parts } from '../driver/parts.ts'
 import type { Clearance } from '../peers/rpc/rpc.ts'
-import type { NodeConfig } from '../runtime/config.ts'
-import type { Admin } from './admin.ts'
 import type { Autopilot } from './autopilot.ts'
+import type { NodeParts } from './node-parts.ts'
 
-export interface MemberParts extends Parts {
-  readonly config: NodeConfig
-  readonly admin: Admin
+export interface ClearanceParts extends NodeParts {
   readonly autopilot: Autopilot
 }
 
@@ -19,7 +22,7 @@ export interface MemberParts extends Parts {
  * @throws RefusedError if the request is cancelled, or this node has been removed
  */
 export async function awaitClearance(
-  { config, lifecycle, tasks, core, rpc, autopilot }: MemberParts,
+  { config, lifecycle, tasks, core, rpc, autopilot }: ClearanceParts,
   clearance: Clearance,
   context: RequestContext,
   onDenied: () => void = () => {},
@@ -27,6 +30,7 @@ export async function awaitClearance(
   const { id: self, clock, heartbeatIntervalMs, electionTimeoutMs } = config
   let isCleared = false
   let refusal: RefusedError | null = null
+  // The latest request. Its `retryAt` is `Infinity` while it is in flight.
   let asked = { leader: core.leader, retryAt: -Infinity }
 
   const ask = async (leader: number): Promise<void> => {
@@ -46,7 +50,8 @@ export async function awaitClearance(
     tasks.wake()
   }
 
-  const isDone = (): boolean => {
+  // Runs after each pass. Asks again if the leader has changed or a retry is due.
+  const askUntilCleared = (): boolean => {
     if (isCleared) return true
     if (refusal !== null) throw refusal
     lifecycle.assertServing()
@@ -55,7 +60,7 @@ export async function awaitClearance(
     return false
   }
 
-  await tasks.waitAsRequest(isDone, context, (cancellation) =>
+  await tasks.waitAsRequest(askUntilCleared, context, (cancellation) =>
     refusalError('The leader has not granted the request', cancellation),
   )
 }

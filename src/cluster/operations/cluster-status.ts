@@ -4,9 +4,8 @@ import type { Health } from '../../common/health.ts'
 import { majoritySize } from '../../core/quorum/majority.ts'
 import type { NodeId, Term } from '../../core/types.ts'
 import type { Member } from '../api/members.ts'
-import type { Parts } from '../driver/parts.ts'
-import type { Config } from '../runtime/config.ts'
 import { membersOf } from '../state/membership.ts'
+import type { NodeParts } from './node-parts.ts'
 import { leaderNameOf } from './status.ts'
 
 /**
@@ -99,7 +98,7 @@ const workingHealth = /* @__PURE__ */ new Set<Health | null>([
   'diverged',
 ])
 
-export function clusterStatusOf(parts: Parts & { readonly config: Config<'autopilot'> }): ClusterStatus {
+export function clusterStatusOf(parts: NodeParts): ClusterStatus {
   const { config, core, applier, identity, reports, liveness, activation } = parts
   const { membership } = applier
   const { commit, term } = core.status()

@@ -8,9 +8,9 @@
  * the recovered node.
  */
 
-import { discover } from '../formation/discovery.ts'
+import { type Description, discover } from '../formation/discovery.ts'
 import { isSameCluster } from '../peers/identity/cluster-record.ts'
-import type { MemberParts } from './clearance.ts'
+import type { NodeParts } from './node-parts.ts'
 
 /**
  * New initial members wait half an election timeout before they bootstrap, which allows for two invitations.
@@ -21,17 +21,14 @@ const invitationsPerElectionTimeout = 5
  * Sends invitations until another member runs at one of the addresses. The remaining nodes find the cluster
  * through that member.
  */
-export function inviteEmptyNodes({ config, lifecycle, tasks, identity }: MemberParts): void {
+export function inviteEmptyNodes({ config, lifecycle, tasks, identity }: NodeParts): void {
   const { cluster, invitees } = identity
   if (cluster === null || invitees === null) return
+  const isOtherMember = (peer: Description): boolean =>
+    peer.id !== config.id && isSameCluster(cluster, peer.cluster)
   const invite = async (seed: string): Promise<void> => {
     while (lifecycle.isServing && identity.invitees !== null) {
-      const members = await discover(
-        config,
-        [seed],
-        (description) => description.id !== config.id && isSameCluster(cluster, description.cluster),
-        true,
-      ).then(
+      const members = await discover(config, [seed], { accepts: isOtherMember, isInvitation: true }).then(
         ({ responses }) => responses,
         () => [],
       )

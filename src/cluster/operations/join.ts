@@ -1,24 +1,34 @@
 /**
- * How a named node gets its id and its place in the membership (ADR 0016). A
- * name may be reused, but an id never is. See `runtime/states.ts`.
+ * Asks the leader to add a named node as a learner (ADR 0016). `leader-join.ts` is the leader's side, and
+ * `runtime/states.ts` describes the whole start.
+ *
+ * A new node begins with the id from `choose-id.ts`. Nothing depends on that id until the node is admitted,
+ * so `joinCluster` draws another id if the cluster turns out to know the current one.
  */
 
 import { OptionsError } from '../../base/errors.ts'
-import { JoinError, RefusedError, withoutFix } from '../../common/errors.ts'
+import {
+  JoinError,
+  type PeerRefusalReason,
+  type RefusalReason,
+  RefusedError,
+  withoutFix,
+} from '../../common/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { highestOf } from '../api/cluster-version.ts'
-import type { InitialMember } from '../api/members.ts'
-import type { ResolvedNodeOptions } from '../api/resolve-options.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
-import { minRandomId, randomNodeId } from '../formation/node-id.ts'
-import { fingerprintOf, initialMemberOf, isSameCluster } from '../peers/identity/cluster-record.ts'
-import { readMetadata } from '../peers/identity/metadata.ts'
-import type { Config } from '../runtime/config.ts'
-import type { MemberParts } from './clearance.ts'
+import { type Cluster, fingerprintOf, isSameCluster } from '../peers/identity/cluster-record.ts'
+import type { NodeParts } from './node-parts.ts'
+
+/** How this node presents itself in a request to join. */
+interface Applicant {
+  readonly name: string
+  readonly address: string
+}
 
 /**
- * Makes a named node on an empty log join in place of a member whose data is unusable. Such a node never
- * bootstraps a cluster.
+ * Present if the member's data was unusable and has been set aside (`node/repair.ts`). The node then joins in
+ * place of its former self, and never bootstraps a cluster.
  */
 export interface Rejoin {
   /** Addresses to ask besides those in the options. */
@@ -27,52 +37,14 @@ export interface Rejoin {
 }
 
 /**
- * Returns the id with which a node starts.
- * @throws JoinError if a peer rejects this node
- */
-export async function chooseId(options: ResolvedNodeOptions, rejoin: Rejoin | null): Promise<NodeId> {
-  const { name, storage, seeds, random } = options
-  if (name === null) return options.id as NodeId
-  const metadata = readMetadata(storage, { name })
-  if (metadata !== null && metadata.cluster !== null) return metadata.node
-  const storedRandomId = metadata !== null && metadata.node >= minRandomId ? metadata.node : null
-  // A node that has begun to join a cluster must not bootstrap a second cluster while the
-  // first is unreachable.
-  const mustJoin = rejoin !== null || (storedRandomId !== null && seeds.length > 0)
-  const initialMembers = options.initialMembers ?? []
-  const initial = initialMembers.find((member) => member.name === name)
-  if (initial !== undefined && !mustJoin) {
-    const { responses } = await discover(options, seeds)
-    if (responses.every((response) => isExpected(options, initialMembers, response))) return initial.id
-  }
-  return storedRandomId ?? randomNodeId(random)
-}
-
-/**
- * Returns whether a running cluster accepts this node as the entry of `initialMembers` that has
- * the node's name.
- */
-export function isExpected(
-  { name, storage }: Config<'name' | 'storage'>,
-  initialMembers: readonly InitialMember[],
-  { cluster, members }: Description,
-): boolean {
-  const { id } = initialMembers.find((member) => member.name === name) as InitialMember
-  const initial = initialMemberOf(cluster, id)
-  if (initial === undefined || !members.some((member) => member.id === id && member.name === name))
-    return false
-  return initial.storageId === readMetadata(storage, {})?.storageId
-}
-
-/**
  * Waits while an initial member is bootstrapping, and joins the cluster if the member gives up its id. There
  * is no timeout, because `start` has resolved, and the other nodes may take any time to appear.
  */
-export async function joinAfterNewId(parts: MemberParts): Promise<void> {
+export async function joinAfterNewId(parts: NodeParts): Promise<void> {
   const { lifecycle, tasks } = parts
   try {
     await tasks.waitUntil(() => lifecycle.state !== 'bootstrapping')
-    if (lifecycle.isRunning && lifecycle.state === 'joining') await joinCluster(parts, Infinity, null)
+    if (lifecycle.isRunning && lifecycle.state === 'joining') await joinCluster(parts, Infinity)
   } catch (error) {
     if (lifecycle.isRunning) lifecycle.fail(error)
   }
@@ -82,11 +54,7 @@ export async function joinAfterNewId(parts: MemberParts): Promise<void> {
  * Asks the leader to add this node as a learner, and waits until the node has recorded the cluster.
  * @throws JoinError if the node cannot join
  */
-export async function joinCluster(
-  parts: MemberParts,
-  timeoutMs: number,
-  rejoin: Rejoin | null,
-): Promise<void> {
+export async function joinCluster(parts: NodeParts, timeoutMs: number, rejoin?: Rejoin): Promise<void> {
   const { config, lifecycle, tasks, identity, formation } = parts
   const { name, transport, clock, log, electionTimeoutMs } = config
   const address = transport.advertisedAddress ?? null
@@ -97,24 +65,25 @@ export async function joinCluster(
 
   const deadline = clock.now() + timeoutMs
   const isAdmitted = (): boolean => identity.cluster !== null
-  let hasChangedId = false
+  let hasIdBeenRefused = false
   while (!isAdmitted()) {
     const { responses, problems, isReachable } = await findCluster(parts, seeds, rejoin)
     const [response] = responses
+    // A node cannot send a request to its own id, so the leader has no way to refuse this conflict.
+    if (response?.leader === identity.id)
+      await tasks.spawn(formation.takeNewId(`id ${identity.id} is that of the leader`))
 
     let problem = problems
     try {
       if (response !== undefined) problem = await askLeader(parts, response, { name, address })
     } catch (error) {
       problem = withoutFix(error)
-      const reason = error instanceof RefusedError ? error.reason : ''
-      // A stored id may have been removed since, or have been used by a copy of this storage at another
-      // address.
-      if (reason === 'removed' || (reason === 'invalid-conf-change' && !hasChangedId)) {
-        hasChangedId = true
+      const remedy = remedyFor(error, hasIdBeenRefused)
+      if (remedy instanceof JoinError) throw remedy
+      if (remedy === 'new-id') {
+        hasIdBeenRefused = true
         await tasks.spawn(formation.takeNewId(problem))
-      } else if (['name-in-use', 'join-rejected', 'invalid-conf-change'].includes(reason))
-        throw new JoinError(reason === 'name-in-use' ? reason : 'rejected', problem, error)
+      }
     }
     if (isAdmitted()) break
 
@@ -128,20 +97,33 @@ export async function joinCluster(
   log('info', 'joined the cluster as a learner', { id: identity.id })
 }
 
+/** Returns how to go on after a request to join has failed, or the error to throw if no retry can succeed. */
+function remedyFor(error: unknown, hasIdBeenRefused: boolean): 'retry' | 'new-id' | JoinError {
+  const reason = error instanceof RefusedError ? (error.reason as RefusalReason | PeerRefusalReason) : null
+  // The id was stored by an earlier start, and has been removed since.
+  if (reason === 'removed') return 'new-id'
+  // A copy of this storage may use the id at another address. If a new id is refused too, the cause is not
+  // the id.
+  if (reason === 'invalid-conf-change' && !hasIdBeenRefused) return 'new-id'
+  if (reason === 'invalid-conf-change' || reason === 'join-rejected')
+    return new JoinError('rejected', withoutFix(error), error)
+  return reason === 'name-in-use' ? new JoinError(reason, withoutFix(error), error) : 'retry'
+}
+
 /**
  * Returns the responses of the cluster to join.
  * @throws JoinError if the responses come from different clusters
  * @throws VersionError if this node's release cannot run on the cluster's version
  */
 async function findCluster(
-  { config, applier, formation }: MemberParts,
+  { config, applier, formation }: NodeParts,
   seeds: readonly string[],
-  rejoin: Rejoin | null,
+  rejoin?: Rejoin,
 ): Promise<Discovery> {
-  let discovery = await discover(config, seeds, rejoin?.isOwnCluster)
+  let discovery = await discover(config, seeds, { accepts: rejoin?.isOwnCluster })
   // A cluster that the options name takes precedence over an invitation.
   if (discovery.responses.length === 0 && formation.inviter !== null)
-    discovery = await discover(config, [formation.inviter], rejoin?.isOwnCluster)
+    discovery = await discover(config, [formation.inviter], { accepts: rejoin?.isOwnCluster })
   const [first, ...rest] = discovery.responses
   if (first === undefined) return discovery
   const other = rest.find(({ cluster }) => !isSameCluster(cluster, first.cluster))
@@ -162,20 +144,20 @@ async function findCluster(
  * @throws RefusedError if the leader refuses the request
  */
 async function askLeader(
-  { config, tasks, identity, peers, rpc, formation }: MemberParts,
+  parts: NodeParts,
   { leader, cluster, members }: Description,
-  { name, address }: { readonly name: string; readonly address: string },
+  { name, address }: Applicant,
 ): Promise<string> {
+  const { config, tasks, identity, peers } = parts
   const { clock, electionTimeoutMs } = config
-  if (leader === identity.id) await tasks.spawn(formation.takeNewId(`id ${leader} is that of the leader`))
   // If the leader was wiped and is now this node, its followers go on naming its old id as the leader until
   // they have elected another leader.
   const isFormerSelf = members.some(
     (one) => one.id === leader && one.name === name && one.address === address,
   )
   if (leader === null || isFormerSelf) return 'the cluster has no leader'
-  // The leader must be reachable even if it has this node's name, so that it can refuse the request. The
-  // learners are not needed for joining, and may be many.
+  // The transport needs the addresses of the leader and the voters, but not of the learners, which may be
+  // many. A member with this node's name is left out unless it leads, and must be asked in order to refuse.
   peers.introduce(members.filter((one) => one.id === leader || (one.role === 'voter' && one.name !== name)))
   // The id must be durable before the leader adds it, so that the node resumes an interrupted join under that
   // id.
@@ -183,13 +165,49 @@ async function askLeader(
 
   // `joinTimeoutMs` does not shorten the request. The leader needs two election timeouts to replace a member,
   // and a discovery that waits for a silent address could leave less than that at every start of this node.
-  const timeoutMs = 10 * electionTimeoutMs
-  const request = { type: 'join', cluster: fingerprintOf(cluster), name, address, timeoutMs } as const
-  await rpc.request(leader, request, timeoutMs + electionTimeoutMs)
+  await requestJoin(parts, leader, cluster, { name, address }, 10 * electionTimeoutMs)
 
   // The request is repeated if the admission does not follow, because the leader may have evicted this node
   // as silent.
   const retryAt = clock.now() + 5 * electionTimeoutMs
   await tasks.waitUntil(() => identity.cluster !== null || clock.now() >= retryAt)
   return `the leader has not reached this node at ${address}. The node remains a learner until it joins again or is removed`
+}
+
+/**
+ * Asks the leader to add this node again, if a member of its cluster no longer lists the node. The node keeps
+ * its id, which is safe because it still has its log and its vote (thesis §3.8). The leader refuses an id
+ * that was removed for good.
+ */
+export async function rejoinIfEvicted(parts: NodeParts, { responses }: Discovery): Promise<void> {
+  const { config, lifecycle, identity, liveness } = parts
+  const { id: self, name, transport, log, electionTimeoutMs } = config
+  const { cluster } = identity
+  const address = transport.advertisedAddress ?? null
+  if (cluster === null || name === null || address === null) return
+  if (liveness.activeLeader !== null || lifecycle.departure === 'leaving') return
+  const response = responses.find(
+    ({ leader, members, cluster: theirs }) =>
+      leader !== null && isSameCluster(cluster, theirs) && !members.some(({ id }) => id === self),
+  )
+  if (response === undefined) return
+  try {
+    await requestJoin(parts, response.leader as NodeId, cluster, { name, address }, 5 * electionTimeoutMs)
+    log('info', 'rejoined the cluster as a learner')
+  } catch (error) {
+    if (error instanceof RefusedError && error.reason === 'removed') lifecycle.markRemoved()
+    else if (lifecycle.isServing) log('warn', `cannot rejoin the cluster yet; retrying: ${withoutFix(error)}`)
+  }
+}
+
+function requestJoin(
+  { config, rpc }: NodeParts,
+  leader: NodeId,
+  cluster: Cluster,
+  applicant: Applicant,
+  timeoutMs: number,
+): Promise<null> {
+  const request = { type: 'join', cluster: fingerprintOf(cluster), ...applicant, timeoutMs } as const
+  // The leader times out first, so that its response still arrives.
+  return rpc.request(leader, request, timeoutMs + config.electionTimeoutMs)
 }

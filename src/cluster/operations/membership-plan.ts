@@ -4,12 +4,20 @@
  *
  * Only the leader plans, and the other members see only the resulting entries. A release may therefore plan
  * differently, as long as `state/membership.ts` applies those entries in the same way on every member.
+ *
+ * `Membership` records the ways in which a member can be taken out of the configuration:
+ *
+ * - Removed: its id may never be used again.
+ * - Evicted: it may return with its storage, under the same id and name.
+ * - Replaced: it was removed because a node with its name and an empty storage has asked to join. Until that
+ *   node is added, the old id is listed as rejoining, which delays an activation (`versions/rejoins.ts`).
+ * - Revoked: it was removed, and its name may never be used again either.
  */
 
 import { encodeText } from '../../codec/bytes.ts'
 import { RefusedError } from '../../common/errors.ts'
 import { isMember, memberIds } from '../../core/conf-state.ts'
-import type { ConfChangeSingle, ConfChangeV2, NodeId } from '../../core/types.ts'
+import type { ConfChangeSingle, ConfChangeV2, ConfState, NodeId } from '../../core/types.ts'
 import type { MembershipChange, RequestedChange } from '../state/membership-change.ts'
 import { type ChangeContext, findMember, type Membership } from '../state/membership.ts'
 
@@ -40,21 +48,30 @@ export interface PlanStep {
  */
 export function planChange(change: ResolvedChange, membership: Membership): readonly PlanStep[] {
   const steps = stepsFor(change, membership)
-  const name = 'name' in change ? change.name : null
+  const joiningName = 'name' in change ? change.name : null
+  const { names, removed, evicted, revoked } = membership
   for (const { type, nodeId } of steps.flatMap((planned) => planned.change.changes)) {
-    // A removed id may never return. An evicted id may return only under the name that it had.
-    const isBarred = membership.removed.has(nodeId) || (membership.evicted.get(nodeId) ?? name) !== name
-    const memberName = name ?? membership.names.get(nodeId) ?? String(nodeId)
-    if (membership.revoked.has(memberName))
-      throw new RefusedError('invalid-conf-change', `The name ${memberName} has been revoked`)
-    // The old node may still be running with its old log and votes.
-    if (type !== 'RemoveNode' && isBarred)
-      throw new RefusedError('invalid-conf-change', `Node ${nodeId} was removed, and its id cannot be reused`)
+    const name = joiningName ?? names.get(nodeId) ?? String(nodeId)
+    if (revoked.has(name)) throw invalid(`The name ${name} has been revoked`)
+    // An id must not pass to another node, because the old node may still be running with its log and votes.
+    const isEvictedUnderOtherName = evicted.has(nodeId) && evicted.get(nodeId) !== joiningName
+    if (type !== 'RemoveNode' && (removed.has(nodeId) || isEvictedUnderOtherName))
+      throw invalid(`Node ${nodeId} was removed, and its id cannot be reused`)
   }
   return steps
 }
 
-/** Adds the promotion of a learner that has already caught up to the steps of a removal or a revocation. */
+/** Returns the voters once all `steps` have taken effect. */
+export function votersAfter({ voters: before }: ConfState, steps: readonly PlanStep[]): ReadonlySet<NodeId> {
+  const voters = new Set(before)
+  for (const { type, nodeId } of steps.flatMap(({ change }) => change.changes)) {
+    if (type === 'AddNode') voters.add(nodeId)
+    else if (type !== 'UpdateNode') voters.delete(nodeId)
+  }
+  return voters
+}
+
+/** Extends the steps of a removal or a revocation by the promotion of `id`, a learner that has caught up. */
 export function withPromotion(
   removal: ResolvedChange,
   steps: readonly PlanStep[],
@@ -77,12 +94,12 @@ function stepsFor(change: ResolvedChange, membership: Membership): readonly Plan
   if ('promote' in change) return confState.voters.includes(change.promote) ? [] : [promotion(change.promote)]
   if ('update' in change) return stepsToUpdate(change.update, change.address, membership)
   if ('revoke' in change) return stepsToRevoke(change.revoke, membership)
-  if ('replace' in change) return stepsToReplace(change, membership)
+  if ('replace' in change) return stepsToSetMembers(change, membership)
   if ('voterCount' in change)
     return change.voterCount === membership.voterCount ? [] : [step(noChange(membership), change)]
   if ('reassign' in change) {
     const learners = without(memberIds(confState), change.reassign)
-    return stepsToReplace({ replace: { voters: change.reassign, learners } }, membership)
+    return stepsToSetMembers({ replace: { voters: change.reassign, learners } }, membership)
   }
   if ('evict' in change) {
     const evicted = change.evict.filter((id) => confState.learners.includes(id))
@@ -97,7 +114,6 @@ function stepsToAdd(
 ): readonly PlanStep[] {
   const { add: id, as = 'voter', address, name } = change
   const { confState } = membership
-  const refusal = (problem: string): RefusedError => new RefusedError('invalid-conf-change', problem)
   const namesake = findMember(membership, name ?? String(id))
   if (namesake !== undefined && namesake.id !== id)
     throw new RefusedError('membership-changed', `Node ${namesake.id} already has the name ${namesake.name}`)
@@ -110,20 +126,14 @@ function stepsToAdd(
     return [step(singleChanges('AddLearnerNode', [id]), context), ...(as === 'voter' ? [promotion(id)] : [])]
   }
 
-  if (name !== undefined && namesake === undefined) throw refusal(`Another member has the id ${id}`)
-  if (address !== undefined && address !== membership.addresses.get(id)) {
-    throw refusal(
-      `Node ${membership.names.get(id) ?? id} is already a member with another address; use { update, address } to change it`,
-    )
-  }
+  if (name !== undefined && namesake === undefined) throw invalid(`Another member has the id ${id}`)
+  const who = `Node ${membership.names.get(id) ?? id}`
+  if (address !== undefined && address !== membership.addresses.get(id))
+    throw invalid(`${who} is already a member with another address; use { update, address } to change it`)
 
   if (!confState.voters.includes(id)) return as === 'voter' ? [promotion(id)] : []
   // A late retry of the request that added this node must not demote it.
-  if (as === 'learner') {
-    throw refusal(
-      `Node ${membership.names.get(id) ?? id} is already a voter and cannot be added as a learner`,
-    )
-  }
+  if (as === 'learner') throw invalid(`${who} is already a voter and cannot be added as a learner`)
   return []
 }
 
@@ -132,20 +142,19 @@ function stepsToUpdate(
   address: string,
   { confState, addresses }: Membership,
 ): readonly PlanStep[] {
-  if (!isMember(confState, id)) throw new RefusedError('invalid-conf-change', `Node ${id} is not a member`)
+  if (!isMember(confState, id)) throw invalid(`Node ${id} is not a member`)
   return addresses.get(id) === address
     ? []
     : [step(singleChanges('UpdateNode', [id]), { addresses: { [id]: address } })]
 }
 
-function stepsToRemove(change: Removal, membership: Membership): readonly PlanStep[] {
-  const isKnown = isMember(membership.confState, change.remove) || membership.evicted.has(change.remove)
-  // A repeated request to join must not end the rejoin that the first request began.
-  const endsRejoin = membership.rejoining.has(change.remove) && !('isReplaced' in change)
-  if (!isKnown && !endsRejoin) return []
-
-  const removal = singleChanges('RemoveNode', [change.remove])
-  return ['isReplaced' in change ? step(removal, { replaced: change.remove }) : step(removal)]
+function stepsToRemove(change: Removal, { confState, evicted, rejoining }: Membership): readonly PlanStep[] {
+  const id = change.remove
+  const removal = singleChanges('RemoveNode', [id])
+  const isRemovable = isMember(confState, id) || evicted.has(id)
+  if ('isReplaced' in change) return isRemovable ? [step(removal, { replaced: id })] : []
+  // A rejoining id has been removed already. An operator removes it again to end the wait for the new node.
+  return isRemovable || rejoining.has(id) ? [step(removal)] : []
 }
 
 /** One entry both removes and revokes, so the node cannot rejoin in between. */
@@ -156,12 +165,13 @@ function stepsToRevoke(name: string, membership: Membership): readonly PlanStep[
   return [step(changes, { revoked: [name] })]
 }
 
-function stepsToReplace(
+/** Plans `{ replace }`, which lists all voters and learners. New voters are added as learners first. */
+function stepsToSetMembers(
   { replace: { voters, learners = [] }, addresses = {} }: Extract<MembershipChange, { replace: object }>,
   { confState, addresses: known }: Membership,
 ): readonly PlanStep[] {
   const members = memberIds(confState)
-  const joining = without(voters, members)
+  const newVoters = without(voters, members)
   const promoted = without(voters, confState.voters)
   const leaving = without(members, [...voters, ...learners])
   const moved = without(members, leaving).filter((id) => (addresses[id] ?? known.get(id)) !== known.get(id))
@@ -172,8 +182,8 @@ function stepsToReplace(
     ...singleChanges('UpdateNode', moved),
   ]
   const context = Object.keys(addresses).length === 0 ? {} : { addresses }
-  const steps = joining.length === 0 ? [] : [step(singleChanges('AddLearnerNode', joining), context)]
-  return changes.length === 0 ? steps : [...steps, step(changes, context, promoted)]
+  const steps = newVoters.length === 0 ? [] : [step(singleChanges('AddLearnerNode', newVoters), context)]
+  return changes.length === 0 ? steps : [...steps, { ...step(changes, context), promoted }]
 }
 
 /**
@@ -185,21 +195,21 @@ function noChange({ confState }: Membership): readonly ConfChangeSingle[] {
 }
 
 function promotion(id: NodeId): PlanStep {
-  return step(singleChanges('AddNode', [id]), {}, [id])
+  return { ...step(singleChanges('AddNode', [id])), promoted: [id] }
 }
 
-function step(
-  changes: readonly ConfChangeSingle[],
-  fields: ChangeContext = {},
-  promoted: readonly NodeId[] = [],
-): PlanStep {
+function step(changes: readonly ConfChangeSingle[], fields: ChangeContext = {}): PlanStep {
   const context = Object.keys(fields).length === 0 ? null : encodeText(JSON.stringify(fields))
-  return { change: { version: 2, transition: 'auto', changes, context }, promoted }
+  return { change: { version: 2, transition: 'auto', changes, context }, promoted: [] }
 }
 
 /** Returns one change of the given type for each id. */
 function singleChanges(type: ConfChangeSingle['type'], ids: readonly NodeId[]): readonly ConfChangeSingle[] {
   return ids.map((nodeId) => ({ type, nodeId }))
+}
+
+function invalid(problem: string): RefusedError {
+  return new RefusedError('invalid-conf-change', problem)
 }
 
 function without(ids: readonly NodeId[], excluded: readonly NodeId[]): readonly NodeId[] {

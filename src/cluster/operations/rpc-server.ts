@@ -1,11 +1,13 @@
-/** Serves the requests of peers. */
+/**
+ * Serves the requests of peers: authorizes each, and passes it to the part that executes it. The transport
+ * calls `serve`. `peers/rpc/rpc.ts` describes the requests.
+ */
 
 import { RefusedError } from '../../common/errors.ts'
 import { isMember } from '../../core/conf-state.ts'
 import type { MsgSnap } from '../../core/messages.ts'
 import type { NodeId, Term } from '../../core/types.ts'
 import type { Driver } from '../driver/driver.ts'
-import type { Parts as AllParts } from '../driver/parts.ts'
 import {
   decodeRequest,
   encodeErrorResponse,
@@ -14,27 +16,11 @@ import {
 } from '../peers/rpc/request-envelope.ts'
 import { type Deduplication, ResponseCache } from '../peers/rpc/response-cache.ts'
 import { isUrgent, leaderTermOf, type RpcRequest, type RpcResponses } from '../peers/rpc/rpc.ts'
-import type { Config } from '../runtime/config.ts'
 import type { Autopilot } from './autopilot.ts'
 import type { LeaderAdmin } from './leader-admin.ts'
-
-type Options = Config<'id' | 'clock' | 'electionTimeoutMs' | 'limits'>
-type Parts = Pick<
-  AllParts,
-  | 'revocations'
-  | 'strangers'
-  | 'lifecycle'
-  | 'tasks'
-  | 'core'
-  | 'applier'
-  | 'identity'
-  | 'peers'
-  | 'formation'
-  | 'filter'
-  | 'snapshots'
-  | 'succession'
-  | 'reports'
->
+import { addJoiningNode } from './leader-join.ts'
+import { transferAsLeader } from './leader-transfer.ts'
+import type { NodeParts } from './node-parts.ts'
 
 /**
  * How far this node trusts the sender of a request. Each level includes the levels before it.
@@ -47,7 +33,7 @@ type Parts = Pick<
  */
 type Trust = 'authenticated' | 'same-cluster' | 'known' | 'member' | 'leader-in-term'
 
-/** Any request but a poll, which the response cache answers without executing anything. */
+/** Any request but a poll. A poll asks for the state of an earlier request, so the cache answers it. */
 type Request = Exclude<RpcRequest, { type: 'poll' }>
 
 /** A request with the identity of its sender. */
@@ -91,26 +77,18 @@ function requires<Level extends Trust>(request: Request, level: Level): request 
 }
 
 export class RpcServer {
-  readonly #options: Options
-  readonly #parts: Parts
+  readonly #parts: NodeParts
   readonly #driver: Driver
   readonly #leaderAdmin: LeaderAdmin
   readonly #autopilot: Autopilot
   readonly #cache: ResponseCache
 
-  constructor(
-    options: Options,
-    parts: Parts,
-    driver: Driver,
-    leaderAdmin: LeaderAdmin,
-    autopilot: Autopilot,
-  ) {
-    this.#options = options
+  constructor(parts: NodeParts, driver: Driver, leaderAdmin: LeaderAdmin, autopilot: Autopilot) {
     this.#parts = parts
     this.#driver = driver
     this.#leaderAdmin = leaderAdmin
     this.#autopilot = autopilot
-    this.#cache = new ResponseCache(options)
+    this.#cache = new ResponseCache(parts.config)
   }
 
   /** Returns the response to a request. Never rejects. */
@@ -126,7 +104,7 @@ export class RpcServer {
         this.#dispatch({ ...envelope, request, peer, peerName })
           .then(encodeResponse)
           .catch(encodeErrorResponse)
-      // An urgent request is cheap to repeat, and its response may be large.
+      // The response to an urgent request is not cached. It may be large, and the request is cheap to repeat.
       if (request.id === undefined || isUrgent(request)) return await execute()
       return await this.#cache.serve(peer, request.id, deduplication, execute)
     } catch (error) {
@@ -184,7 +162,7 @@ export class RpcServer {
     const { request, peer, payloads } = call
     switch (request.type) {
       case 'hello':
-        return formation.handleHello(peer, request.hello)
+        return formation.hellos.respond(peer, request.hello)
       case 'join':
         return this.#join(call, request)
       case 'applied':
@@ -204,7 +182,7 @@ export class RpcServer {
       case 'propose':
         return this.#driver.receiveProposals(peer, request, payloads)
       case 'transferLeadership':
-        return this.#leaderAdmin.transfer(request.target, tasks.context(request.timeoutMs))
+        return transferAsLeader(this.#parts, request.target, tasks.context(request.timeoutMs))
       case 'changeMembership': {
         const { change, expectedConfIndex, timeoutMs } = request
         return this.#leaderAdmin.change(change, expectedConfIndex, tasks.context(timeoutMs), peer)
@@ -217,7 +195,7 @@ export class RpcServer {
     const { identity, tasks } = this.#parts
 
     // The name must match the credentials, or any node with a certificate could take the place of another.
-    if (name !== (peerName ?? name))
+    if (peerName !== undefined && peerName !== name)
       throw new RefusedError('join-rejected', `The credentials of node ${name} are for ${peerName}`)
 
     // After the sender's discovery, this node may have been recovered into a new cluster under the same id.
@@ -232,8 +210,10 @@ export class RpcServer {
 
     // The sender's timeout derives from its own election timeout, which may be much shorter. This leader
     // needs two of its election timeouts to replace a member, and starts anew at each request.
-    const context = tasks.context(Math.max(timeoutMs, 10 * this.#options.electionTimeoutMs))
-    return this.#leaderAdmin.join(peer, name, address, context).then(() => null)
+    const context = tasks.context(Math.max(timeoutMs, 10 * this.#parts.config.electionTimeoutMs))
+    return addJoiningNode(this.#parts, this.#leaderAdmin, { id: peer, name, address }, context).then(
+      () => null,
+    )
   }
 
   /**
@@ -257,6 +237,6 @@ export class RpcServer {
   }
 
   get #name(): string {
-    return this.#parts.peers.nameOf(this.#options.id)
+    return this.#parts.peers.nameOf(this.#parts.config.id)
   }
 }

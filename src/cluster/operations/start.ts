@@ -4,7 +4,7 @@ import { detached } from '../../common/async-context.ts'
 import type { ClusterTransportHandler } from '../../transport/cluster-transport.ts'
 import type { ResolvedNodeOptions } from '../api/resolve-options.ts'
 import { Driver } from '../driver/driver.ts'
-import { createParts, type Parts } from '../driver/parts.ts'
+import { createParts } from '../driver/parts.ts'
 import { describeCluster } from '../formation/discovery.ts'
 import { randomNodeId } from '../formation/node-id.ts'
 import { assertNoOtherCluster, assertNoPeers, soleMemberCluster } from '../formation/sole-member.ts'
@@ -13,9 +13,11 @@ import type { NodeConfig } from '../runtime/config.ts'
 import { Admin } from './admin.ts'
 import { Autopilot } from './autopilot.ts'
 import { catchUp } from './catch-up.ts'
+import { chooseId } from './choose-id.ts'
 import { inviteEmptyNodes } from './invite.ts'
-import { chooseId, joinAfterNewId, joinCluster, type Rejoin } from './join.ts'
+import { joinAfterNewId, joinCluster, type Rejoin } from './join.ts'
 import { LeaderAdmin } from './leader-admin.ts'
+import type { NodeParts } from './node-parts.ts'
 import { RpcServer } from './rpc-server.ts'
 import { defaultWriteTimeoutMs, Shutdown } from './shutdown.ts'
 import { watchPeers } from './watch-peers.ts'
@@ -24,18 +26,17 @@ import { watchPeers } from './watch-peers.ts'
  * What `RaftNode` is built on. The driver is absent, because no higher layer needs to call the driver
  * once it runs.
  */
-export interface StartedNode extends Parts {
-  readonly config: NodeConfig
+export interface StartedNode extends NodeParts {
   readonly admin: Admin
   readonly leaderAdmin: LeaderAdmin
   readonly autopilot: Autopilot
   readonly shutdown: Shutdown
 }
 
-/** The hooks of the code that owns a member's directory. */
+/** What the owner of a node's storage, such as `openNode` or a test cluster, adds to the node's options. */
 export interface Embedding {
   readonly rejoin: Rejoin | null
-  /** Lets a standalone node gain peers, because its storage cannot be lost, as in a test cluster. */
+  /** Lifts the limits of a standalone node (`formation/sole-member.ts`), as in a test cluster. */
   readonly neverLosesStorage?: boolean
   /** Set by `openNode`. See `NodeConfig`. */
   readonly startsRevisionsFromTime?: boolean
@@ -55,8 +56,8 @@ export async function startMember(
   const identity = await Identity.open(options, await chooseId(options, rejoin))
   const isStandalone = options.isStandalone && !neverLosesStorage
   if (isStandalone) assertNoPeers(storage, identity, rejoin?.seeds ?? [])
-  // The database of an on-disk state machine belongs to the old log. The database is ignored until the
-  // leader's snapshot replaces it.
+  // The database of an on-disk state machine belongs to the log that was set aside, so it is ignored until
+  // the leader's snapshot replaces it.
   if (rejoin !== null) await identity.setRestoring(true)
   const clusterOfOne = soleMemberCluster(options, identity)
   if (clusterOfOne !== null) await assertNoOtherCluster(options, clusterOfOne, identity)
@@ -80,7 +81,7 @@ export async function startMember(
     // Now that this node listens, at least one of them finds the other before either accepts a request.
     if (clusterOfOne !== null) await assertNoOtherCluster(options, clusterOfOne, identity)
     if (name !== null && node.lifecycle.state === 'joining')
-      await joinCluster(node, options.joinTimeoutMs, rejoin)
+      await joinCluster(node, options.joinTimeoutMs, rejoin ?? undefined)
   } catch (error) {
     await node.shutdown.stop(0, defaultWriteTimeoutMs)
     // A fatal error is the cause of any other error, so it is thrown instead.
@@ -102,16 +103,14 @@ export async function startMember(
  * Creates the parts of a node, loads its state if it has a cluster, and starts its transport and its driver.
  */
 async function openAndListen(config: NodeConfig, identity: Identity): Promise<StartedNode> {
-  const parts = createParts(config, identity)
+  const parts = Object.assign(createParts(config, identity), { config })
   const { lifecycle, tasks, peers, incarnations, formation } = parts
   const driver = new Driver(config, parts)
-  const leaderAdmin: LeaderAdmin = new LeaderAdmin(config, parts, (...args) =>
-    autopilot.substitutesFor(...args),
-  )
-  const autopilot = new Autopilot(config, parts, leaderAdmin)
-  const admin = new Admin(config, parts, leaderAdmin)
+  const leaderAdmin = new LeaderAdmin(parts)
+  const autopilot = new Autopilot(parts, leaderAdmin)
+  const admin = new Admin(parts, leaderAdmin)
   const shutdown = new Shutdown(config, parts, driver)
-  const server = new RpcServer(config, parts, driver, leaderAdmin, autopilot)
+  const server = new RpcServer(parts, driver, leaderAdmin, autopilot)
 
   await formation.open()
   incarnations.resumeShutOut()
@@ -146,6 +145,6 @@ async function openAndListen(config: NodeConfig, identity: Identity): Promise<St
   lifecycle.onShutOut(() => void tasks.spawn(withdraw()))
 
   driver.start()
-  formation.announce()
-  return Object.assign(parts, { config, admin, leaderAdmin, autopilot, shutdown })
+  formation.hellos.announce()
+  return Object.assign(parts, { admin, leaderAdmin, autopilot, shutdown })
 }

@@ -1,17 +1,21 @@
 /**
- * Chooses the voters of a cluster (ADR 0016). No other module chooses voters.
- * The plan is a pure function of what the leader has observed; `autopilot.ts` makes the observations and
- * carries out the plan.
+ * Chooses the voters of a cluster (ADR 0016). The plan is a pure function of what the leader has observed.
+ * `observations.ts` collects those facts, and `autopilot.ts` carries out the plan. Three rules shape the
+ * plan:
  *
  * - The number of voters is declared, and is replicated state. The leader lowers it only if a voter leaves or
- *   the operator asks. A number that follows the running members grows during a surge, and the quorum is then
- *   lost when the surge ends. Shrinking during an outage would leave fewer copies of each write.
- * - One pure function on the leader chooses the voters. A member announces that it starts or leaves, and
- *   waits for the leader's clearance. Members that decide for themselves pass their votes to others that are
- *   leaving too.
- * - The voters follow from the names, and a vote returns to its member. `stop()` never moves one. A member
- *   that stops cannot tell whether it will return. An operator who can predict the voters knows which members
- *   may go.
+ *   the operator asks. If the number followed the running members, it would grow during a surge, and the
+ *   quorum would be lost when the surge ends. Shrinking during an outage would leave fewer copies of each
+ *   write.
+ * - Only the leader chooses. A member announces that it starts or leaves, and waits until the plan clears it
+ *   (`clearance.ts`). If members decided for themselves, they could pass their votes to others that leave
+ *   too.
+ * - The names decide which members vote, so an operator can predict which members are safe to stop. A vote
+ *   that has moved during an outage moves back afterward. `stop()` never moves a vote, because a member that
+ *   stops cannot tell whether it will return.
+ *
+ * The target is the set of voters that the cluster should have. A member works if it is serving, and is
+ * neither stopping nor leaving.
  */
 
 import { majoritySize } from '../../core/quorum/majority.ts'
@@ -74,27 +78,28 @@ export function planVoters(facts: ClusterFacts): VoterPlan {
   const keepsLeader = target.some(({ id }) => id === leader)
   const next = keepsLeader ? idsOf(target) : stepWithoutLeader(facts, target)
   const isChange = next.length !== voters.length || voters.some(({ id }) => !next.includes(id))
-  // A vote has returned only once the leader that stood in has given up its own vote.
-  const awaited = new Set([...awaitedMembers(facts), ...(voters.length > target.length ? idsOf(voters) : [])])
+  // While the leader keeps an additional vote for its transfer, a vote has yet to move, so all voters wait.
+  const hasExcessVoter = voters.length > target.length
+  const heldBack = new Set([...membersToHoldBack(facts), ...(hasExcessVoter ? idsOf(voters) : [])])
   return {
     next: isChange ? next : null,
     successors: isChange || keepsLeader ? [] : idsOf(target.filter(canLead)),
     cleared: {
-      start: idsOf(members.filter(({ id, state }) => state === 'serving' && !awaited.has(id))),
+      start: idsOf(members.filter(({ id, state }) => state === 'serving' && !heldBack.has(id))),
       leave: idsOf(members.filter((one) => one.departure === 'leaving' && !one.isVoter)),
     },
   }
 }
 
 /**
- * Returns the learners that may take the vote of a member that is being removed, best first. An excess voter
- * has no substitutes.
+ * Returns the learners that may take the vote of a member that is being removed, best first. There are none
+ * if the cluster has more voters than `voterCount`.
  */
 export function substitutesFor(removed: NodeId, facts: ClusterFacts): readonly NodeId[] {
   const members = facts.members.map((one): MemberFacts =>
     one.id === removed ? { ...one, departure: 'leaving' } : one,
   )
-  const best = select({ ...facts, members }, ({ state }) => state === 'dead').find(({ isVoter }) => !isVoter)
+  const best = select({ ...facts, members }, isDead).find(({ isVoter }) => !isVoter)
   if (best === undefined || members.filter(({ isVoter }) => isVoter).length > facts.voterCount) return []
   return [best.id, ...substitutesFor(removed, { ...facts, members: members.filter((one) => one !== best) })]
 }
@@ -125,7 +130,7 @@ function chooseVoters(facts: ClusterFacts): readonly MemberFacts[] {
   const voters = members.filter(({ isVoter }) => isVoter)
 
   // 1. Replace only the voters that are dead or leaving.
-  const withoutDead = select(facts, ({ state }) => state === 'dead')
+  const withoutDead = select(facts, isDead)
   if (hasQuorum(withoutDead)) return withoutDead
 
   // Unless a voter leaves, a voter that is only restarting keeps its vote, even if the cluster pauses.
@@ -208,8 +213,8 @@ function targetSize(
   { voters, staying, working, absent, learners }: MemberCounts,
 ): number {
   // The voters grow to an odd number, because a second or fourth voter adds no fault tolerance, and a second
-  // voter makes the cluster depend on both. An even `voterCount` is reached only with members that work, or
-  // the learner could not replace a voter that stays down.
+  // voter makes the cluster depend on both. The voters grow to an even `voterCount` only if that many members
+  // work. Otherwise the last learner is kept in reserve, to replace a voter that stays down.
   const usableCount = working + absent + learners
   const mayUseAll = usableCount % 2 === 1 || working + learners >= voterCount
   const grownSize = mayUseAll ? usableCount : usableCount - 1
@@ -225,7 +230,7 @@ function rankOf(member: MemberFacts, chosen: readonly MemberFacts[], isReplaceab
   const isUnstableLearner = !member.isVoter && !member.isStable
   const votersInZone = chosen.filter(({ zone }) => zone === member.zone).length
   return [
-    Number(member.state === 'dead'),
+    Number(isDead(member)),
     Number(isReplaceable(member)),
     Number(isUnstableLearner),
     Number(!member.mayVote),
@@ -239,10 +244,10 @@ function rankOf(member: MemberFacts, chosen: readonly MemberFacts[], isReplaceab
  * changes.
  *
  * A rolling replacement stops the next server as soon as the previous replacement is ready. If the vote of
- * the first server had not moved by then, two of three voters would be gone. If that vote is due to a member
- * that is ready already, the new members wait in that member's place.
+ * the first server had not moved by then, two of three voters would be gone. If the vote is going to a member
+ * that is ready already, holding back that member would delay nothing, so the starting members wait too.
  */
-function awaitedMembers(facts: ClusterFacts): readonly NodeId[] {
+function membersToHoldBack(facts: ClusterFacts): readonly NodeId[] {
   const futureVoters = chooseVoters(afterTimeouts(facts))
   const promoted = futureVoters.filter(({ isVoter }) => !isVoter)
   if (promoted.length === 0) return []
@@ -265,6 +270,10 @@ function afterTimeouts(facts: ClusterFacts): ClusterFacts {
 /** Returns whether a member can be counted on: it serves, and has not announced its departure. */
 function works({ state, departure }: MemberFacts): boolean {
   return state === 'serving' && departure === null
+}
+
+function isDead({ state }: MemberFacts): boolean {
+  return state === 'dead'
 }
 
 function canLead(member: MemberFacts): boolean {

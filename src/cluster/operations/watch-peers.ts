@@ -1,19 +1,25 @@
 /**
- * Asks the peers of a named node to describe their cluster: at the start, and again while something is wrong.
- * This finds what hellos cannot, because a hello needs the right id at the right address.
+ * Runs discovery (`formation/discovery.ts`) on a named node: at the start, and again while something is
+ * wrong. Discovery finds what hellos cannot, because a hello needs the right id at the right address:
+ *
+ * - An old cluster beside this restored or recovered one (`peers/health/split.ts`).
+ * - A running cluster for which this node, an initial member, would wait in vain.
+ * - Members that have moved to another address.
+ * - This node's own eviction.
  */
 
 import { splitAdvice, wrongAddressAdvice } from '../../common/errors.ts'
+import type { NodeId } from '../../core/types.ts'
 import type { InitialMember } from '../api/members.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
 import { type Cluster, formatClusterId, isSameCluster } from '../peers/identity/cluster-record.ts'
 import { membersOf } from '../state/membership.ts'
-import type { MemberParts } from './clearance.ts'
-import { isExpected } from './join.ts'
-import { rejoinIfEvicted } from './leave.ts'
+import { expectsInitialMember } from './choose-id.ts'
+import { rejoinIfEvicted } from './join.ts'
+import type { NodeParts } from './node-parts.ts'
 
 /** Runs until the node no longer serves. */
-export async function watchPeers(parts: MemberParts): Promise<void> {
+export async function watchPeers(parts: NodeParts): Promise<void> {
   const { config, lifecycle, identity, tasks } = parts
   const { clock, electionTimeoutMs } = config
   const intervalMs = 4 * electionTimeoutMs
@@ -21,7 +27,7 @@ export async function watchPeers(parts: MemberParts): Promise<void> {
   for (let isFirst = true; lifecycle.isServing; isFirst = false) {
     const discovery = await discover(config, addressesToAsk(parts, isFirst)).catch(() => null)
     if (!(lifecycle.isServing as boolean)) return
-    const hasOldCluster = identity.isRenewed && checkSplit(parts, discovery?.responses ?? [])
+    const hasOldCluster = identity.isRenewed && recordSplit(parts, discovery?.responses ?? [])
     if (discovery !== null && lifecycle.state === 'bootstrapping')
       checkBootstrap(parts, discovery, clock.now() >= warnAt)
     else if (discovery !== null && identity.cluster !== null) {
@@ -35,11 +41,12 @@ export async function watchPeers(parts: MemberParts): Promise<void> {
 }
 
 /**
- * Returns whether any peer belongs to an old cluster. An old cluster causes a split only while the peer
- * reports a leader. Without a leader, the old cluster does no work, and a single old member that returns must
- * not stop this cluster.
+ * Records whether this member is split, and returns whether any peer belongs to an old cluster.
+ *
+ * An old cluster causes a split only while the peer reports a leader. Without a leader, the old cluster does
+ * no work, and a single old member that returns must not stop this cluster.
  */
-function checkSplit({ config, identity, split }: MemberParts, responses: Discovery['responses']): boolean {
+function recordSplit({ config, identity, split }: NodeParts, responses: Discovery['responses']): boolean {
   const own = identity.cluster as Cluster
   const others = responses.filter(({ cluster }) => !isSameCluster(own, cluster))
   const old = others.filter(({ cluster, members }) => split.isOldCluster(own, cluster, members))
@@ -54,16 +61,15 @@ function checkSplit({ config, identity, split }: MemberParts, responses: Discove
 }
 
 /**
- * The leader asks its inactive members, and a leaderless node asks all other members. The seeds are asked
- * along with any member, in the first round, and while the node is alone, is leaderless, or may be split.
+ * The leader asks its inactive members, and a leaderless node asks all other members. The seeds are added in
+ * the first round, whenever a member is asked, and while the node is alone, is leaderless, or may be split.
  */
 function addressesToAsk(
-  { config, core, applier, identity, liveness, suspension }: MemberParts,
+  { config, core, applier, identity, liveness, suspension }: NodeParts,
   isFirst: boolean,
 ): readonly string[] {
   const isLeaderless = liveness.activeLeader === null
-  // The member that bootstrapped a cluster alone has no seeds, and can rejoin only through the members that
-  // it knows.
+  // The seeds alone are not enough, because the member that bootstrapped a cluster alone may have none.
   const watched = core.leader === config.id || isLeaderless ? membersOf(applier.membership) : []
   const missing = watched.filter(({ id }) => id !== config.id && (isLeaderless || !liveness.isActive(id)))
   const isAlone = watched.length === 1
@@ -81,12 +87,12 @@ function addressesToAsk(
  * bootstrap a cluster.
  */
 function checkBootstrap(
-  { config, tasks, identity, formation }: MemberParts,
+  { config, tasks, identity, formation }: NodeParts,
   { responses, nonMembers, problems }: Discovery,
   isOverdue: boolean,
 ): void {
   const initialMembers = identity.initialMembers as readonly InitialMember[]
-  // The remaining initial members would otherwise wait for the member that has been invited.
+  // A peer that has been invited joins the inviter. This node must do so too, or it would wait for that peer.
   const [inviter] = nonMembers.flatMap((nonMember) => nonMember.inviter ?? [])
   if (inviter !== undefined) return formation.acceptInvitation(inviter)
   for (const { advertised, initialMembers: theirs } of nonMembers) {
@@ -95,7 +101,7 @@ function checkBootstrap(
   }
   // No hello reports a running cluster if the other initial members have been replaced, or have never been
   // part of that cluster.
-  const running = responses.find((response) => !isExpected(config, initialMembers, response))
+  const running = responses.find((response) => !expectsInitialMember(response, identity.id, config))
   const awaited = formation.awaitedMembers()
   if (running !== undefined)
     void tasks.spawn(formation.takeNewId(`the cluster at ${running.address} is running without this storage`))
@@ -104,50 +110,53 @@ function checkBootstrap(
 }
 
 /** Passes the addresses of members that have moved to the transport, and reports peers of other clusters. */
-function locateMembers(
-  { config, applier, peers, liveness, formation }: MemberParts,
-  cluster: Cluster,
-  { responses, nonMembers }: Discovery,
-): void {
+function locateMembers(parts: NodeParts, cluster: Cluster, { responses, nonMembers }: Discovery): void {
+  const { config, applier, peers, liveness, formation } = parts
   const isAtRecordedAddress = ({ id, members }: Description): boolean =>
     members.find((member) => member.id === id)?.address === applier.membership.addresses.get(id)
   const unmoved = responses.filter((one) => isSameCluster(cluster, one.cluster) && isAtRecordedAddress(one))
 
   for (const response of responses) {
-    const { id, address, leader, members, cluster: theirs } = response
+    const { id, address, cluster: theirs } = response
+    // A member that responds at its recorded address has not moved, so any other process with its id is a
+    // copy.
+    const isCopy = !unmoved.includes(response) && unmoved.some((one) => one.id === id)
     if (!isSameCluster(cluster, theirs)) {
       formation.reportMismatch(
         id,
         `the node at ${address} (cluster ${formatClusterId(theirs)}) and this node (cluster ${formatClusterId(cluster)}) belong to different clusters. ${wrongAddressAdvice}. ${splitAdvice}`,
       )
-      continue
-    }
-    // A member that responds at its recorded address has not moved, so any other process with its id is a
-    // copy.
-    if (!unmoved.includes(response) && unmoved.some((one) => one.id === id)) continue
-    if (liveness.activeLeader === null) {
-      // If a quorum has moved at once, the replicated addresses are obsolete and cannot be updated without
-      // the new addresses.
-      peers.introduce(members.filter((member) => member.id === id))
-      // If this node has moved, the leader cannot reach this node until this node makes contact. The leader
-      // may also be a member that this node does not know.
-      if (leader === null) continue
-      if (!responses.some((one) => one.id === leader))
-        peers.introduce(members.filter((member) => member.id === leader))
-      formation.greet(leader)
-      // A new member that a copy of the leader has admitted ignores the original leader. Only the hello of
-      // another member corrects that mistake, and the new member knows no other member before
-      // its first snapshot.
-      if (applier.membership.confState.voters.length === 0) formation.greet(id)
-    } else if (liveness.activeLeader === config.id && !liveness.isActive(id))
-      peers.introduce(members.filter((member) => member.id === id))
+    } else if (!isCopy) contactMember(parts, response, responses)
   }
 
   if (liveness.activeLeader !== config.id) return
   for (const member of membersOf(applier.membership).filter(({ id }) => !liveness.isActive(id))) {
-    // A new member that has moved before it received the log knows no other member, and its seeds may be
-    // obsolete.
+    // A new member that has moved before it received the log cannot make contact itself: it knows no other
+    // member, and its seeds may be obsolete.
     const address = nonMembers.find(({ joinedAs }) => joinedAs === member.id)?.advertised
     if (typeof address === 'string') peers.introduce([{ ...member, address }])
   }
+}
+
+/** Uses one member's response to reach that member, and the leader if this node has none. */
+function contactMember(
+  { config, applier, peers, liveness, formation }: NodeParts,
+  { id: responder, leader, members }: Description,
+  responses: readonly Description[],
+): void {
+  const useAddressOf = (id: NodeId): void => peers.introduce(members.filter((member) => member.id === id))
+  if (liveness.activeLeader === config.id && !liveness.isActive(responder)) useAddressOf(responder)
+  if (liveness.activeLeader !== null) return
+
+  // If a quorum has moved at once, the replicated addresses are obsolete and cannot be updated without the
+  // new addresses.
+  useAddressOf(responder)
+  if (leader === null) return
+  // If this node has moved, the leader cannot reach this node until this node makes contact. The leader may
+  // also be a member that this node does not know.
+  if (!responses.some(({ id }) => id === leader)) useAddressOf(leader)
+  formation.hellos.greet(leader)
+  // Suppose that a copy of the leader has admitted this node, which therefore ignores the original. Only the
+  // hello of another member corrects that, and this node knows no other member before its first snapshot.
+  if (applier.membership.confState.voters.length === 0) formation.hellos.greet(responder)
 }

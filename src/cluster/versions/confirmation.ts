@@ -1,7 +1,9 @@
 /**
- * Confirms a version: every member answers a request that was sent after all members had reported it.
+ * Tells the leader's `versions.ts` when a version of the application may be activated. Once the latest
+ * reports of all members allow a later version, the leader starts a round, in which it asks each member for a
+ * new report. The version is confirmed if all new reports allow it too.
  *
- * The reports alone are not enough. Suppose that node 1 is upgraded, reports version 2, and is then stopped
+ * Old reports are not enough. Suppose that node 1 is upgraded, reports version 2, and is then stopped
  * to be rolled back. If the other nodes are upgraded meanwhile, all latest reports say 2, and node 1 could
  * not start again.
  */
@@ -45,6 +47,7 @@ export class Confirmation {
     this.#parts = parts
     parts.reports.onReceived((peer, report, sentAt) => {
       const round = this.#round
+      // Only the response to a request of this round counts.
       if (round === null || (sentAt ?? -Infinity) < round.startedAt) return
       // A leader that is being stopped for a rollback still responds to its successor.
       if (report.departure === 'stopping') return
@@ -59,15 +62,16 @@ export class Confirmation {
     const { confState, confIndex } = applier.membership
     const members = memberIds(confState)
     const version = Math.min(...members.map((id) => reports.latest(id)?.allowedVersion ?? 1))
+    if (version <= applier.version || rejoins.awaited().length > 0) {
+      this.cancel()
+      return null
+    }
+
     const now = clock.now()
     const round = this.#round
-    if (version <= applier.version || rejoins.awaited().length > 0) this.#round = null
-    else if (
-      round?.version !== version ||
-      round.term !== core.leaderTerm ||
-      round.confIndex !== confIndex ||
-      now > round.startedAt + roundTimeouts * electionTimeoutMs
-    ) {
+    const isCurrent =
+      round?.version === version && round.term === core.leaderTerm && round.confIndex === confIndex
+    if (!isCurrent || now > round.startedAt + roundTimeouts * electionTimeoutMs) {
       const unconfirmed = new Set(members.filter((id) => id !== self))
       this.#round = { version, term: core.leaderTerm, confIndex, startedAt: now, unconfirmed }
       reports.refresh()

@@ -1,6 +1,6 @@
 /**
- * Tracks the members that still count for an activation between the removal of their old id and the addition
- * of their new id.
+ * Delays the activation of a version while a member is rejoining: it has lost its disk, and its old id has
+ * been removed, but its new id has not been added yet.
  *
  * Suppose that the last member on version 1 loses its disk. Once its old id is removed, the whole
  * configuration runs version 2. An activation would lock that member out, and prevent a rollback.
@@ -36,6 +36,7 @@ export class Rejoins {
       .map(([, name]) => name)
   }
 
+  /** Starts the wait for each new rejoin in the membership, and forgets the rejoins that have ended. */
   update(): void {
     const { clock, electionTimeoutMs } = this.#options
     const { rejoining } = this.#applier.membership

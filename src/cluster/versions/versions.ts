@@ -1,9 +1,11 @@
 /**
- * Appends the changes of the application's version that need no operator.
+ * Appends the changes of the application's version that need no operator. `state/version-changes.ts` applies
+ * them, and defines the version in effect and the required version. There are three changes:
  *
- * A new cluster first activates the version that its initial members share. After that, the leader activates
- * a version once every member has confirmed that it runs that version. The leader reverts a version of
- * machines whose confirmation no longer holds, unless its migration has completed.
+ * - A new cluster activates the version that its initial members share.
+ * - The leader activates a later version once every member has confirmed that it runs it (`confirmation.ts`).
+ * - The leader reverts a version whose confirmation no longer holds. That is possible only with machines, and
+ *   only until their migration has completed.
  */
 
 import { packageVersion } from '../../base/package-version.ts'
@@ -44,7 +46,7 @@ export class Versions {
   #current = firstClusterVersion
   /** The latest entry that this node has appended as the leader. */
   #appended: { readonly term: Term; readonly index: LogIndex } | null = null
-  /** Whether an activation has been sent to the leader. */
+  /** Whether this follower's proposal of the initial version is in flight. */
   #isProposing = false
 
   constructor(options: Options, parts: Parts) {
@@ -62,24 +64,15 @@ export class Versions {
    * applied batch.
    */
   update(): void {
-    const { id, log } = this.#options
     const { lifecycle, core, applier, rejoins } = this.#parts
     if (!lifecycle.hasCore || lifecycle.hasStopped()) return
     rejoins.update()
-    if (exceeds(applier, this.#current) || exceeds(this.#current, applier)) {
-      const { version, formatLevel } = applier
-      if (version !== this.#current.version)
-        log('info', `version ${version} of the application is in effect`, { version })
-      if (formatLevel > this.#current.formatLevel)
-        log('info', `format level ${formatLevel} is in effect`, { formatLevel })
-      this.#current = { version, formatLevel }
-      this.#confirmation.cancel()
-    }
-    if (core.leader !== id) return
+    this.#noteVersionInEffect()
+    if (core.leader !== this.#options.id) return
     this.#activateInitial()
     this.#revertUnconfirmed()
-    // A lone member has nobody to wait for. Until its timer fires, the member would run the new release's
-    // commands on the old data.
+    // A lone member needs no confirmation from others, so it activates at once. If it waited for its timer,
+    // it would run the new release's commands on the old data meanwhile.
     if (this.#supportsLater() && memberIds(applier.membership.confState).length === 1)
       this.#activateConfirmed()
   }
@@ -90,9 +83,21 @@ export class Versions {
     this.update()
     if (!this.#supportsLater() || core.leader === null) return
     if (core.leader === id) this.#activateConfirmed()
-    // Initial members that bootstrapped with different majorities may have agreed on a later version than the
-    // leader.
+    // A follower proposes the initial version too, because it may have recorded a later one than the leader.
     else if (!applier.isInitialized && applier.term >= core.leaderTerm) this.#activateInitial()
+  }
+
+  /** Logs a change of the version in effect, which also makes a confirmation in progress obsolete. */
+  #noteVersionInEffect(): void {
+    const { log } = this.#options
+    const { version, formatLevel } = this.#parts.applier
+    if (version === this.#current.version && formatLevel === this.#current.formatLevel) return
+    if (version !== this.#current.version)
+      log('info', `version ${version} of the application is in effect`, { version })
+    if (formatLevel > this.#current.formatLevel)
+      log('info', `format level ${formatLevel} is in effect`, { formatLevel })
+    this.#current = { version, formatLevel }
+    this.#confirmation.cancel()
   }
 
   /** Returns whether this member supports a later version or format level than the one in effect. */
@@ -129,6 +134,7 @@ export class Versions {
   #activateInitial(): void {
     const { id, electionTimeoutMs } = this.#options
     const { tasks, core, applier, identity, proposals } = this.#parts
+    // The identity has stored that version since the node recorded its cluster.
     if (!exceeds(identity, applier)) return
     const { version, formatLevel } = identity
     const activation = { type: 'activateVersion', version, formatLevel, confIndex: null } as const
@@ -140,6 +146,7 @@ export class Versions {
       .finally(() => (this.#isProposing = false))
   }
 
+  /** A new leader must first apply an entry of its own term, or the version that it knows may be outdated. */
   #canAppend(): boolean {
     const { lifecycle, core, applier } = this.#parts
     const isPending = this.#appended?.term === core.leaderTerm && this.#appended.index > applier.index

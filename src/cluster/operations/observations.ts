@@ -1,0 +1,87 @@
+/**
+ * Turns the members' reports and their liveness into what the leader needs to manage the membership: the
+ * facts for `voter-plan.ts`, and the learners to evict. This module keeps no state.
+ */
+
+import type { NodeId } from '../../core/types.ts'
+import type { MemberReport } from '../peers/rpc/member-report.ts'
+import { membersOf } from '../state/membership.ts'
+import type { NodeParts } from './node-parts.ts'
+import { type ClusterFacts, type MemberFacts, precedenceOf, substitutesFor } from './voter-plan.ts'
+
+/** @param reportOf - returns the report that shows that a member is running, or `null` */
+export function clusterFacts(parts: NodeParts, reportOf: (id: NodeId) => MemberReport | null): ClusterFacts {
+  const { id: self, autopilot } = parts.config
+  const { applier, identity, reports, liveness } = parts
+  const { membership } = applier
+  const initialNames = new Set(identity.cluster?.initialMembers.map(({ name }) => name))
+
+  const members = membersOf(membership).map(({ id, name, role }): MemberFacts => {
+    const current = id === self ? null : reportOf(id)
+    const report = current ?? reports.latest(id)
+    const state = liveness.stateOf(id, role === 'voter', current)
+    // Without the autopilot, the operator chooses the voters, so only the replacement of a voter that has
+    // lost its disk is promoted. With the autopilot, any named member may be promoted.
+    const isEligible = autopilot === null ? membership.vacancies.has(name) : membership.names.has(id)
+    return {
+      id,
+      precedence: precedenceOf(name, initialNames.has(name)),
+      zone: report?.zone ?? null,
+      state,
+      departure: report?.departure ?? null,
+      isVoter: role === 'voter',
+      mayVote: isEligible && report?.role !== 'learner',
+      isStable: liveness.isStable(id),
+      isAwaitingVote: state === 'serving' && report?.isAwaitingVote === true,
+    }
+  })
+
+  const currentAndEligibleVoters = members.filter(
+    ({ isVoter, mayVote, state }) => isVoter || (mayVote && state === 'serving'),
+  )
+  return {
+    voterCount: autopilot === null ? currentAndEligibleVoters.length : membership.voterCount,
+    suspectsExpire: Number.isFinite(autopilot?.voterTimeoutMs),
+    leader: self,
+    members,
+  }
+}
+
+/**
+ * Returns the silent learners to evict, each with the cause. The number of silent learners is limited even
+ * without the autopilot, because the leader keeps connecting to each, and a release that crashes at startup
+ * can leave hundreds of them behind.
+ */
+export function deadLearners({ config, applier, reports, liveness }: NodeParts): ReadonlyMap<NodeId, string> {
+  const { limits, autopilot } = config
+  const hasLeft = (id: NodeId): boolean => reports.latest(id)?.departure === 'leaving'
+  // The learner that was heard from last comes first.
+  const silent = membersOf(applier.membership)
+    .filter(({ id, role }) => role === 'learner' && (applier.membership.names.has(id) || hasLeft(id)))
+    .filter(({ id }) => liveness.isSilent(id, 0))
+    .sort((a, b) => reports.silenceMs(a.id) - reports.silenceMs(b.id))
+  const timeoutMs = autopilot?.removalTimeoutMs ?? Infinity
+  const dead = new Map<NodeId, string>()
+  for (const [i, { id }] of silent.entries()) {
+    if (hasLeft(id)) dead.set(id, 'which stopped while it was leaving')
+    else if (liveness.isSilent(id, timeoutMs)) dead.set(id, `which has been silent for ${timeoutMs} ms`)
+    else if (i >= limits.maxDeadLearners)
+      dead.set(id, `because more than ${limits.maxDeadLearners} learners are silent`)
+  }
+  return dead
+}
+
+/** Asks the live learners for a report, and returns those that may take the vote of `voter`, best first. */
+export async function pollSubstitutes(
+  parts: NodeParts,
+  voter: NodeId,
+  timeoutMs: number,
+): Promise<readonly NodeId[]> {
+  const { applier, reports, liveness } = parts
+  const { learners } = applier.membership.confState
+  const alive = learners.filter((id) => liveness.isAlive(id))
+  const responses = await reports.poll(alive, timeoutMs)
+  const reportOf = (id: NodeId) =>
+    learners.includes(id) ? (responses.get(id) ?? null) : liveness.recentReport(id)
+  return substitutesFor(voter, clusterFacts(parts, reportOf))
+}
