@@ -56,7 +56,7 @@ const helloTimeouts = 4
 /** The time for which the leader waits until an admission is applied, in election timeouts. */
 const admissionTimeouts = 2
 /** The interval at which `onTimer` greets peers, in election timeouts. */
-const pollIntervalTimeouts = 2
+const periodicHelloTimeouts = 2
 
 export class Hellos {
   readonly #options: Options
@@ -69,7 +69,7 @@ export class Hellos {
    */
   readonly #nextHelloAt = new Map<NodeId, number>()
   /** The earliest time at which the timer next greets any peers. */
-  #pollPeersAt = -Infinity
+  #nextPeriodicHelloAt = -Infinity
 
   constructor(options: Options, parts: HelloParts, handshake: Handshake, conflicts: ConflictHandler) {
     this.#options = options
@@ -99,6 +99,7 @@ export class Hellos {
   greet(peer: NodeId): void {
     const { id, clock } = this.#options
     const { lifecycle, tasks, applier } = this.#parts
+    // Afterward, the map holds only the peers that must not be greeted yet.
     for (const [other, time] of this.#nextHelloAt) if (clock.now() >= time) this.#nextHelloAt.delete(other)
 
     // A stranger can prompt a hello with each id that it claims, so hellos are limited, except to members.
@@ -149,8 +150,9 @@ export class Hellos {
     const now = clock.now()
     // Unlike the core's leader, this is `null` on the copy of a sole voter, which no peer has accepted.
     const { leader } = incarnations
-    if (lifecycle.isRemoved || now < this.#pollPeersAt || (leader !== null && !incarnations.isInDoubt)) return
-    this.#pollPeersAt = now + pollIntervalTimeouts * electionTimeoutMs
+    if (lifecycle.isRemoved || now < this.#nextPeriodicHelloAt) return
+    if (leader !== null && !incarnations.isInDoubt) return
+    this.#nextPeriodicHelloAt = now + periodicHelloTimeouts * electionTimeoutMs
     for (const peer of leader === null ? memberIds(applier.membership.confState) : [leader]) this.greet(peer)
   }
 

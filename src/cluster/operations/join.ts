@@ -73,6 +73,7 @@ export async function joinCluster(parts: NodeParts, timeoutMs: number, rejoin?: 
     if (response?.leader === identity.id)
       await tasks.spawn(formation.takeNewId(`id ${identity.id} is that of the leader`))
 
+    // The reason to report if this attempt does not end in the admission.
     let problem = problems
     try {
       if (response !== undefined) problem = await askLeader(parts, response, { name, address })
@@ -156,8 +157,8 @@ async function askLeader(
     (one) => one.id === leader && one.name === name && one.address === address,
   )
   if (leader === null || isFormerSelf) return 'the cluster has no leader'
-  // The transport needs the addresses of the leader and the voters, but not of the learners, which may be
-  // many. A member with this node's name is left out unless it leads, and must be asked in order to refuse.
+  // The transport needs the addresses of the voters, except the one that this node replaces. The leader is
+  // included even if it has this node's name, so that it can refuse. The learners are not needed for joining.
   peers.introduce(members.filter((one) => one.id === leader || (one.role === 'voter' && one.name !== name)))
   // The id must be durable before the leader adds it, so that the node resumes an interrupted join under that
   // id.

@@ -1,4 +1,7 @@
-/** The checks with which the leader refuses a membership change, a request to join or a transfer. */
+/**
+ * The refusals of a membership change, a request to join or a transfer, and the leader's checks that lead to
+ * them. A refusal promises the caller that nothing has changed.
+ */
 
 import { type PeerRefusalReason, type RefusalReason, RefusedError } from '../../common/errors.ts'
 import { refusalError, type RequestContext } from '../../common/waiters.ts'

@@ -9,7 +9,10 @@ import { membersOf } from '../state/membership.ts'
 import type { NodeParts } from './node-parts.ts'
 import { type ClusterFacts, type MemberFacts, precedenceOf, substitutesFor } from './voter-plan.ts'
 
-/** @param reportOf - returns the report that shows that a member is running, or `null` */
+/**
+ * Returns the input of `planVoters`.
+ * @param reportOf - returns a report that is recent enough to show that a member is running, or `null`
+ */
 export function clusterFacts(parts: NodeParts, reportOf: (id: NodeId) => MemberReport | null): ClusterFacts {
   const { id: self, autopilot } = parts.config
   const { applier, identity, reports, liveness } = parts
@@ -30,12 +33,14 @@ export function clusterFacts(parts: NodeParts, reportOf: (id: NodeId) => MemberR
       state,
       departure: report?.departure ?? null,
       isVoter: role === 'voter',
+      // The role in a report is the member's `role` option.
       mayVote: isEligible && report?.role !== 'learner',
       isStable: liveness.isStable(id),
       isAwaitingVote: state === 'serving' && report?.isAwaitingVote === true,
     }
   })
 
+  // Without the autopilot, no number of voters is declared, so the plan keeps every vote that exists.
   const currentAndEligibleVoters = members.filter(
     ({ isVoter, mayVote, state }) => isVoter || (mayVote && state === 'serving'),
   )
@@ -54,16 +59,16 @@ export function clusterFacts(parts: NodeParts, reportOf: (id: NodeId) => MemberR
  */
 export function deadLearners({ config, applier, reports, liveness }: NodeParts): ReadonlyMap<NodeId, string> {
   const { limits, autopilot } = config
-  const hasLeft = (id: NodeId): boolean => reports.latest(id)?.departure === 'leaving'
+  const wasLeaving = (id: NodeId): boolean => reports.latest(id)?.departure === 'leaving'
   // The learner that was heard from last comes first.
   const silent = membersOf(applier.membership)
-    .filter(({ id, role }) => role === 'learner' && (applier.membership.names.has(id) || hasLeft(id)))
+    .filter(({ id, role }) => role === 'learner' && (applier.membership.names.has(id) || wasLeaving(id)))
     .filter(({ id }) => liveness.isSilent(id, 0))
     .sort((a, b) => reports.silenceMs(a.id) - reports.silenceMs(b.id))
   const timeoutMs = autopilot?.removalTimeoutMs ?? Infinity
   const dead = new Map<NodeId, string>()
   for (const [i, { id }] of silent.entries()) {
-    if (hasLeft(id)) dead.set(id, 'which stopped while it was leaving')
+    if (wasLeaving(id)) dead.set(id, 'which stopped while it was leaving')
     else if (liveness.isSilent(id, timeoutMs)) dead.set(id, `which has been silent for ${timeoutMs} ms`)
     else if (i >= limits.maxDeadLearners)
       dead.set(id, `because more than ${limits.maxDeadLearners} learners are silent`)

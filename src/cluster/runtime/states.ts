@@ -21,12 +21,12 @@
  *           └────► joining ────── admission ───────┘
  * ```
  *
- * `opening`: The node chooses its id (`operations/join.ts`) and opens its identity. A named node keeps the id
- * in its storage. A new named node uses its position in `members` as its id. If the node is not listed, or a
- * running cluster does not expect it at that position, the node draws a random id. If the log is corrupt,
- * `node/repair.ts` starts the node on an empty log, with a random id.
+ * `opening`: The node chooses its id (`operations/choose-id.ts`) and opens its identity. A named node keeps
+ * the id in its storage. A new named node uses its position in `members` as its id. If the node is not
+ * listed, or a running cluster does not expect it at that position, the node draws a random id. If the log is
+ * corrupt, `node/repair.ts` starts the node on an empty log, with a random id.
  *
- * `bootstrapping`: An initial member exchanges hellos with the others (`formation/formation.ts`), until all
+ * `bootstrapping`: An initial member exchanges hellos with the others (`formation/hellos.ts`), until all
  * agree on the initial members and state, or until the member finds that the others have already created a
  * cluster that includes it (`formation/handshake.ts`). The member takes a new id if a peer knows the current
  * id with another storage, a cluster is running without the member, or a recovered node sends an invitation.
