@@ -35,7 +35,8 @@ function search(schema: SchemaPart): boolean {
 
 function childrenOf(part: SchemaPart): unknown[] {
   if (part['_zod'] !== undefined) return [part['_zod'].def, part['_zod'].def.shape]
+  // A schema of ArkType is a function.
   if (typeof part === 'function') return (part as SchemaPart).references?.map((node) => node.predicate) ?? []
-  // A getter may run the application's code, as the getter of a default value does.
+  // Getters are skipped, because they may run the application's code, as that of a default value does.
   return Object.values(Object.getOwnPropertyDescriptors(part)).map(({ value }): unknown => value)
 }

@@ -5,8 +5,8 @@ import type { AttachedNode } from '../../cluster/raft-node.ts'
 
 /**
  * A command or a query as the node sees it: the name of the machine, the name of the method, and the
- * arguments. The leader proposes the two shorter forms itself, to store the initial values of a machine or
- * continue its migration, and to fire timers.
+ * arguments. The two shorter forms are the library's own commands, {@link upgradeStep} and
+ * {@link fireTimers}.
  */
 export type MachineCall =
   | readonly [machine: string, method: string, ...args: unknown[]]
@@ -16,7 +16,10 @@ export type MachineCall =
 /** The command that fires the due timers of all machines. */
 export const fireTimers: MachineCall = []
 
-/** The result of {@link fireTimers} if due timers are left only because each needs a revision of its own. */
+/**
+ * The result of {@link fireTimers} if due timers are left only because each needs a revision of its own. Any
+ * other result is a number.
+ */
 export const needsRevisions = true
 
 /**

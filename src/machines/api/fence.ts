@@ -1,6 +1,8 @@
 /**
- * Fences: the condition that a lock, a leadership or the lease of a job is still held. A fence travels beside
- * its command as text, so that a retry under another grant is the same command.
+ * Fences: the condition that a lock, a leadership or the lease of a job is still held. A built-in machine
+ * hides the condition in its grant, the object that it gives to the holder. The holder passes the grant as
+ * the option `fence`, and the leader checks the condition before it runs the command. The condition is sent
+ * beside the command and not inside it, so that a retry under another grant is the same command.
  */
 
 import { argumentError, OptionsError, redacted } from '../../base/errors.ts'
@@ -29,7 +31,10 @@ export function withMachineName<Client extends object>(client: Client, name: str
   return Object.defineProperty(client, machineName, { value: name })
 }
 
-/** Makes `grant` a fence, which holds while `machine` has this token for `key`. */
+/**
+ * Makes `grant` a fence, which holds while the machine has this token for `key`.
+ * @param machine - a client that has passed through {@link withMachineName}
+ */
 export function makeFence<Grant extends object>(
   grant: Grant,
   machine: object,

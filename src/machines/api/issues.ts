@@ -28,11 +28,12 @@ export function toIssues(issues: readonly LibraryIssue[], input: unknown): Issue
   })
 }
 
-/** The key of a Map may be any value. */
+/** The key of a Map may be any value, so only strings and numbers are shown. */
 function keyToText(key: unknown): string {
   return typeof key === 'string' || typeof key === 'number' ? String(key) : '…'
 }
 
+/** Returns the message of an issue without the quotations of the invalid value. */
 function withoutValue({ message, received, actual }: LibraryIssue, value: unknown): string {
   let text = typeof message === 'string' ? message : 'Invalid value'
   if (typeof received === 'string' && received !== 'undefined' && text.endsWith(` ${received}`))
@@ -41,7 +42,8 @@ function withoutValue({ message, received, actual }: LibraryIssue, value: unknow
   if (typeof actual === 'string')
     text = text.replace(`(${actual}) `, '').replace(/ \((was|SyntaxError:) (?!missing\)).*/s, '')
   const quoted = ['string', 'number', 'bigint'].includes(typeof value) ? String(value) : ''
-  // This covers other libraries and custom messages. A shorter text would match ordinary words and limits.
+  // For other libraries and custom messages, the value itself is replaced. A value of fewer than four
+  // characters is left, because it would also match ordinary words and limits.
   if (quoted.length < 4) return text
   return text.replaceAll(quoted, '…').replaceAll(JSON.stringify(quoted).slice(1, -1), '…')
 }

@@ -87,6 +87,7 @@ export type RowFunction = (row: unknown, key: string) => unknown
 
 export type RowConverters = Readonly<Record<string, RowFunction>>
 
+/** A migration without the types of its machine. */
 export type AnyMigration = Pick<Migration<unknown, unknown>, 'events'> &
   (
     | { readonly name: string; readonly rows: RowConverters }
@@ -95,6 +96,8 @@ export type AnyMigration = Pick<Migration<unknown, unknown>, 'events'> &
         readonly step: (context: StepContext, cursor?: string) => unknown
       }
   )
+
+export type VersionedMigration = readonly [version: number, migration: AnyMigration]
 
 /**
  * Returns the functions of a migration.

@@ -1,6 +1,9 @@
 /**
  * Refuses a command that stores a shared object. Like a `Map`, a table keeps the object that it is given, so
- * a change of the row would also change a default row of the application, or another row.
+ * a later change of the row would also change a default value of the application, or another row.
+ *
+ * A table calls `add` for each `set`, and `finish` for each changed row at the end of the command. The
+ * contents of an object are a shallow list of what it holds, which serves to detect a change.
  */
 
 import { argumentError } from '../../base/errors.ts'
@@ -8,14 +11,11 @@ import { isBytes, isObject } from '../../base/validate.ts'
 import { crc32 } from '../../codec/crc32.ts'
 import { isPlainObject } from '../../common/plain-data.ts'
 
-/** The mutable objects in a row at one time, each with a shallow copy of its contents. */
+/** The mutable objects in a row at one time, each with its contents. */
 export type RowObjects = ReadonlyMap<object, readonly unknown[]>
 
 /** The command that first stored each object, and the contents that the object had. */
-const origins = /* @__PURE__ */ new WeakMap<
-  object,
-  readonly [command: symbol, contents: readonly unknown[]]
->()
+const origins = /* @__PURE__ */ new WeakMap<object, { command: symbol; contents: readonly unknown[] }>()
 
 /** The objects that one command stores. */
 export class Aliases {
@@ -24,6 +24,7 @@ export class Aliases {
   readonly #finished = new Map<object, boolean>()
 
   /**
+   * Records that this command stores the objects in a row, and returns them.
    * @param row - has been encoded, so it is plain data without a cycle
    * @throws UsageError if an earlier command has stored an object in the row
    */
@@ -31,13 +32,13 @@ export class Aliases {
     const objects = collect(row, new Map())
     for (const [object, contents] of objects) {
       const origin = origins.get(object)
-      if (origin === undefined) origins.set(object, [this.#command, contents])
+      if (origin === undefined) origins.set(object, { command: this.#command, contents })
+      if (origin === undefined || origin.command === this.#command) continue
       // A constant date or byte array cannot be frozen, so it is accepted until it changes.
-      else if (origin[0] !== this.#command && !(isLeaf(object) && isSame(origin[1], contents))) {
-        const summary = `Cannot store an object in ${table} that an earlier command has stored`
-        const fix = 'Create each default with a function, or store a copy from structuredClone()'
-        throw argumentError(summary, fix, undefined)
-      }
+      if (isBytesOrDate(object) && isSame(origin.contents, contents)) continue
+      const summary = `Cannot store an object in ${table} that an earlier command has stored`
+      const fix = 'Create each default with a function, or store a copy from structuredClone()'
+      throw argumentError(summary, fix, undefined)
     }
     return objects
   }
@@ -50,8 +51,9 @@ export class Aliases {
   finish(table: string, row: unknown, atSet: RowObjects | undefined): void {
     for (const [object, contents] of this.add(table, row)) {
       const hasChanged = !isSame(atSet?.get(object) ?? contents, contents)
-      const other = this.#finished.get(object)
-      if (other !== undefined && (other || hasChanged)) {
+      const hasChangedInOtherRow = this.#finished.get(object)
+      const isInOtherRow = hasChangedInOtherRow !== undefined
+      if (isInOtherRow && (hasChanged || hasChangedInOtherRow)) {
         const summary = `Cannot store an object in ${table} that is also in another row or field, and has changed after it was stored`
         throw argumentError(summary, 'Store a copy from structuredClone()', undefined)
       }
@@ -60,6 +62,7 @@ export class Aliases {
   }
 }
 
+/** Adds the mutable objects in `value`, at any depth, to `objects`. */
 function collect(value: unknown, objects: Map<object, readonly unknown[]>): RowObjects {
   if (!isObject(value) || objects.has(value)) return objects
   const contents = contentsOf(value)
@@ -74,12 +77,13 @@ function contentsOf(object: object): unknown[] {
   if (Array.isArray(object)) return [...(object as unknown[])]
   if (isPlainObject(object)) return (Object.values(object) as unknown[]).concat(Object.keys(object))
   if (isBytes(object)) return [crc32(object)]
-  if (isLeaf(object)) return [Date.prototype.getTime.call(object)]
+  if (isBytesOrDate(object)) return [Date.prototype.getTime.call(object)]
+  // Only a Map or a Set is left.
   const items = [...(object as Iterable<unknown>)]
   return tagOf(object) === '[object Map]' ? items.flat() : items
 }
 
-function isLeaf(object: object): boolean {
+function isBytesOrDate(object: object): boolean {
   return isBytes(object) || tagOf(object) === '[object Date]'
 }
 

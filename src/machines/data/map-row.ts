@@ -7,8 +7,8 @@ import { decodeText } from '../../codec/bytes.ts'
 import { type Encoded, prefixed } from '../../common/encoded.ts'
 
 /**
- * Version 1.0.0-rc.1 stored only the value. A replica must not take the revision from its log, because a
- * replica that starts from a snapshot could not do the same.
+ * The revision of a row from version 1.0.0-rc.1, which stored only the value. A replica must not take the
+ * revision from its log instead, because a replica that starts from a snapshot could not do the same.
  */
 const unknownRevision = 1
 const space = 0x20

@@ -8,7 +8,7 @@ import { parseValue, stringifyValue } from '../../common/codecs.ts'
 import { splitMapRow } from './map-row.ts'
 import type { Store } from './store.ts'
 import { BufferedTable, type TableRange } from './table.ts'
-import { isTable } from './transaction.ts'
+import { fieldsOf, isTable } from './transaction.ts'
 
 export interface TableInfo {
   readonly name: string
@@ -42,9 +42,8 @@ export function listTables(store: Store): TableInfo[] {
 
 /** A store omits empty tables, but the table `fields` still declares them. */
 function tableNames(store: Store): string[] {
-  const fields = Array.from(store.rows('fields').entries(), ([field]) => field)
-  const declared = fields.filter((field) => isTable(store, field)).map((field) => `state.${field}`)
-  return [...new Set([...store.tables, ...declared])].sort()
+  const declared = fieldsOf(store).filter((field) => isTable(store, field))
+  return [...new Set([...store.tables, ...declared.map((field) => `state.${field}`)])].sort()
 }
 
 /** @throws UsageError or OptionsError if there is no such table, or the range is invalid */
@@ -64,6 +63,7 @@ export function readRows(store: Store, table: string, { limit = 0, ...bounds }: 
   let length = 0
   for (const key of new BufferedTable(table, stored).keys(bounds)) {
     if (rows.length === limit || length >= maxPageLength) return { rows, more: true }
+    // The revision in the row of a map is omitted, and a row of bytes is shown as text.
     const row = splitMapRow(stored.get(key) ?? '').value
     const text = typeof row === 'string' ? row : stringifyValue(parseValue(row))
     rows.push({ key, text: text.slice(0, maxPageLength), isTruncated: text.length > maxPageLength })

@@ -1,36 +1,47 @@
 /**
- * Runs a command or a timer handler as a transaction. The transaction changes no store, so an exception
- * leaves nothing to undo.
+ * Runs a command or a timer handler as a transaction on the leader's draft, for draft.ts and timer-batch.ts.
+ * The transaction changes no store, so an exception leaves nothing to undo.
  */
 
 import { argumentError, unexpectedArgumentError } from '../../base/errors.ts'
 import type { ApplyContext } from '../../common/state-machine.ts'
-import type { CommandContext, ResolvedMachine } from '../api/definition.ts'
+import type { CommandContext } from '../api/definition.ts'
 import { refusePromise } from '../api/synchronous.ts'
-import type { Write } from '../data/store.ts'
-import { clearTimer, setTimer } from '../data/timers.ts'
-import type { Transaction } from '../data/transaction.ts'
-import { type Outcome, toOutcome } from '../replica/effect.ts'
+import { Aliases } from '../data/aliases.ts'
+import { noDowntime } from '../data/downtime.ts'
+import { clearTimer, setTimer, storedDueAt } from '../data/timers.ts'
+import { storedVersion } from '../releases/migrations.ts'
+import { toOutcome } from '../replica/effect.ts'
+import type { Instance } from '../replica/instance.ts'
 import { type EncodedEvent, encodeEvent } from '../watch/history.ts'
+import type { DraftState } from './draft-state.ts'
+import { type Candidate, toCandidate } from './limit-guard.ts'
 
-export interface HandlerOutput {
-  readonly outcome: Outcome
-  readonly writes: readonly Write[]
-  readonly events: readonly EncodedEvent[]
+export function isBuiltIn({ machine: { kind } }: Instance): boolean {
+  return kind === 'map' || kind === 'locks' || kind === 'scheduler'
 }
 
 /**
- * @throws whatever the handler throws, or a UsageError if a value that the handler has changed cannot
- * be stored
+ * Returns the handler's result and change. The change also stores the initial values that the machine lacks.
+ * @throws whatever the handler throws, or UsageError if a value that it has changed cannot be stored
  */
 export function runHandler(
-  { name, machine }: { readonly name: string; readonly machine: ResolvedMachine },
-  transaction: Transaction,
+  draft: DraftState,
+  instance: Instance,
   entry: ApplyContext,
   handler: (context: CommandContext<unknown>) => unknown,
-  maxEffectBytes: number,
-): HandlerOutput {
-  const { term, revision, timestamp, elapsed, version } = entry
+): Candidate {
+  const { name, machine } = instance
+  const { maxEffectBytes } = draft.limits
+  const { term, revision, timestamp } = entry
+  const [store, initialWrites] = draft.withInitialValues(instance, entry)
+  // The keys of a map also expire while the cluster is down (data/downtime.ts).
+  const downtime = machine.kind === 'map' ? instance.downtime(store, entry) : noDowntime
+  const elapsed = entry.elapsed + downtime.totalMs
+  // The built-in machines store no shared object, so they skip that check.
+  const aliases = isBuiltIn(instance) ? undefined : new Aliases()
+  const transaction = instance.begin(store, draft.guard.assertInTime, aliases)
+
   const events: EncodedEvent[] = []
   let isRunning = true
   const assertRunning = (method: string): void => {
@@ -60,12 +71,19 @@ export function runHandler(
     revision,
     timestamp,
     elapsed,
-    version,
+    // A handler sees the version that its data has reached, which may differ from the version in effect.
+    version: storedVersion(store),
   }
+  if (machine.kind === 'map')
+    Object.assign(context, { isOverdue: (key: string) => storedDueAt(store, key) <= elapsed })
 
   try {
     const outcome = toOutcome(refusePromise(handler(context)))
-    return { outcome, writes: transaction.writes(), events }
+    const writes = transaction.writes()
+    // The time of a new timer includes the downtime, which must therefore be recorded with it.
+    const recordsDowntime = downtime.writes.length > 0 && writes.some(([table]) => table === 'timers')
+    const first = recordsDowntime ? [...initialWrites, ...downtime.writes] : initialWrites
+    return toCandidate(outcome, [name, 'write', first.length > 0 ? [...first, ...writes] : writes, events])
   } finally {
     isRunning = false
     transaction.close()

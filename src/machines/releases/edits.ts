@@ -1,6 +1,8 @@
 /**
- * Finds the edits of a release that would hide stored data: a name that looks renamed, and a property that
- * `state()` has added inside a stored field.
+ * Finds edits: the changes in a release with which a machine would misread its data, unless a migration
+ * carries them out. An edit is a field or a machine that looks renamed, or a property that `state()` has
+ * added inside a stored field. A machine with an edit is paused. `initial` is a store with the result of
+ * `state()`.
  *
  * The data alone does not tell which release has caused a difference. The leader therefore records the
  * {@link Declaration} of its release in the row `declaration` of `meta`, once that release has no such edit.
@@ -10,8 +12,8 @@
 
 import { parseValue } from '../../common/codecs.ts'
 import type { Store, Write } from '../data/store.ts'
-import { isTable } from '../data/transaction.ts'
-import { fieldsOf, hasProperties, outlineOf, undeclaredFields } from './declarations.ts'
+import { fieldsOf, hasField, isTable } from '../data/transaction.ts'
+import { hasProperties, outlineOf, undeclaredFields } from './declarations.ts'
 
 interface Declaration {
   /** The version of the latest migration that the data had. */
@@ -49,6 +51,7 @@ export function declarationWrites(initial: Store, store: Store, version: number)
   const fields = fieldsOf(initial)
   const known = new Set([
     ...(previous?.version === version ? previous.known : []),
+    // Without a record, the stored fields stand for the declarations of the earlier releases.
     ...(previous === null ? undeclaredFields(initial, store) : []),
     ...fields,
     ...fields.filter((field) => !isTable(initial, field)).flatMap((field) => outlineOf(initial, field)),
@@ -66,7 +69,7 @@ export function usageWrites(initial: Store, store: Store, usedFields: ReadonlySe
 
 /** Returns the stored fields that the recorded release has declared. */
 export function fieldsInUse(store: Store): string[] {
-  return (declarationOf(store)?.fields ?? []).filter((field) => store.rows('fields').get(field) !== undefined)
+  return (declarationOf(store)?.fields ?? []).filter((field) => hasField(store, field))
 }
 
 /** Describes an edit since the recorded release that no migration has carried out on the data. */
@@ -92,7 +95,8 @@ function findRenamedField(
   const added = declared.filter((field) => !known.includes(field))
   if (added.length === 0) return undefined
 
-  // A migration may leave the old field in place. It has no reason to use the new field if there are no rows.
+  // An old field counts as moved if a migration has used both it and an added field, even if the old field
+  // is still stored. If it has no rows, the migration had no reason to use the added field.
   const isEmpty = (field: string): boolean => isTable(store, field) && store.rows(`state.${field}`).size === 0
   const isMoved = (field: string): boolean =>
     used.includes(field) && (isEmpty(field) || added.some((one) => used.includes(one)))
@@ -131,7 +135,7 @@ function plainValue(store: Store, field: string): unknown {
   return text === undefined || isTable(store, field) ? undefined : parseValue(text)
 }
 
-/** Explains why a new machine is refused. */
+/** Describes the edit of a release that adds a machine and drops another. */
 export function describeRenamedMachine(dropped: string): string {
   return (
     `the release adds it and drops the stored machine ${dropped}. If the machine was renamed, restore its name. ` +

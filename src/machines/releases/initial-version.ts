@@ -1,44 +1,52 @@
-/** Keeps migrations from converting initial values that already have the new shape or unit. */
+/**
+ * Keeps migrations from converting initial values that already have the new shape or unit. When a member
+ * starts, it tries the migrations on `initial`, the store with the result of `state()`, to find out which
+ * fields they change.
+ */
 
 import { OptionsError } from '../../base/errors.ts'
-import type { AnyMigration } from '../api/migration.ts'
+import type { ResolvedMachine } from '../api/definition.ts'
+import type { VersionedMigration } from '../api/migration.ts'
 import type { Store, Write } from '../data/store.ts'
-import { fieldsOf, hasInitialized } from './declarations.ts'
-import { dataVersion, noEntry, type Shape, storedVersion, tryMigration } from './migrations.ts'
+import { fieldsOf, hasField } from '../data/transaction.ts'
+import { hasInitialized } from './declarations.ts'
+import { noEntry } from './initialization.ts'
+import { dataVersion, hasData } from './migrations.ts'
+import { tryMigration } from './steps.ts'
 
 /** @throws OptionsError if a migration changes the value of `state()`, whose version is not declared */
-export function assertInitialVersion(name: string, shape: Shape, initial: Store): void {
-  if (shape.initialVersion !== undefined) return
-  for (const migration of shape.migrations) {
-    const result = migrated(name, initial, migration)
-    // A new cluster reports that failure, and runs no later migration.
+export function assertInitialVersion(name: string, machine: ResolvedMachine, initial: Store): void {
+  if (machine.initialVersion !== undefined) return
+  for (const [version, migration] of machine.migrations) {
+    const result = migrated(name, initial, [version, migration])
+    // The migration has failed. A new cluster reports that, and runs no later migration.
     if (result === null) return
     if ([...fieldsOf(initial), ...fieldsOf(result)].every((field) => isEqual(initial, result, field)))
       continue
     throw new OptionsError(
       'initialVersion',
-      `declared in the machine ${name}, because its migration ${migration[0]} changes the value of state()`,
+      `declared in the machine ${name}, because its migration ${version} changes the value of state()`,
       undefined,
-      `Set it to ${shape.version} if state() returns the latest shape and units, or to 1 if a new cluster must run every migration on that value`,
+      `Set it to ${machine.version} if state() returns the latest shape and units, or to 1 if a new cluster must run every migration on that value`,
     )
   }
 }
 
 /**
- * Returns the fields whose initial values are already converted, each with the version of the latest
- * migration that would convert the value again. A migration that only assigns a field is harmless, and
- * differs from a conversion in that its result does not depend on the field's previous value.
+ * Returns the fields whose initial values a migration up to `initialVersion` would convert a second time,
+ * each with the version of the latest such migration. A migration that only assigns a field is harmless. To
+ * tell the two apart, the migration runs again on its own result, which only a conversion changes further.
  */
-export function convertedFields(name: string, shape: Shape, initial: Store): Map<string, number> {
+export function convertedFields(name: string, machine: ResolvedMachine, initial: Store): Map<string, number> {
   const fields = new Map<string, number>()
-  for (const migration of shape.migrations) {
-    if (migration[0] > (shape.initialVersion ?? 1)) break
-    const once = migrated(name, initial, migration)
+  for (const [version, migration] of machine.migrations) {
+    if (version > (machine.initialVersion ?? 1)) break
+    const once = migrated(name, initial, [version, migration])
     if (once === null) continue
     for (const field of fieldsOf(initial)) {
       if (isEqual(initial, once, field)) continue
-      const twice = migrated(name, withField(initial, once, field), migration)
-      if (twice !== null && !isEqual(once, twice, field)) fields.set(field, migration[0])
+      const twice = migrated(name, withField(initial, once, field), [version, migration])
+      if (twice !== null && !isEqual(once, twice, field)) fields.set(field, version)
     }
   }
   return fields
@@ -47,11 +55,12 @@ export function convertedFields(name: string, shape: Shape, initial: Store): Map
 /**
  * Describes a new field whose initial value a pending migration would convert again. That happens in a
  * cluster that has skipped the release which added the field.
+ * @param converted - the result of {@link convertedFields}
  */
 export function findEarlyField(converted: ReadonlyMap<string, number>, store: Store): string | undefined {
   for (const [field, version] of converted) {
-    const isNew = !hasInitialized(store, field) && store.rows('fields').get(field) === undefined
-    if (isNew && storedVersion(store) > 0 && dataVersion(store) < version) {
+    const isNew = !hasInitialized(store, field) && !hasField(store, field)
+    if (isNew && hasData(store) && dataVersion(store) < version) {
       return (
         `migration ${version} would convert the initial value of the new field ${field}, which already has that version. ` +
         'Deploy the release that added the field first, or let state() and `initialVersion` describe an earlier version'
@@ -62,7 +71,7 @@ export function findEarlyField(converted: ReadonlyMap<string, number>, store: St
 }
 
 /** Returns a copy of the store after the migration, or `null` if the migration fails. */
-function migrated(name: string, store: Store, migration: [number, AnyMigration]): Store | null {
+function migrated(name: string, store: Store, migration: VersionedMigration): Store | null {
   const copy = store.clone()
   return tryMigration(name, copy, migration, noEntry) === null ? null : copy
 }
@@ -71,9 +80,7 @@ function migrated(name: string, store: Store, migration: [number, AnyMigration])
 function withField(store: Store, source: Store, field: string): Store {
   const table = `state.${field}`
   const rows = Array.from(source.rows(table).entries(), ([key, text]): Write => [table, key, text])
-  const copy = store.clone()
-  copy.apply([['fields', field, source.rows('fields').get(field) ?? null], [table], ...rows])
-  return copy
+  return store.withWrites([['fields', field, source.rows('fields').get(field) ?? null], [table], ...rows])
 }
 
 function isEqual(a: Store, b: Store, field: string): boolean {

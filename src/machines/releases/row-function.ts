@@ -38,10 +38,8 @@ function objectsIn(value: unknown): Set<object> {
   // The loop also visits the objects that it adds.
   for (const object of objects) {
     if (ArrayBuffer.isView(object)) continue
-    for (const part of object instanceof Map || object instanceof Set
-      ? object.values()
-      : Object.values(object))
-      if (isObject(part)) objects.add(part)
+    const parts = object instanceof Map || object instanceof Set ? object.values() : Object.values(object)
+    for (const part of parts) if (isObject(part)) objects.add(part)
   }
   return objects
 }

@@ -12,11 +12,12 @@ import { RefusedError } from '../../common/errors.ts'
 import type { Term } from '../../core/types.ts'
 import { type MachineHandle, upgradeStep } from '../api/call.ts'
 
-export class InitialValues {
+export class InitialValuesWait {
   readonly #node: MachineHandle
   readonly #environment: NodeEnvironment
   /** For each machine, the latest term whose leader has responded. */
   readonly #terms = new Map<string, Term>()
+  /** The machines for which the leader's response is outstanding. */
   readonly #pending = new Set<string>()
 
   constructor(node: MachineHandle, environment: NodeEnvironment) {
@@ -25,10 +26,11 @@ export class InitialValues {
   }
 
   /**
-   * Call this method before a query of a machine whose store lacks initial values.
-   * @throws RefusedError (`migrating`) if the query must wait
+   * Call this method before a query of a machine whose store lacks initial values. The query may run if the
+   * leader of this term has responded. Otherwise this method asks the leader, unless it already has.
+   * @throws RefusedError (`migrating`) if the query must wait. The node runs it again after the response
    */
-  assertLeaderLacks(name: string): void {
+  admitQuery(name: string): void {
     const { term } = this.#environment.applier
     if (this.#terms.get(name) === term) return
     if (!this.#pending.has(name)) void this.#ask(name, term)
@@ -38,7 +40,7 @@ export class InitialValues {
   async #ask(name: string, term: Term): Promise<void> {
     const { config, reads } = this.#environment
     this.#pending.add(name)
-    // The node is in the middle of a pass.
+    // The proposal is deferred, because the query runs within a pass of the node.
     await new Promise<void>((resolve) => config.clock.defer(resolve))
     try {
       await this.#node.propose(upgradeStep(name), { priority: 'high' })

@@ -1,16 +1,18 @@
 /**
- * The snapshot of a set of machines: a sequence of records, each of which is a JSON array with its
- * attachments, preceded by their length as a uint32. The `rows`, `staged` and `events` records belong to the
- * `machine` record before them.
+ * Writes and reads the snapshot of a set of machines. A snapshot is a sequence of records, each preceded by
+ * its length as a uint32. A record is a JSON array, followed by the values that are encoded as bytes, which
+ * are its attachments (common/encoded.ts). The `rows`, `staged` and `events` records belong to the `machine`
+ * record before them.
  */
 
 import { describeValue, unsupportedFormatError } from '../../base/errors.ts'
 import { ChunkReader, type Chunks, encodeUint32 } from '../../common/chunks.ts'
 import { attach, detach, fromReference, type Reference, toBytes, toReference } from '../../common/encoded.ts'
+import { assertFormatVersion } from '../../common/format-version.ts'
 import type { TimeSlice } from '../../common/time-slice.ts'
 import { type MachineRows, Store } from '../data/store.ts'
 import type { StoredEvent } from '../watch/history.ts'
-import { assertFormat, format } from './effect.ts'
+import { format, readableFormats } from './effect.ts'
 
 export interface StoredMachine extends MachineRows {
   /** The retained events, the last of which has the sequence number `lastEvent`. */
@@ -24,6 +26,7 @@ export interface StoredMachines {
   readonly requiredVersion: number | null
 }
 
+/** An event whose values are encoded, as in the history, or are references, as in a record. */
 type EventWith<Data> = Omit<StoredEvent, 'data' | 'row'> & {
   readonly data: Data
   readonly row?: Data | undefined
@@ -120,11 +123,12 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<St
 
     const [text, attachments] = detach(bytes)
     const record = JSON.parse(text) as SnapshotRecord
-    if (isFirst && record[0] !== 'format') throw new RangeError('the snapshot was not written by `machines`')
-    if (record[0] === 'format') assertFormat('snapshot', record[1])
-    if (record[0] === 'end') return { machines, requiredVersion }
-
-    if (record[0] === 'required') {
+    if (isFirst) {
+      if (record[0] !== 'format') throw new RangeError('the snapshot was not written by `machines`')
+      assertFormatVersion('the snapshot of the machines', record[1], readableFormats)
+    } else if (record[0] === 'end') {
+      return { machines, requiredVersion }
+    } else if (record[0] === 'required') {
       requiredVersion = record[1]
     } else if (record[0] === 'machine') {
       const [, name, lastEvent] = record
@@ -137,7 +141,7 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<St
     } else if (machine !== undefined && record[0] === 'events') {
       for (const event of record[1])
         machine.events.push(convertData(event, (data) => fromReference(data, attachments)))
-    } else if (!isFirst) {
+    } else {
       throw unsupportedFormatError(
         `Cannot restore the machines: their snapshot has the unknown record ${describeValue(record[0])}`,
       )

@@ -40,7 +40,7 @@ class Replica extends MachineSet {
     const transaction = instance.begin(instance.view(this.upgrade.activeVersion))
     const rowsOf = (table: TableName) =>
       Array.from(transaction.state[table] as Table<{ amount: number }>, ([key, { amount }]) => [key, amount])
-    const { migration, failingTimers } = statusOf(instance, this.upgrade.activeVersion, true)
+    const { migration, failingTimers } = statusOf(instance)
     return {
       accounts: rowsOf('accounts'),
       cards: rowsOf('cards'),

@@ -1,0 +1,88 @@
+/**
+ * Enforces two limits on each run of the application's code on the leader: `maxCommandMs` on its duration,
+ * and `maxEffectBytes` on its effect. An effect that no message can carry would block the log.
+ */
+
+import type { EvaluationLimits } from '../../cluster/api/effects.ts'
+import { HandlerError } from '../../common/errors.ts'
+import { tooSlowError } from '../api/errors.ts'
+import { type Change, encodeEffect, type Outcome } from '../replica/effect.ts'
+import type { Instance } from '../replica/instance.ts'
+
+/** A change with its encoded effect, before the leader decides whether to apply it to the draft. */
+export interface Candidate {
+  readonly change: Change
+  readonly effect: Uint8Array
+}
+
+export function toCandidate(outcome: Outcome, change: Change): Candidate {
+  return { change, effect: encodeEffect(outcome, [change]) }
+}
+
+export class LimitGuard {
+  readonly #limits: EvaluationLimits
+  #deadline = 0
+
+  constructor(limits: EvaluationLimits) {
+    this.#limits = limits
+  }
+
+  /** Starts to measure the time of one run. */
+  startDeadline(): void {
+    this.#deadline = this.#limits.clock.now() + this.#limits.maxCommandMs
+  }
+
+  isLate(): boolean {
+    return this.#limits.clock.now() > this.#deadline
+  }
+
+  /** A table calls this function at each access, which interrupts code that is too slow. */
+  readonly assertInTime = (): void => {
+    if (this.isLate()) throw this.tooSlow('The code')
+  }
+
+  fits(effect: Uint8Array): boolean {
+    return effect.length <= this.#limits.maxEffectBytes
+  }
+
+  /**
+   * Returns the candidate of a run that has ended. The time is checked again, because the application may
+   * have caught the exception of `assertInTime`.
+   * @throws HandlerError if the run has exceeded a limit
+   */
+  check(label: string, candidate: Candidate): Candidate {
+    if (this.isLate()) throw this.tooSlow(label)
+    if (!this.fits(candidate.effect)) throw this.tooLarge(label, candidate.effect)
+    return candidate
+  }
+
+  /**
+   * Runs a timer handler or a step of a migration. A pause of the process must not make the application's
+   * code fail, so code that is too slow gets a second attempt.
+   *
+   * Two slow attempts may cost this leader its term, and the failure then never commits. Every later leader
+   * would block in the same way, forever. The instance therefore remembers the `id` of the work, which fails
+   * at once when this process leads again.
+   */
+  retryIfSlow(instance: Instance, id: string, run: () => Candidate): Candidate {
+    for (let attempts = 0; instance.tooSlow !== id; attempts++) {
+      try {
+        this.startDeadline()
+        return run()
+      } catch (error) {
+        if (!this.isLate()) throw error
+        if (attempts > 0) instance.tooSlow = id
+      }
+    }
+    throw this.tooSlow('It')
+  }
+
+  tooSlow(label: string): HandlerError {
+    return tooSlowError(label, this.#limits.maxCommandMs)
+  }
+
+  tooLarge(label: string, effect: Uint8Array): HandlerError {
+    const size = `${effect.length} bytes of rows, events and result, and the limit is ${this.#limits.maxEffectBytes}`
+    return new HandlerError('too-large', `${label} produced ${size}. It has changed nothing`)
+  }
+}

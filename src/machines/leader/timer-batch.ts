@@ -1,0 +1,126 @@
+/**
+ * Evaluates the command `fireTimers` for draft.ts. The command fires a batch of due timers, of any machines.
+ * Each handler runs as a transaction of its own, and adds one change to the effect of the batch.
+ */
+
+import { timeSliceMs } from '../../common/clock.ts'
+import { withoutFix } from '../../common/errors.ts'
+import type { ApplyContext } from '../../common/state-machine.ts'
+import { needsRevisions } from '../api/call.ts'
+import type { CommandContext } from '../api/definition.ts'
+import { refusePromise } from '../api/synchronous.ts'
+import { type DueTimer, dueTimer, retryTimer } from '../data/timers.ts'
+import { type Change, encodeEffect, noResult, toOutcome } from '../replica/effect.ts'
+import type { Instance } from '../replica/instance.ts'
+import type { DraftState } from './draft-state.ts'
+import { isBuiltIn, runHandler } from './handler.ts'
+import { type Candidate, toCandidate } from './limit-guard.ts'
+
+/**
+ * Bounds the time for which a replica applies one effect. The leader proposes another command for the
+ * remaining timers.
+ */
+const maxChanges = 1000
+
+interface Batch {
+  readonly changes: Change[]
+  /** The machines in which a handler has failed. */
+  readonly failed: Set<Instance>
+  /**
+   * The machines in which a handler has read the batch's `revision`. That handler may use the revision as an
+   * id, so the other timers of its machine must wait for another batch.
+   */
+  readonly usedRevision: Set<Instance>
+}
+
+/** Returns the effect of the batch. Its result is the number of changes, or {@link needsRevisions}. */
+export function fireDueTimers(draft: DraftState, entry: ApplyContext): Uint8Array {
+  const { clock } = draft.limits
+  const startedAt = clock.now()
+  const batch: Batch = { changes: [], failed: new Set(), usedRevision: new Set() }
+  const hasRoom = fillBatch(draft, entry, batch, startedAt + timeSliceMs)
+  for (const { retries } of batch.failed) retries.pause(entry.elapsed, clock.now() - startedAt)
+  const isLimitedByRevision = hasRoom && batch.usedRevision.size > 0 && nextTimer(draft, entry) !== null
+  return encodeEffect(toOutcome(isLimitedByRevision ? needsRevisions : batch.changes.length), batch.changes)
+}
+
+/**
+ * Adds changes to the batch and to the draft. Returns whether the batch still has room, which is false if it
+ * has reached its limit of changes, bytes or time.
+ */
+function fillBatch(draft: DraftState, entry: ApplyContext, batch: Batch, endsAt: number): boolean {
+  const { clock, maxEffectBytes } = draft.limits
+  const { changes } = batch
+  let bytes = 0
+
+  // The downtime is recorded first, because it determines which keys of a map are due (data/downtime.ts).
+  for (const instance of draft.instances.values()) {
+    const { store } = draft.rowsOf(instance)
+    const writes = instance.hasExpiringKeys(store) ? instance.downtime(store, entry).writes : []
+    if (writes.length === 0) continue
+    const candidate = toCandidate(noResult, [instance.name, 'write', writes, []])
+    bytes += draft.apply(instance, candidate).length
+    changes.push(candidate.change)
+  }
+
+  while (changes.length < maxChanges) {
+    const next = nextTimer(draft, entry, batch.usedRevision)
+    if (next === null) return true
+    const candidate = runTimer(draft, entry, batch, next)
+    bytes += candidate.effect.length
+    if (changes.length > 0 && bytes > maxEffectBytes) break
+    draft.apply(next.instance, candidate)
+    changes.push(candidate.change)
+    if (clock.now() >= endsAt) break
+  }
+  return false
+}
+
+type MachineTimer = DueTimer & { readonly instance: Instance }
+
+/**
+ * Returns the timer that has been due for the longest time, so that a busy machine cannot delay the timers of
+ * other machines.
+ */
+function nextTimer(draft: DraftState, entry: ApplyContext, skipped?: Set<Instance>): MachineTimer | null {
+  let next: MachineTimer | null = null
+  for (const instance of draft.instances.values()) {
+    const rows = draft.rowsOf(instance)
+    if (skipped?.has(instance) === true || !instance.firesTimers(rows, entry.version)) continue
+    const timer = dueTimer(rows.store, entry, instance.retries.resumesAt)
+    if (timer !== undefined && (next === null || timer.lateMs > next.lateMs)) next = { instance, ...timer }
+  }
+  return next
+}
+
+/** Runs the handler of one timer. If the handler fails, the returned change only schedules the retry. */
+function runTimer(draft: DraftState, entry: ApplyContext, batch: Batch, timer: MachineTimer): Candidate {
+  const { instance, key, dueAt } = timer
+  const label = `The timer handler of ${instance.name}`
+  const readRevision = (): number => {
+    batch.usedRevision.add(instance)
+    return entry.revision
+  }
+  const handler = (context: CommandContext<unknown>): number => {
+    // The timers of the built-in machines do not use the revision as an id, so they may share it.
+    if (!isBuiltIn(instance)) Object.defineProperty(context, 'revision', { get: readRevision })
+    context.clearTimer(key)
+    refusePromise(instance.machine.onTimer?.(context, key))
+    // This result is used only to check the size. It is the longest result that a batch can have, so a
+    // change that passes the check also fits into a batch of its own.
+    return maxChanges
+  }
+
+  try {
+    const run = (): Candidate => draft.guard.check(label, runHandler(draft, instance, entry, handler))
+    return draft.guard.retryIfSlow(instance, `timer ${dueAt} ${key}`, run)
+  } catch (error) {
+    batch.failed.add(instance)
+    const problem = withoutFix(error)
+    const message = `${label} has failed for the key ${JSON.stringify(key.slice(0, 100))}, and will be retried: ${problem}`
+    instance.retries.log(entry.elapsed, () => instance.logError(message, error))
+    const transaction = instance.begin(draft.rowsOf(instance).store)
+    retryTimer(transaction, key, problem, entry)
+    return toCandidate(noResult, [instance.name, 'write', transaction.writes(), []])
+  }
+}
