@@ -1,11 +1,11 @@
 /** Follows the instructions of the README and the guides with real processes. */
 
-import { execFileSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { guidePorts } from '../../tools/support/ports.ts'
 import { type NodeProcesses, TestProcess } from '../../tools/support/processes.ts'
+import { execFileSync } from '../../tools/support/sync-processes.ts'
 import { quorate } from '../support/command.ts'
 import { cluster, runnable, useProject } from './project.ts'
 
