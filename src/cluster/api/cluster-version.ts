@@ -1,12 +1,15 @@
 /**
- * The two numbers that decide what members may replicate (ADR 0019).
+ * The two numbers that decide what members may replicate (ADR 0019): the version of the application, and
+ * quorate's own format level. An activation is the log entry that raises them. `state/version-changes.ts`
+ * owns their values on a node; this file compares and checks them.
  */
 
 import { unsupportedFormatError } from '../../base/errors.ts'
 import { VersionError } from '../../common/errors.ts'
 
 /**
- * Both numbers start at 1, and either may rise without the other. Only the version of machines can decrease.
+ * Both numbers start at 1, and either may rise without the other. The format level never decreases, and the
+ * version decreases only if an activation is reverted, which needs `machines`.
  */
 export interface ClusterVersion {
   /** The version of the application. */
@@ -54,9 +57,9 @@ export function lowestOf(...all: readonly ClusterVersion[]): ClusterVersion {
 }
 
 /**
- * Returns what an operator's activation aims at: the highest numbers that any member supports. While a
- * version of the application is pending, the format level is the highest level that all members support, so
- * that the level cannot delay that version.
+ * Returns the target of an operator's activation: the highest numbers that any member supports. The
+ * activation waits until all members support its target. If the version is to rise, the target therefore has
+ * only the format level that all members support already, so that the level cannot delay the version.
  */
 export function nextActivation(current: ClusterVersion, members: readonly ClusterVersion[]): ClusterVersion {
   const newest = highestOf(current, ...members)
@@ -69,13 +72,11 @@ export function nextActivation(current: ClusterVersion, members: readonly Cluste
  * release of the application can be deployed again. That release may contain an earlier quorate, so the
  * option holds the format level too.
  */
-export function allowedBy({
-  version,
-  holdVersion,
-}: {
+export function allowedBy(options: {
   readonly version: number
   readonly holdVersion: number
 }): ClusterVersion {
+  const { version, holdVersion } = options
   return {
     version: Math.min(version, holdVersion),
     formatLevel: holdVersion === Infinity ? supportedFormatLevel : 1,

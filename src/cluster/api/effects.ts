@@ -1,46 +1,14 @@
 /**
- * The contract of a state machine whose commands only the leader runs. The log stores the effect of each
- * command, so a replica never runs the application's code again
- * (ADR 0023).
+ * The interface between a node and a state machine whose commands only the leader runs (ADR 0023).
+ * `machines/` implements it.
  *
- * A replica applies an effect only if it follows the last applied one, and if its context is that of its
- * place in the log. Without that check, a withdrawal could spend a deposit that was skipped. With it, a
- * violation of rules 1 to 6 below costs progress but no data. The check does not cover the other rules.
- *
- * 1. A draft starts only once the leader has applied every change in its log, and it ends with the term.
- *    Otherwise a new leader overwrites a debit that it has yet to apply.
- * 2. Commands and timers read the draft. Otherwise two withdrawals in flight both see the full balance.
- * 3. A draft ends at a refused append, at the activation of a version, and at a skipped effect. Otherwise the
- *    next effect builds on one that is never applied.
- * 4. A proposer keeps the command, and never an effect. Otherwise a deposed leader forwards an effect that
- *    overwrites newer rows.
- * 5. A command that appears to be a retry is appended without being evaluated. Otherwise the draft has a
- *    deposit twice.
- * 6. The leader predicts the revision, and appends with the time that the command saw. Otherwise a fencing
- *    token differs from its revision.
- * 7. The draft changes only by the function with which replicas apply an effect. Otherwise the debit of a
- *    command that threw stays in the draft.
- * 8. Rejections go through the log and the check. Queries see only applied state. Otherwise a caller is
- *    rejected because of a debit that never commits.
- * 9. A batch is refused only if none of it was appended, and only its own term accepts it. Otherwise the
- *    proposer submits an appended command again.
- * 10. The leader's response says how many commands each entry has. Otherwise, after a snapshot, the proposer
- *     misses an applied command and repeats it.
- * 11. The leader looks for retries without changing the sessions or the keys. Otherwise the leader alone
- *     evicts one, and diverges.
- * 12. A key stores the checksum of the command, and never a stale outcome. Otherwise a retry fails with
- *     `idempotency-key-reused`, or stays stale.
- * 13. Each snapshot has the id of the last applied effect. Otherwise a restored follower skips an effect that
- *     the others apply.
- *
- * Not every failure is stored:
- *
- * - A command that the leader lacks, whose schema fails, whose machine is migrating or that exceeds the quota
- *   or the time limit is refused in the response, and not in the log. An idempotency key would keep a logged
- *   rejection after its cause has passed. A slow command may also have cost the leader its term.
- * - An unexpected exception goes through the log like a rejection, but neither a key nor a session stores it.
- *   After an attempt that is in doubt, the caller gets an unknown outcome. A stored failure would outlive the
- *   fix of the bug. Since it is not stored, it does not prevent another attempt from being applied.
+ * - An effect is what a command has done: its changes to the state, and its result. The log stores the effect
+ *   in place of the command, so a replica never runs the application's code.
+ * - The draft is the leader's applied state plus the effects in flight. To evaluate a command is to run it on
+ *   the draft, which yields its effect (`requests/evaluator.ts`).
+ * - The head is the last effect that a replica has applied.
+ * - An effect is stale if it was not computed for its place in the log. Every replica skips a stale effect
+ *   (`state/command-executor.ts`), and the proposer submits the command again.
  */
 
 import type { Clock } from '../../common/clock.ts'
@@ -50,9 +18,9 @@ import type { VersionRange } from '../../common/version-range.ts'
 import type { Term } from '../../core/types.ts'
 
 /**
- * The result of a command, or the reason, message and details of its rejection, in the encoding of the
- * default codec. Only the proposer decodes it, so a value that cannot be decoded fails one call instead of
- * stopping every replica.
+ * The result of a command in the encoding of the default codec. A rejection is wrapped in an array, and holds
+ * the reason, the message and the details. Only the proposer decodes the text, so a value that cannot be
+ * decoded fails one call instead of stopping every replica.
  */
 export type ResultText = Encoded | readonly [rejection: string]
 
@@ -71,16 +39,21 @@ export interface Effects {
   draft(limits: EvaluationLimits): Draft
   /**
    * Applies an effect, and returns the result of its command.
+   *
+   * The errors below are not cached for retries, because a cached failure would outlive the fix of its cause.
+   * They therefore do not prevent another attempt from being applied, and after an attempt that is in doubt,
+   * the caller gets an unknown outcome.
    * @throws HandlerError if the command has failed, or RefusedError if its condition did not hold
    */
   apply(effect: Uint8Array, context: ApplyContext): EffectResult | Promise<EffectResult>
-  /** Returns the sum of the limits of the machines' histories. */
+  /** Returns the sum of the size limits of the machines' event histories, in bytes. */
   maxHistoryBytes(): number
 }
 
 /**
- * With effects, migrations run after their version has been activated. The activation can be rolled back
- * until a migration has completed.
+ * The progress of migrations. With effects, a migration runs after its version has been activated, and the
+ * activation can be reverted until a migration has completed. `state/version-changes.ts` defines the
+ * versions.
  */
 export interface Upgrade {
   /**
@@ -104,14 +77,23 @@ export interface Upgrade {
 }
 
 /**
- * The leader's applied state, together with the effects that the leader has yet to apply. Queries never see
- * the draft.
+ * Commands and timers read the draft, or else two withdrawals in flight would both see the full balance.
+ * Queries never see the draft, because its effects may never commit.
  */
 export interface Draft {
   /**
-   * Runs a command, applies its effect to the draft, and returns the effect. After an exception, the draft is
-   * unchanged.
-   * @throws RefusedError if this leader cannot run the command now
+   * Runs a command, applies its effect to the draft as a replica would, and returns the effect. After an
+   * exception, the draft is unchanged.
+   *
+   * A rejection, or an unexpected exception of the handler, is returned as an effect and goes through the
+   * log. Otherwise a caller could be rejected because of a debit that never commits.
+   *
+   * The errors below are instead sent to the proposer, and not logged. An idempotency key would keep a logged
+   * rejection after its cause has passed, and a slow command may have cost the leader its term.
+   * @param context - the context that the effect is predicted to get in the log. The command may hand out the
+   * revision as a fencing token, so the effect is stale if the prediction is wrong
+   * @throws RefusedError if this leader lacks the command, its machine is migrating, it exceeds the quota, or
+   * it cannot run now for another reason
    * @throws HandlerError if the command has exceeded `maxCommandMs`, or its schema has thrown
    * @throws UsageError with `issues`, if a schema rejects an argument
    */
@@ -141,14 +123,15 @@ export interface Evaluation {
   readonly base: EffectId
   readonly context: ApplyContext
   /**
-   * The CRC-32 of the command, which an idempotency key stores. The effect of a retry may have other bytes.
+   * The CRC-32 of the command, by which an idempotency key recognizes a retry. A checksum of the effect would
+   * not do, because the effect of a retry may have other bytes.
    */
   readonly checksum: number
 }
 
 /**
- * Returns whether an effect was computed for its place in the log. If the effect follows the last applied
- * effect, then by induction its command has seen the applied state. Otherwise the effect is stale.
+ * Returns whether an effect was computed for its place in the log. If the effect follows the head,
+ * then by induction its command has seen the applied state. Otherwise the effect is stale.
  *
  * A correct leader can append a stale effect. Suppose that the leader evaluates a deposit in a client
  * session, and then a withdrawal that spends the deposit. An entry in flight evicts the session, so every

@@ -1,17 +1,21 @@
-/** What a node needs from a state machine besides the public interface. `MachineSet` has its own. */
+/**
+ * What a node needs from a state machine besides the public `StateMachine` interface. The state machine
+ * behind the `machines` option (`MachineSet`) supplies an integration. Every other one gets
+ * `plainIntegration`.
+ */
 
 import type { Effects } from './effects.ts'
 import type { Metrics } from './metrics.ts'
 
-/** `raft-node.ts` supplies the type arguments, which refer to parts of the node above this folder. */
+/** The type arguments are parts of the node that this folder may not import. `raft-node.ts` supplies them. */
 export interface Integration<Node = unknown, Environment = unknown> {
   /** `null` if every member runs each command, and migrates at the activation of a version. */
   readonly effects: Effects | null
-  /** @throws OptionsError if the state machine cannot run while the cluster stays at this version */
+  /** @throws OptionsError if the state machine cannot run while the cluster stays at `holdVersion` */
   checkHoldVersion(holdVersion: number): void
   /**
-   * Called once the node has started. It may have restored a snapshot and applied commands by then.
-   * @returns the `machines` of the application's node, which replace its `propose` and `read`
+   * Called once the node has started. The node may have restored a snapshot and applied commands by then.
+   * @returns the value of `node.machines`, which replaces `propose` and `read`, or `null` if there is none
    */
   attach(node: Node, environment: Environment): object | null
   /** Returns the name of the machine whose migration is in progress, as of the applied state. */
@@ -21,8 +25,9 @@ export interface Integration<Node = unknown, Environment = unknown> {
 }
 
 /**
- * The prefix keeps the key from colliding with a property of the application. It is a string, so that the
- * node and the state machine may come from two copies of the package, such as its ES and CommonJS builds.
+ * A state machine that supplies its own integration. The prefix keeps the key from colliding with a property
+ * of the application. The key is a string rather than a symbol, so that the node and the state machine may
+ * come from two copies of the package, such as its ES and CommonJS builds.
  */
 export interface Integrated<Node = unknown, Environment = unknown> {
   readonly 'quorate:integration': Integration<Node, Environment>

@@ -2,7 +2,9 @@
 
 import type { Entry } from '../../core/types.ts'
 
-/** The fixed limits of a node. The simulator lowers them, so that a short run reaches each limit. */
+/**
+ * The fixed limits that the simulator lowers, so that a short run reaches each. Others stay in their files.
+ */
 export interface Limits {
   // These limits determine the replicated state, so they must be the same on every node.
   readonly maxSessions: number
@@ -27,6 +29,7 @@ export interface Limits {
    */
   readonly keyBlockBytes: number
 
+  // The remaining limits are local to a node.
   /**
    * The time within which the commands that a node has submitted should be applied. Further commands wait in
    * the node's queue.

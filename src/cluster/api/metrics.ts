@@ -1,4 +1,4 @@
-/** Counters and latencies for monitoring. */
+/** The public types of `RaftNode.metrics`, and the recorders with which the node measures its latencies. */
 
 import type { Clock } from '../../common/clock.ts'
 import type { LogIndex, NodeId, Term } from '../../core/types.ts'
@@ -133,7 +133,9 @@ export interface Metrics {
   readonly maxDataBytes: number
 }
 
+/** Collects the durations of one kind of operation. */
 export class LatencyRecorder {
+  /** A ring buffer of the last 1,024 durations. */
   readonly #recent: number[] = []
   #count = 0
   #sumMs = 0
@@ -169,6 +171,7 @@ export class CommitLatency {
     this.#uncommitted.push({ index, appendedAt: this.#clock.now() })
   }
 
+  /** Records the latency of each batch that is committed at the new commit index. */
   committed(index: LogIndex): void {
     for (;;) {
       const batch = this.#uncommitted[0]

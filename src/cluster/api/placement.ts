@@ -57,13 +57,9 @@ function resolveName(name: string, input: AnyOptions): Placement {
   const { members, join } = readAddressLists(input)
   // An empty list may come from a missing environment variable or DNS record.
   for (const option of ['members', 'join'] as const) {
-    if (input[option] !== undefined && Object.keys(input[option]).length === 0)
-      throw new OptionsError(
-        option,
-        'omitted or not empty',
-        input[option],
-        'List the addresses of the members',
-      )
+    const list = input[option]
+    if (list !== undefined && Object.keys(list).length === 0)
+      throw new OptionsError(option, 'omitted or not empty', list, 'List the addresses of the members')
   }
   if (input.voterCount !== undefined) {
     assertInteger('voterCount', input.voterCount, 1)
@@ -85,12 +81,8 @@ function resolveName(name: string, input: AnyOptions): Placement {
   if (seeds.length > 0) assertMethods('transport', transport, ['discover', 'setPeer'])
 
   if (role === 'learner' && initialMembers.some((initial) => initial.name === name)) {
-    throw new OptionsError(
-      'role',
-      '"voter" for an initial member',
-      role,
-      'Omit the node from `members`, and pass `join`',
-    )
+    const fix = 'Omit the node from `members`, and pass `join`'
+    throw new OptionsError('role', '"voter" for an initial member', role, fix)
   }
 
   return {

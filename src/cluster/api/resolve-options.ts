@@ -75,6 +75,7 @@ const MIB = 1024 * 1024
 /** An upper bound for the size of a message besides its command. */
 const messageOverhead = 2048
 
+/** Lists every option. `null` marks one that has no default, or whose default depends on other options. */
 const defaults = () => ({
   name: null,
   members: null,
@@ -128,11 +129,8 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
   for (const option of ['heartbeatIntervalMs', 'maxCommandBytes', 'maxPendingBytes'] as const)
     assertInteger(option, options[option], 1)
   if (electionTimeoutMs < 3 * heartbeatIntervalMs) {
-    throw new OptionsError(
-      'electionTimeoutMs',
-      `at least three times heartbeatIntervalMs, ${3 * heartbeatIntervalMs}`,
-      electionTimeoutMs,
-    )
+    const expected = `at least three times heartbeatIntervalMs, ${3 * heartbeatIntervalMs}`
+    throw new OptionsError('electionTimeoutMs', expected, electionTimeoutMs)
   }
 
   for (const option of ['timeoutMs', 'joinTimeoutMs', 'checksumIntervalMs'] as const)
@@ -147,11 +145,8 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
   const { maxMessageBytes = 2 ** 30 } = transport
   // An entry that the transport cannot carry would block all later entries.
   if (maxCommandBytes + messageOverhead > maxMessageBytes) {
-    throw new OptionsError(
-      'maxCommandBytes',
-      `less than maxMessageBytes, ${maxMessageBytes}`,
-      maxCommandBytes,
-    )
+    const expected = `less than maxMessageBytes, ${maxMessageBytes}`
+    throw new OptionsError('maxCommandBytes', expected, maxCommandBytes)
   }
 
   const tickMs = heartbeatIntervalMs / ticksPerHeartbeat
@@ -169,15 +164,15 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     storage: toAsyncStorage(options.storage),
     version: options.stateMachine.version ?? 1,
     voterCount: options.voterCount ?? Math.max(defaultVoterCount, placement.initialMembers?.length ?? 0),
-    autopilot: resolveAutopilot(name !== null && options.autopilot, electionTimeoutMs),
+    autopilot: name === null ? null : resolveAutopilot(options.autopilot, electionTimeoutMs),
     log,
     codecs: resolveCodecs(options.codecs),
     snapshots: resolveSnapshotPolicy(options.snapshots),
     maxMessageBytes,
     // A transport that declares no limit need only carry requests and responses of 1.1 MiB.
     maxBatchBytes: transport.maxMessageBytes === undefined ? MIB : maxMessageBytes / 4,
-    // An effect may hold a value of its command twice, as a row and in an event, and escapes each copy once
-    // more.
+    // An effect may hold a value of its command twice, as a row and in an event. Escaping can double the size
+    // of each copy.
     maxEffectBytes: Math.min(4 * maxCommandBytes + messageOverhead, maxMessageBytes - messageOverhead),
     // A command that blocks the leader for an election timeout would depose one leader after another, and
     // never commit.
@@ -222,9 +217,10 @@ function assertStateMachine(machine: AnyStateMachine): void {
 function assertVersions(machine: AnyStateMachine): void {
   const { version = 1 } = machine
   assertVersion('stateMachine.version', version)
-  // Only a trial could show that `migrate` leaves the initial state unchanged, and it may write to a
-  // database.
-  const { initialVersion = version > 1 && machine.migrate !== undefined ? undefined : 1 } = machine
+  // A state machine with migrations must declare the version of its initial state. The node could find out
+  // only by calling `migrate` on that state, and such a trial might write to a database.
+  const hasMigrations = version > 1 && machine.migrate !== undefined
+  const { initialVersion = hasMigrations ? undefined : 1 } = machine
   if (!isIntegerAtLeast(initialVersion, 1) || initialVersion > version) {
     throw new OptionsError(
       'stateMachine.initialVersion',
@@ -291,7 +287,7 @@ function resolveSnapshotPolicy(input: SnapshotPolicy | false): Defined<SnapshotP
   return policy
 }
 
-/** RawNode validates the values. */
+/** Applies the defaults of the `raft` option. RawNode validates most of the values. */
 function resolveRaftOptions(raft: NonNullable<AnyOptions['raft']>, maxMessageBytes: number) {
   assertKnownOptions('raft', raft, [
     'preVote',

@@ -1,3 +1,7 @@
+/**
+ * Gives a node an `AsyncStorage`, whichever of the two storage interfaces its `storage` option implements.
+ */
+
 import { OptionsError } from '../../base/errors.ts'
 import { missingMethods } from '../../base/validate.ts'
 import { promiseTry } from '../../common/async.ts'
@@ -23,12 +27,9 @@ export function toAsyncStorage(storage: AsyncStorage | Storage): AsyncStorage {
 
   const missing = missingMethods(storage, syncWrites)
   if (missing.length > 0) {
-    throw new OptionsError(
-      'storage',
-      'a Storage or an AsyncStorage',
-      storage,
-      `Implement ${missing.join(', ')} for a Storage, or ${missingMethods(storage, asyncWrites).join(', ')} for an AsyncStorage`,
-    )
+    const missingAsync = missingMethods(storage, asyncWrites)
+    const fix = `Implement ${missing.join(', ')} for a Storage, or ${missingAsync.join(', ')} for an AsyncStorage`
+    throw new OptionsError('storage', 'a Storage or an AsyncStorage', storage, fix)
   }
 
   const { snapshotStore } = storage

@@ -1,3 +1,5 @@
+/** The log message with which taking, sending or installing a snapshot ends. */
+
 import type { Config } from '../runtime/config.ts'
 
 /** Logs that an operation on a snapshot has completed, with its duration. */

@@ -2,8 +2,9 @@
  * The snapshots that a leader is sending to its followers (§7). This file chooses the data to send, and
  * handles the outcome of each transfer. `snapshot-transfer.ts` moves the data over the network.
  *
- * The log's snapshot cannot be sent if it is unreadable, or a marker without data. The followers then share
- * one copy of the current state, which is deleted once no follower needs it.
+ * The log's snapshot cannot be sent if it is unreadable, or a marker without data (`snapshotter.ts`). The
+ * followers then share one copy of the current state, the follower copy, which is deleted once no follower
+ * needs it.
  */
 
 import { RefusedError, withoutFix } from '../../common/errors.ts'
@@ -22,7 +23,7 @@ import type { Snapshotter } from './snapshotter.ts'
 
 type Options = TransferOptions & Config<'clock' | 'log'>
 
-interface Parts {
+export interface SendingParts {
   readonly lifecycle: Lifecycle
   readonly tasks: Tasks
   readonly core: Pick<CoreHandle, 'status' | 'request'>
@@ -32,10 +33,10 @@ interface Parts {
 }
 
 /** Lets one operation at a time capture the state. */
-interface Capture {
+export interface Capture {
   canTake(): boolean
   /** Does not wait for its turn, so `canTake()` must be true. */
-  exclusively(operation: () => Promise<void>): Promise<void>
+  exclusively<T>(operation: () => Promise<T>): Promise<T>
 }
 
 /** A refusal or two are normal while a follower restarts or the leadership changes. */
@@ -43,7 +44,7 @@ const failuresBeforeWarning = 3
 
 export class OutgoingSnapshots {
   readonly #options: Options
-  readonly #parts: Parts
+  readonly #parts: SendingParts
   readonly #snapshotter: Snapshotter
   readonly #capture: Capture
   readonly #sender: SnapshotSender
@@ -52,7 +53,7 @@ export class OutgoingSnapshots {
   /** The number of consecutive failed transfers to each follower. */
   readonly #failedTransfers = new Map<NodeId, number>()
 
-  constructor(options: Options, parts: Parts, snapshotter: Snapshotter, capture: Capture) {
+  constructor(options: Options, parts: SendingParts, snapshotter: Snapshotter, capture: Capture) {
     this.#options = options
     this.#parts = parts
     this.#snapshotter = snapshotter
@@ -69,6 +70,7 @@ export class OutgoingSnapshots {
     const { to, term } = message
     const { clock, electionTimeoutMs } = this.#options
     const { lifecycle, tasks, core, peers } = this.#parts
+    // A transfer is obsolete once a later message has replaced it, or the core no longer waits for it.
     const isNeeded = (): boolean => {
       if (lifecycle.hasStopped() || this.#outgoing.get(to) !== message) return false
       const { term: currentTerm, progress } = core.status()
@@ -78,6 +80,7 @@ export class OutgoingSnapshots {
     this.#outgoing.set(to, message)
     const startedAt = clock.now()
     const peer = peers.nameOf(to)
+    // The snapshot that is actually sent, which may be the follower copy.
     let snapshot = message.snapshot
     let result: SendResult = { type: 'cancelled' }
     try {
@@ -90,15 +93,11 @@ export class OutgoingSnapshots {
       result = { type: 'failed', error }
     }
 
-    const { index } = snapshot
     if (result.type === 'sent') {
       this.#failedTransfers.delete(to)
-      logCompletion(
-        this.#options,
-        `sent the snapshot at index ${index} to node ${peer}`,
-        { peer, index },
-        startedAt,
-      )
+      const { index } = snapshot
+      const summary = `sent the snapshot at index ${index} to node ${peer}`
+      logCompletion(this.#options, summary, { peer, index }, startedAt)
     } else if ('error' in result && isNeeded()) {
       await this.#sendFailed(snapshot, to, result)
       // The core retries after the next heartbeat, but the cause is likely to last longer.
@@ -109,6 +108,7 @@ export class OutgoingSnapshots {
       core.request((raw) => raw.reportSnapshot(to, result.type === 'sent' ? 'finish' : 'failure'))
     if (this.#outgoing.get(to) === message) this.#outgoing.delete(to)
 
+    // The last transfer to end decides whether the follower copy is still needed.
     if (this.#outgoing.size > 0) return
     if ('error' in result && this.#mayNeedSnapshot(to)) this.#keepCopyFor(to)
     else await this.#snapshotter.setFollowerCopy(null)
@@ -126,6 +126,7 @@ export class OutgoingSnapshots {
    */
   #keepCopyFor(follower: NodeId): void {
     const { lifecycle, tasks } = this.#parts
+    // The callback returns true to stop polling. A new transfer takes over the responsibility for the copy.
     tasks.pollAfterPasses(() => {
       if (this.#outgoing.size > 0 || lifecycle.hasStopped()) return true
       if (this.#mayNeedSnapshot(follower)) return false
@@ -134,6 +135,7 @@ export class OutgoingSnapshots {
     })
   }
 
+  /** Logs a failed transfer. If the snapshot's data is damaged, also arranges to replace the snapshot. */
   async #sendFailed(
     snapshot: Snapshot,
     follower: NodeId,
@@ -153,7 +155,8 @@ export class OutgoingSnapshots {
     if (!isDamaged) return void log(error instanceof RefusedError ? 'info' : 'warn', problem, fields)
 
     log('warn', `${problem}; replacing it with a new snapshot`, fields)
-    // The snapshot in the log can only be replaced at a later index, which an idle cluster would never reach.
+    // The snapshot in the log can only be replaced at a later index, so an idle leader appends an empty
+    // entry.
     if (core.status().lastIndex === index) core.request((raw) => raw.propose(new Uint8Array()))
     await this.#snapshotter.markUnreadable(snapshot)
   }
@@ -161,6 +164,7 @@ export class OutgoingSnapshots {
   /** Records a failed transfer, and returns how many transfers to that follower have failed in a row. */
   #countFailedTransfer(follower: NodeId): number {
     const counts = this.#failedTransfers
+    // The followers that have caught up or left are forgotten, so the map does not grow.
     for (const id of counts.keys()) if (!this.#mayNeedSnapshot(id)) counts.delete(id)
 
     const count = (counts.get(follower) ?? 0) + 1
@@ -177,7 +181,7 @@ export class OutgoingSnapshots {
     const snapshotter = this.#snapshotter
     const canCopy = (): boolean => this.#capture.canTake() && applier.index >= snapshot.index
     for (;;) {
-      const readable = snapshotter.readable(snapshot)
+      const readable = snapshotter.snapshotToSend(snapshot)
       if (readable !== null) return readable
       if (canCopy())
         await this.#capture.exclusively(async () => snapshotter.setFollowerCopy(await snapshotter.takeCopy()))

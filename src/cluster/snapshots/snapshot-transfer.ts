@@ -1,4 +1,9 @@
-/** Streams snapshot data from the leader to a follower in chunks, over any transport (figure 13). */
+/**
+ * Streams snapshot data from the leader to a follower, over any transport (figure 13). The sender divides the
+ * data into parts, and sends each part in one request. Several parts are in flight at once, and may arrive
+ * out of order. The receiver writes them to its snapshot store in order, and answers each request once its
+ * part is written. A transfer that fails starts again from its first byte.
+ */
 
 import { type Deferred, deferred } from '../../common/async.ts'
 import { randomId } from '../../common/clock.ts'
@@ -37,7 +42,8 @@ function timeoutOf({ electionTimeoutMs }: TransferOptions): number {
 /** Part of the protocol: a receiver refuses to hold more parts than this. */
 const maxPartsInFlight = 128
 /**
- * A part's timeout allows for a link of 512 kbit/s, even if the transport cannot report the part's progress.
+ * The slowest link that a transfer supports, 512 kbit/s. A part's timeout includes the time that the part
+ * takes at this rate, because the transport may be unable to report its progress.
  */
 const minBytesPerMs = 64
 
@@ -78,18 +84,19 @@ export class SnapshotSender {
   async send(message: MsgSnap, pause: (ms: number) => Promise<boolean>): Promise<SendResult> {
     const { clock, random, limits, snapshots, maxMessageBytes, electionTimeoutMs } = this.#options
     const { to, term, session, snapshot } = message
-    const chunkBytes = Math.ceil(
+    // A part takes at most a tenth of a second at `maxRate`, so that the rate is even.
+    const partBytes = Math.ceil(
       Math.min(limits.maxSnapshotChunkBytes, maxMessageBytes / 2, snapshots.maxRate / 10),
     )
     // The first part is sent alone, so the transfer has begun by the time any other part arrives.
-    const pipeline = new Pipeline(clock, windowOf(this.#options, chunkBytes), electionTimeoutMs)
+    const pipeline = new Pipeline(clock, windowOf(this.#options, partBytes), electionTimeoutMs)
 
     const transfer = randomId(random)
     let offset = 0
     let nextSendAt = clock.now()
 
     try {
-      for await (const { payloads, size, isLast } of rechunk(this.#store.read(snapshot.data), chunkBytes)) {
+      for await (const { payloads, size, isLast } of toParts(this.#store.read(snapshot.data), partBytes)) {
         const isActive = await pause(nextSendAt - clock.now())
         if (!isActive) return { type: 'cancelled' }
         // Unused bandwidth does not accumulate beyond a tick, so there is no burst after a stall.
@@ -115,21 +122,21 @@ export class SnapshotSender {
 }
 
 /**
- * Groups chunks into parts of `partSize` bytes. The last part follows the end of `chunks`, where the checksum
- * is verified.
+ * Groups chunks into parts of `partBytes` bytes. The last part follows the end of `chunks`, where the
+ * checksum is verified.
  */
-async function* rechunk(
+async function* toParts(
   chunks: AsyncIterable<Uint8Array>,
-  partSize: number,
+  partBytes: number,
 ): AsyncGenerator<{ payloads: Uint8Array[]; size: number; isLast: boolean }> {
   let part = { payloads: [] as Uint8Array[], size: 0, isLast: false }
   for await (const chunk of chunks) {
     for (let offset = 0; offset < chunk.length;) {
-      if (part.size === partSize) {
+      if (part.size === partBytes) {
         yield part
         part = { payloads: [], size: 0, isLast: false }
       }
-      const payload = chunk.subarray(offset, offset + partSize - part.size)
+      const payload = chunk.subarray(offset, offset + partBytes - part.size)
       part.payloads.push(payload)
       part.size += payload.length
       offset += payload.length
@@ -138,9 +145,11 @@ async function* rechunk(
   yield { ...part, isLast: true }
 }
 
+/** A part that a request hands to the store. */
 interface Part {
   readonly payloads: readonly Uint8Array[]
   readonly isLast: boolean
+  /** Resolved once the store has consumed the part and asks for more. Never resolved for the last part. */
   readonly written: Deferred<null>
 }
 
@@ -151,20 +160,25 @@ interface IncomingTransfer {
   readonly index: LogIndex
   /** The offset of the part that is being written, or of the next part if no write is in progress. */
   offset: number
+  /** Whether a part has been handed to the store, and is not written yet. */
   isWriting: boolean
+  /** The time from which the transfer may count as abandoned. */
   expiresAt: number
-  /** Resolves with the next part, or with `null` to abort. */
+  /** The store waits for this. It resolves with the next part, or with `null` to abort. */
   next: Deferred<Part | null>
   /** Resumes the requests that have arrived before their turn, by offset. */
   readonly waiting: Map<number, () => void>
 }
 
-/** Receives one snapshot at a time and streams it into the store. */
+/**
+ * Receives one snapshot at a time and streams it into the store. The store pulls its data from a generator
+ * (`#chunks`), to which each request hands its part.
+ */
 export class SnapshotReceiver {
   readonly #options: TransferOptions
   readonly #store: SnapshotStore
   #transfer: IncomingTransfer | null = null
-  /** The outcome of the latest transfer. */
+  /** The result of the store's `save` for the latest transfer. */
   #saved: Promise<SnapshotRef | null> = Promise.resolve(null)
 
   constructor(options: TransferOptions, store: SnapshotStore) {
@@ -186,10 +200,12 @@ export class SnapshotReceiver {
     { transfer: id, term, index, offset, last }: SnapshotRequest,
     payloads: readonly Uint8Array[],
   ): Promise<SnapshotRef | null> {
+    // A first part replaces the current transfer, unless it comes from an earlier leader.
     if (offset === 0 && term >= (this.#transfer?.term ?? 0)) this.#begin(peer, id, term, index)
     const transfer = this.#transfer
     if (transfer?.peer !== peer || transfer.id !== id) throw supersededError()
 
+    // A part that has overtaken another waits for its turn. A duplicate or surplus part is refused.
     const { waiting } = transfer
     if (offset > transfer.offset && !waiting.has(offset) && waiting.size < maxPartsInFlight) {
       await new Promise<void>((resume) => waiting.set(offset, resume))
@@ -247,6 +263,7 @@ export class SnapshotReceiver {
       waiting: new Map(),
     }
     this.#transfer = transfer
+    // The store deletes the data of the previous transfer before it saves any more.
     this.#saved = discarded.then(() => this.#store.save(this.#chunks(transfer)))
   }
 

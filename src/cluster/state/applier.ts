@@ -1,19 +1,18 @@
 /**
- * Applies committed entries in batches. The applier is the only owner of replicated state: the state machine
- * and the system state. It decides when that state may be changed, read or captured, and passes each command
- * to `command-executor.ts` and each change of version to `version-changes.ts`.
+ * The only owner of the replicated state: the state machine and the system state (`system-state.ts`). The
+ * applier decides when that state may be changed, read or captured. The driver gives it the committed
+ * entries, and `batch-runner.ts` applies them on its behalf.
+ *
+ * - A batch is a run of entries that are applied together.
+ * - To capture the state is to keep it unchanged for a snapshot, a checksum or a sync.
+ * - To publish the state is to make it visible through getters such as `index` and `membership`. That happens
+ *   after each batch, so those getters do not change while an asynchronous batch is in progress.
  */
 
-import {
-  describeCause,
-  describeValue,
-  invariant,
-  unsupportedFormatError,
-  UsageError,
-} from '../../base/errors.ts'
+import { describeValue, invariant, UsageError } from '../../base/errors.ts'
 import { crc32 } from '../../codec/crc32.ts'
-import { isThenable, runSteps, type Steps } from '../../common/async.ts'
-import { type Clock, timeSliceMs } from '../../common/clock.ts'
+import { isThenable, runSteps } from '../../common/async.ts'
+import type { Clock } from '../../common/clock.ts'
 import { callStateMachine } from '../../common/errors.ts'
 import {
   type AnyStateMachine,
@@ -23,32 +22,23 @@ import {
   type VersionContext,
 } from '../../common/state-machine.ts'
 import { TimeSlice } from '../../common/time-slice.ts'
-import { payloadSize } from '../../core/entry-size.ts'
-import { ConfChangeError } from '../../core/errors.ts'
-import type { ConfChangeEntry, Entry, LogIndex, Snapshot, Term } from '../../core/types.ts'
+import type { Entry, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import { assertSupported, exceeds } from '../api/cluster-version.ts'
 import type { EffectId } from '../api/effects.ts'
-import type { Limits, StateObserver } from '../api/internals.ts'
-import type { Config } from '../runtime/config.ts'
-import { CommandExecutor, type Completion } from './command-executor.ts'
+import type { Limits } from '../api/internals.ts'
+import { type AppliedBatch, BatchRunner, type BatchRunnerOptions } from './batch-runner.ts'
 import { copyForRead } from './copy-query.ts'
 import { Database } from './database.ts'
-import {
-  type ChecksumReport,
-  type CommandOperation,
-  decodeEnvelopes,
-  elapsedOf,
-  type Envelope,
-  hasTime,
-  operationCount,
-  timestampOf,
-} from './envelope.ts'
-import { applyAdmission, applyConfChange, type Membership } from './membership.ts'
+import { EntryQueue } from './entry-queue.ts'
+import type { CommandOperation } from './envelope.ts'
+import type { Membership } from './membership.ts'
 import { readVerified, restoreMachine } from './restore-machine.ts'
 import { captureMachine } from './snapshot-chunks.ts'
 import { encodeHeader, readHeader } from './snapshot-format.ts'
 import { SystemState } from './system-state.ts'
 import { type StoredVersion, VersionChanges } from './version-changes.ts'
+
+export type { AppliedBatch }
 
 /** The time of the last applied command. */
 export interface AppliedTime extends ClusterTime {
@@ -58,25 +48,9 @@ export interface AppliedTime extends ClusterTime {
   readonly at: number
 }
 
-/** The entries applied in one time slice, and in one transaction of an on-disk state machine. */
-export interface AppliedBatch {
-  readonly entries: Entry[]
-  /** The sum of {@link operationCount} over the entries. */
-  operations: number
-  bytes: number
-  readonly startedAt: number
-  /** The revision before the batch, plus the revisions that the batch has skipped. */
-  previousRevision: Revision
-  readonly completions: Completion[]
-  /** A configuration change ends a batch. Every node skips a change that is invalid. */
-  confChange: { readonly entry: ConfChangeEntry; readonly isSkipped: boolean } | null
-  /** Whether the last entry asks every node for its checksum. */
-  needsChecksum: boolean
-  readonly checksumReports: ChecksumReport[]
-}
-
 /** What the node has stored outside its log. */
 interface StoredIdentity extends StoredVersion {
+  /** The random id that binds the database of an on-disk state machine to this node's log. */
   readonly stateId: number
   /** Whether the state machine's own contents are invalid until the next restore. */
   readonly isRestoring: boolean
@@ -89,62 +63,45 @@ export class Applier {
   readonly database: Database | null
   readonly versions: VersionChanges
   readonly #machine: AnyStateMachine
-  readonly #executor: CommandExecutor
   readonly #clock: Clock
-  readonly #incarnation: number
   readonly #identity: StoredIdentity
   readonly #limits: Limits
-  readonly #observer: StateObserver<SystemState, Envelope> | undefined
+  readonly #queue = new EntryQueue()
+  readonly #runner: BatchRunner
   #state: SystemState
   /** The state as of the last batch that was returned. `#state` is ahead while a batch is in progress. */
   #published: Pick<SystemState, 'index' | 'term' | 'revision' | 'membership' | 'version' | 'formatLevel'> =
     SystemState.empty()
   #time: AppliedTime
-  #hasUnpublishedTime = false
   /**
-   * Committed entries, in the groups in which they arrived. The first `#offset` entries of the first group
-   * are already applied.
-   */
-  readonly #queue: (readonly Entry[])[] = []
-  #offset = 0
-  #queuedEntries = 0
-  #queuedOperations = 0
-  /**
-   * What is using the state. Every other mode begins and ends in `idle`. `applying` lasts until `applyBatch`
-   * returns the batch. `capturing` keeps the state unchanged for a snapshot, a checksum or a sync, so queries
-   * may still run. `restoring` lasts until a restore succeeds.
+   * What is using the state. Every other mode begins and ends in `idle`.
+   *
+   * - `applying` lasts until `applyBatch` returns the batch.
+   * - `capturing` keeps the state unchanged, so queries may still run.
+   * - `restoring` lasts until a restore succeeds.
    */
   #mode: 'idle' | 'applying' | 'capturing' | 'restoring' = 'idle'
   /** An asynchronous batch that has completed, but has not been returned. */
   #completed: AppliedBatch | null = null
+  /** The asynchronous queries that have not settled. The state must not change before they have. */
   #runningQueries = 0
-  /**
-   * When the applier last finished a batch or paused within a batch, or when the backlog began if that
-   * is later.
-   */
-  #progressAt = 0
-  #batchStartedAt = 0
+  /** When the last batch was returned, or when the backlog began if that is later. */
+  #waitingSince = 0
 
-  constructor(
-    config: Config<
-      'id' | 'stateMachine' | 'integration' | 'codecs' | 'clock' | 'limits' | 'observe' | 'version'
-    >,
-    incarnation: number,
-    identity: StoredIdentity,
-  ) {
+  constructor(config: BatchRunnerOptions, incarnation: number, identity: StoredIdentity) {
     const { stateMachine, clock, limits } = config
     this.database = isDurable(stateMachine) ? new Database(stateMachine, identity.stateId, config) : null
-    this.#machine = stateMachine
-    this.#executor = new CommandExecutor(config)
-    this.#clock = clock
-    this.#incarnation = incarnation
-    this.#identity = identity
     this.versions = new VersionChanges(config, identity)
+    this.#machine = stateMachine
+    this.#clock = clock
+    this.#identity = identity
     this.#limits = limits
-    this.#observer = config.observe?.(config)
-    this.#state = SystemState.empty(false, limits)
+    this.#runner = new BatchRunner(config, incarnation, this.versions)
+    this.#state = SystemState.empty({ limits })
     this.#time = { timestamp: 0, elapsed: 0, term: 0, at: clock.now() }
   }
+
+  // The applied state.
 
   /** The index of the last applied entry. */
   get index(): LogIndex {
@@ -190,12 +147,12 @@ export class Applier {
    * duplicate, reused an idempotency key, or belonged to an expired session.
    */
   get skippedEffects(): number {
-    return this.#executor.skippedEffects
+    return this.#runner.executor.skippedEffects
   }
 
   /**
-   * Returns whether the applied state has no record of the command, and would accept the command. The check
-   * does not change the state.
+   * Returns whether the applied state has no record of the command, and would accept the command. Only the
+   * leader asks, so the check must not change the sessions or the keys, or the leader would diverge.
    */
   appearsNew({ requestId, idempotencyKey }: CommandOperation): boolean {
     const { sessions, keys } = this.#state
@@ -203,12 +160,18 @@ export class Applier {
     return idempotencyKey === null || !keys.known.has(idempotencyKey)
   }
 
-  /** Returns the time until there is room for a new idempotency key behind `pending` others, or 0. */
+  /**
+   * Returns the time until the state has room for a new idempotency key, or 0 if it has room now.
+   * @param pending - the number of keys that will be added before that key
+   */
   msUntilRoomForKey(pending: number, elapsed: number): number {
     return this.#state.keys.msUntilRoom(pending, elapsed)
   }
 
-  /** Whether the version with which the cluster starts is in effect. Requests wait for that. */
+  /**
+   * Whether the version with which the cluster starts is in effect. Requests wait for that. The node stores
+   * that version before its activation is applied.
+   */
   get isInitialized(): boolean {
     return !exceeds(this.#identity, this.#published)
   }
@@ -221,19 +184,21 @@ export class Applier {
     return this.#time
   }
 
+  // The progress of applying.
+
   /** Whether committed entries are waiting to be applied. */
   get hasBacklog(): boolean {
-    return this.#queue.length > 0 || this.#mode === 'applying'
+    return this.#queue.pendingEntries > 0
   }
 
   /** The average number of operations in the queued entries that are not applied yet. */
   get operationsPerEntry(): number {
-    return this.#queuedEntries === 0 ? 1 : this.#queuedOperations / this.#queuedEntries
+    return this.hasBacklog ? this.#queue.pendingOperations / this.#queue.pendingEntries : 1
   }
 
   /** The time for which committed entries have been waiting without any being applied, in milliseconds. */
   get stalledMs(): number {
-    return this.hasBacklog ? this.#clock.now() - this.#progressAt : 0
+    return this.hasBacklog ? this.#clock.now() - Math.max(this.#waitingSince, this.#runner.yieldedAt) : 0
   }
 
   /** The revision of the last command that has started. */
@@ -244,8 +209,10 @@ export class Applier {
   /** The average time per command so far in the current batch, or 0 if the batch has started no command. */
   get msPerCommandInProgress(): number {
     const commands = this.#state.revision - this.#published.revision
-    return commands === 0 ? 0 : (this.#clock.now() - this.#batchStartedAt) / commands
+    return commands === 0 ? 0 : (this.#clock.now() - this.#runner.startedAt) / commands
   }
+
+  // Access to the state.
 
   /**
    * Whether a batch, a capture or a restore of the state is in progress. No other batch, capture or restore
@@ -262,8 +229,8 @@ export class Applier {
 
   /** Whether the state is complete, so that a query may run. */
   get isReadable(): boolean {
-    // After a repair, the state machine holds a part of a corrupt snapshot, or the database of the old log,
-    // until the leader's snapshot arrives.
+    // A node that has discarded its corrupt data has no state until the leader's snapshot arrives. Its state
+    // machine still holds a part of the corrupt snapshot, or the database of the old log.
     if (this.index === 0 && this.#identity.isRestoring) return false
     return this.#mode === 'idle' || this.#mode === 'capturing'
   }
@@ -275,10 +242,8 @@ export class Applier {
   // Applying entries.
 
   enqueue(entries: readonly Entry[]): void {
-    if (!this.hasBacklog) this.#progressAt = this.#clock.now()
-    this.#queue.push(entries)
-    this.#queuedEntries += entries.length
-    for (const entry of entries) this.#queuedOperations += operationCount(entry)
+    if (!this.hasBacklog) this.#waitingSince = this.#clock.now()
+    this.#queue.add(entries)
   }
 
   /**
@@ -288,198 +253,35 @@ export class Applier {
    * @throws StateMachineError if an entry cannot be applied
    */
   applyBatch(): AppliedBatch | Promise<void> | null {
-    let batch = this.#completed
-    if (batch === null) {
-      if (this.#queue.length === 0 || !this.isWritable) return null
-      this.#mode = 'applying'
-      const result = runSteps(
-        this.database?.transaction(this.#applyEntries(), this.#state) ?? this.#applyEntries(),
-      )
-      if (result instanceof Promise) return result.then((completed) => void (this.#completed = completed))
-      batch = result
-    }
+    if (this.#completed !== null) return this.#finishBatch(this.#completed)
+    if (!this.#queue.hasNext || !this.isWritable) return null
+
+    this.#mode = 'applying'
+    const steps = this.#runner.run(this.#queue, this.#state)
+    const result = runSteps(this.database?.transaction(steps, this.#state) ?? steps)
+    if (result instanceof Promise) return result.then((batch) => void (this.#completed = batch))
+    return this.#finishBatch(result)
+  }
+
+  #finishBatch(batch: AppliedBatch): AppliedBatch {
     this.#completed = null
-    this.#queuedEntries -= batch.entries.length
-    this.#queuedOperations -= batch.operations
-    this.#progressAt = this.#clock.now()
-    this.#publish(this.#state)
+    this.#queue.finish(batch)
+    this.#waitingSince = this.#clock.now()
+    if (batch.hasSetTime) this.#publishTime()
+    this.#publish()
     return batch
   }
 
-  /**
-   * A batch ends only between entries. The applied index could not describe a state within an entry, so a
-   * snapshot or a transaction that ended there would make a restarted node skip the remaining commands, or
-   * apply the first ones again.
-   */
-  *#applyEntries(): Steps<AppliedBatch> {
-    const state = this.#state
-    const { maxAsyncBatchMs, maxApplyBatchOperations } = this.#limits
-    const batch: AppliedBatch = {
-      entries: [],
-      operations: 0,
-      bytes: 0,
-      startedAt: this.#clock.now(),
-      previousRevision: state.revision,
-      completions: [],
-      confChange: null,
-      needsChecksum: false,
-      checksumReports: [],
-    }
-    this.#batchStartedAt = batch.startedAt
-    let now = batch.startedAt
-    let resumedAt = now
-    let isAsync = false
-
-    for (;;) {
-      const entry = this.#dequeue()
-      state.index = entry.index
-      state.term = entry.term
-      batch.entries.push(entry)
-      batch.operations += operationCount(entry)
-      batch.bytes += payloadSize(entry)
-
-      if (entry.type !== 'EntryNormal') {
-        const isApplied = this.#applyConfChange(entry)
-        batch.confChange = { entry, isSkipped: !isApplied }
-      } else if (entry.data !== null && entry.data.length > 0) {
-        for (const envelope of this.#beginEntry(entry.data)) {
-          // Awaiting a promise does not let timers and I/O run, so the applier yields to the event loop. A
-          // synchronous batch yields only after two time slices, so that it can usually end without yielding.
-          if (now - resumedAt >= (isAsync ? 1 : 2) * timeSliceMs) {
-            this.#progressAt = now
-            yield this.#nextTurn()
-            resumedAt = this.#clock.now()
-          }
-          const pending = this.#applyEnvelope(envelope, batch)
-          if (pending !== undefined) {
-            isAsync = true
-            yield pending
-          }
-          this.#observer?.executed(envelope, state)
-          now = this.#clock.now()
-        }
-      }
-
-      const stored = this.versions.storeAfterMigration()
-      if (stored !== undefined) yield stored
-      this.#observer?.applied(entry, state)
-
-      // A configuration change and a checksum are handled after the batch, and need the state as of their own
-      // entry.
-      const isLast = batch.confChange !== null || batch.needsChecksum || this.#queue.length === 0
-      const isFull = batch.operations >= maxApplyBatchOperations
-      if (isLast || isFull || now - batch.startedAt >= (isAsync ? maxAsyncBatchMs : timeSliceMs)) return batch
-    }
-  }
-
-  #dequeue(): Entry {
-    const entries = this.#queue[0] as readonly Entry[]
-    const entry = entries[this.#offset++] as Entry
-    if (this.#offset === entries.length) {
-      this.#queue.shift()
-      this.#offset = 0
-    }
-    return entry
-  }
-
-  #nextTurn(): Promise<void> {
-    return new Promise((resolve) => this.#clock.defer(resolve))
-  }
-
-  #applyConfChange(entry: ConfChangeEntry): boolean {
-    try {
-      this.#state.membership = applyConfChange(this.#state.membership, entry)
-      return true
-    } catch (error) {
-      if (error instanceof ConfChangeError) return false
-      throw error
-    }
-  }
-
-  /** Decodes the entry at the state's index, and advances the cluster time to the entry's time. */
-  #beginEntry(data: Uint8Array): readonly Envelope[] {
-    const state = this.#state
-    let envelopes: readonly Envelope[]
-    try {
-      envelopes = decodeEnvelopes(data)
-    } catch (cause) {
-      throw unsupportedFormatError(
-        `This version of quorate cannot decode the entry at index ${state.index} (term ${state.term}): ${describeCause(cause)}`,
-        cause,
-      )
-    }
-    if (envelopes.some(({ operation }) => hasTime(operation))) {
-      state.timestamp = timestampOf(data)
-      state.elapsed = Math.max(state.elapsed, elapsedOf(data))
-      state.sessions.expire(state.elapsed)
-      this.#hasUnpublishedTime = true
-    }
-    return envelopes
-  }
-
-  /** Applies one operation. Returns a promise if the operation completes asynchronously. */
-  #applyEnvelope(envelope: Envelope, batch: AppliedBatch): Promise<void> | undefined {
-    const state = this.#state
-    const { term } = state
-    const { incarnation, operation } = envelope
-    const proposal = incarnation === this.#incarnation ? envelope.proposal : null
-
-    let pending: Promise<void> | undefined
-    let result: unknown
-    switch (operation.type) {
-      case 'command':
-        return this.#executor.execute({ state, operation, proposal, completions: batch.completions })
-      case 'openSession':
-        result = state.sessions.open(++state.revision, operation.nonce, state.elapsed)
-        break
-      case 'skipTo':
-        // `completeRecovery` carries out the skip, after the whole log has been applied.
-        break
-      case 'startRevisions':
-        if (state.revision !== 0) break
-        state.revision = operation.revision
-        batch.previousRevision = operation.revision
-        break
-      case 'closeSession':
-        state.revision++
-        state.sessions.close(operation.session)
-        break
-      case 'admit':
-        state.membership = applyAdmission(state.membership, operation.node, operation.storageId)
-        break
-      case 'requestChecksums':
-        batch.needsChecksum = true
-        break
-      case 'reportChecksum':
-        batch.checksumReports.push(operation)
-        break
-      case 'activateVersion':
-        // The activation is skipped if the membership has changed since the members confirmed the version,
-        // because a member that was added meanwhile may not support that version.
-        if ((operation.confIndex ?? Infinity) >= state.membership.confIndex)
-          pending = this.versions.activate(state, operation, operation.confIndex === null)
-        break
-      case 'revertVersion':
-        pending = this.versions.revert(state, operation.version)
-        break
-    }
-
-    if (proposal !== null)
-      batch.completions.push({ proposal, outcome: { result, revision: state.revision, term } })
-    return pending
-  }
-
   /** Ends a batch or a replacement of the state, and makes the result visible through the getters. */
-  #publish(state: SystemState): void {
-    const { index, term, revision, membership, version, formatLevel } = state
-    const { timestamp, elapsed } = state
-    if (this.#hasUnpublishedTime || state !== this.#state)
-      this.#time = { timestamp, elapsed, term, at: this.#clock.now() }
-    this.#hasUnpublishedTime = false
-    if (state !== this.#state) this.#observer?.loaded(state)
-    this.#state = state
+  #publish(): void {
+    const { index, term, revision, membership, version, formatLevel } = this.#state
     this.#published = { index, term, revision, membership, version, formatLevel }
     this.#mode = 'idle'
+  }
+
+  #publishTime(): void {
+    const { timestamp, elapsed, term } = this.#state
+    this.#time = { timestamp, elapsed, term, at: this.#clock.now() }
   }
 
   // Reading and capturing the state.
@@ -514,7 +316,7 @@ export class Applier {
         return crc.toString(16)
       })
     }
-    return this.#paused(() =>
+    return this.#capture(() =>
       callStateMachine('checksum', async () => {
         const checksum: unknown = await this.#machine.checksum?.(this.#context())
         if (typeof checksum === 'string' && checksum.length <= maxChecksumLength) return checksum
@@ -527,21 +329,22 @@ export class Applier {
 
   /** Makes the state of an on-disk state machine durable. */
   sync(): Promise<void> {
-    return this.#paused(async () => this.database?.sync())
+    return this.#capture(async () => this.database?.sync())
   }
 
   /**
-   * Passes a snapshot of the current state to `save`. The applier stays paused for as long as the chunks may
+   * Passes a snapshot of the current state to `save`. The capture lasts for as long as the chunks may
    * depend on the live state, so the snapshot is point-in-time however the state machine produces the chunks.
    * @throws StateMachineError if the state machine fails
    */
   async snapshot<T>(save: (chunks: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T> {
     this.#assertIdle()
-    // Commands may be applied while a view is serialized. A header that was encoded later would list sessions
-    // and keys for commands that the view lacks, and a node that restores the snapshot would skip those
-    // commands as duplicates.
+    // If the state machine returns a `SnapshotView`, commands are applied while the view is serialized. A
+    // header that was encoded then would list sessions and keys for commands that the view lacks, and a node
+    // that restores the snapshot would skip those commands as duplicates.
     const header = encodeHeader(this.#state)
 
+    // `resume` may be called more than once. By the second call, another operation may be using the state.
     let isCapturing = true
     const resume = (): void => {
       if (isCapturing) this.#mode = 'idle'
@@ -554,11 +357,12 @@ export class Applier {
     )
   }
 
+  /** Before the first entry, the state machine still has its own initial state, at that state's version. */
   #context(): VersionContext {
     return { version: this.index === 0 ? this.versions.initialVersion : this.version }
   }
 
-  async #paused<T>(operation: () => Promise<T>): Promise<T> {
+  async #capture<T>(operation: () => Promise<T>): Promise<T> {
     this.#assertIdle()
     this.#mode = 'capturing'
     try {
@@ -588,29 +392,30 @@ export class Applier {
 
   /** Starts a new cluster at index 1, with the state machine's current state as the initial state. */
   async initialize(membership: Membership): Promise<void> {
-    const state = SystemState.empty(this.database !== null, this.#limits)
+    const state = SystemState.empty({ tracksChanges: this.database !== null, limits: this.#limits })
     Object.assign(state, { index: 1, term: 1, membership, version: this.versions.initialVersion })
     await this.database?.replaceRecords(state)
-    this.#publish(state)
+    this.#replaceState(state)
   }
 
   /** Continues from the system state that an on-disk state machine has stored. */
   resume(state: SystemState): void {
     assertSupported(state, this.versions.supportedVersion)
-    this.#publish(state)
+    this.#replaceState(state)
   }
 
   /**
-   * Continues at a later index with the same state. The caller writes a snapshot at that index to the log.
+   * Continues at a later index with the same state, as a recovered cluster does. The caller writes a snapshot
+   * at that index to the log.
    */
   skipTo(index: LogIndex): void {
     this.#assertIdle()
     this.#state.skipTo(index)
-    this.#publish(this.#state)
+    this.#publish()
   }
 
   /**
-   * Replaces all replicated state with a snapshot. After a failure the applier stays paused until a later
+   * Replaces all replicated state with a snapshot. After a failure, nothing can use the state until a later
    * call succeeds.
    * @throws StateMachineError if the state machine fails
    * @throws the error of `chunks`, unchanged
@@ -622,15 +427,10 @@ export class Applier {
     )
     this.#mode = 'restoring'
 
-    const isOnDisk = this.database !== null
+    const tracksChanges = this.database !== null
+    const { pause } = new TimeSlice(this.#clock)
     const state = await readVerified(this.#timeSliced(chunks), async (reader) => {
-      const loaded = await readHeader(
-        snapshot,
-        reader,
-        isOnDisk,
-        this.#limits,
-        new TimeSlice(this.#clock).pause,
-      )
+      const loaded = await readHeader(snapshot, reader, tracksChanges, this.#limits, pause)
       await this.versions.storeAndCheck(loaded)
       await restoreMachine(this.#machine, reader.rest(), { version: loaded.version })
       return loaded
@@ -638,6 +438,13 @@ export class Applier {
 
     await this.versions.storeAfterMigration()
     await this.database?.replaceRecords(state)
-    this.#publish(state)
+    this.#replaceState(state)
+  }
+
+  #replaceState(state: SystemState): void {
+    this.#state = state
+    this.#publishTime()
+    this.#runner.observer?.loaded(state)
+    this.#publish()
   }
 }

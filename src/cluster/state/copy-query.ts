@@ -1,4 +1,4 @@
-/** Separates the caller of `read` from the state machine. */
+/** Copies the query and the result of a `read`, so that the caller and the state machine share no object. */
 
 import { argumentError } from '../../base/errors.ts'
 import { withoutFix } from '../../common/errors.ts'

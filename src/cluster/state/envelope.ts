@@ -1,6 +1,13 @@
 /**
- * The encoding of normal log entries, each of which holds one or more envelopes
- * (docs/reference/formats.md).
+ * The encoding of normal log entries (docs/reference/formats.md).
+ *
+ * An entry holds the cluster time and one or more envelopes. An envelope holds one operation, and says who
+ * proposed it. An operation is a command for the state machine, or one of the node's own changes to the
+ * replicated state.
+ *
+ * A proposer encodes each envelope as an entry of its own (`encodeEnvelope`), and joins small entries
+ * (`packEntries`). The leader fills in the time (`setTime`), and every node decodes the committed entry
+ * (`decodeEnvelopes`).
  */
 
 import { createAllocator } from '../../base/slab.ts'
@@ -32,7 +39,7 @@ export interface CommandOperation {
   readonly type: 'command'
   readonly requestId: RequestId | null
   readonly idempotencyKey: string | null
-  /** Set if the entry was written under the earlier rule for the eviction of keys (idempotency-keys.ts). */
+  /** Set if 1.0.0-rc.1 wrote the entry. That release evicted keys by another rule (`idempotency-keys.ts`). */
   readonly hasLegacyKey?: true | undefined
   readonly command: Uint8Array
   /** The version of the application that the command needs. The default is 1. */
@@ -58,6 +65,13 @@ export interface ChecksumReport {
   readonly version: number
 }
 
+/** Raises the version and the format level in effect, unless the membership has changed since `confIndex`. */
+export interface Activation extends ClusterVersion {
+  readonly type: 'activateVersion'
+  /** `null` for the version with which the cluster starts, whose activation is unconditional. */
+  readonly confIndex: LogIndex | null
+}
+
 /** A change to the replicated state. */
 export type Operation =
   | CommandOperation
@@ -69,13 +83,10 @@ export type Operation =
   | { readonly type: 'skipTo'; readonly index: LogIndex }
   /** Precedes the first command of a new cluster, which then has the revision after `revision`. */
   | { readonly type: 'startRevisions'; readonly revision: Revision }
+  /** Makes every node compute the checksum of its state, and propose a {@link ChecksumReport}. */
   | { readonly type: 'requestChecksums' }
   | ChecksumReport
-  /**
-   * Raises the version and the format level in effect, unless the membership has changed since `confIndex`.
-   * `confIndex` is `null` for the version with which the cluster starts, whose activation is unconditional.
-   */
-  | ({ readonly type: 'activateVersion'; readonly confIndex: LogIndex | null } & ClusterVersion)
+  | Activation
   /** Lowers the version in effect to `version`, but not below that of a completed migration. */
   | { readonly type: 'revertVersion'; readonly version: number }
 
@@ -91,6 +102,7 @@ export interface Envelope {
   readonly operation: Operation
 }
 
+/** The byte that identifies an operation. The fields of the operation follow it. */
 const kinds = {
   command: 0,
   sessionCommand: 1,
@@ -126,7 +138,7 @@ const timeSize = 6
 /** The times are followed by one byte with the number of envelopes, and then by the envelopes. */
 const countOffset = 2 * timeSize
 const envelopesOffset = countOffset + 1
-/** The start of an entry that has no time yet, and one envelope. */
+/** The first bytes of a new entry: both times are 0, and the number of envelopes is 1. */
 const prefix = /* @__PURE__ */ Uint8Array.from({ length: envelopesOffset }, (_, i) =>
   Number(i === countOffset),
 )
@@ -160,6 +172,7 @@ export function setTime(entries: readonly Uint8Array[], { timestamp, elapsed }: 
   if (first === undefined) return
   writeTime(first, 0, timestamp)
   writeTime(first, timeSize, elapsed)
+  // Copying the encoded times is cheaper than encoding them for each entry.
   for (const data of entries) for (let i = 0; i < countOffset; i++) data[i] = first[i] as number
 }
 
@@ -187,57 +200,66 @@ function readTime(data: Uint8Array, offset: number): number {
 
 const allocate = /* @__PURE__ */ createAllocator()
 
-/** Reused for every header, which is copied out before `encodeEnvelope` returns. */
-const header = /* @__PURE__ */ new ByteWriter()
+/** Holds an envelope while it is encoded. It is reused, so `encodeEnvelope` returns a copy of its bytes. */
+const writer = /* @__PURE__ */ new ByteWriter()
 
 /** Returns an entry with one envelope. */
 export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): Uint8Array {
-  header.clear()
-  header.raw(prefix).uvarint(incarnation).uvarint(proposal)
+  writer.clear()
+  writer.raw(prefix).uvarint(incarnation).uvarint(proposal)
+  if (operation.type === 'command') return encodeCommand(operation)
+  return writeOperation(operation).view().slice()
+}
+
+function writeOperation(operation: Exclude<Operation, CommandOperation>): ByteWriter {
+  writer.byte(kinds[operation.type])
   switch (operation.type) {
     case 'openSession':
-      return header.byte(kinds.openSession).uvarint(operation.nonce).view().slice()
+      return writer.uvarint(operation.nonce)
     case 'closeSession':
-      return header.byte(kinds.closeSession).uvarint(operation.session).view().slice()
+      return writer.uvarint(operation.session)
     case 'admit':
-      return header.byte(kinds.admit).uvarint(operation.node).uvarint(operation.storageId).view().slice()
+      return writer.uvarint(operation.node).uvarint(operation.storageId)
     case 'skipTo':
-      return header.byte(kinds.skipTo).uvarint(operation.index).view().slice()
+      return writer.uvarint(operation.index)
     case 'startRevisions':
-      return header.byte(kinds.startRevisions).uvarint(operation.revision).view().slice()
+      return writer.uvarint(operation.revision)
     case 'requestChecksums':
-      return header.byte(kinds.requestChecksums).view().slice()
-    case 'reportChecksum': {
-      const { node, index, checksum, version } = operation
-      header.byte(kinds.reportChecksum).uvarint(node).uvarint(index).text(checksum)
-      return header.uvarint(version).view().slice()
-    }
+      return writer
+    case 'reportChecksum':
+      writer.uvarint(operation.node).uvarint(operation.index)
+      return writer.text(operation.checksum).uvarint(operation.version)
     case 'revertVersion':
-      return header.byte(kinds.revertVersion).uvarint(operation.version).view().slice()
+      return writer.uvarint(operation.version)
     case 'activateVersion':
-      header.byte(kinds.activateVersion).uvarint(operation.version).uvarint(operation.formatLevel)
-      return header
-        .uvarint(operation.confIndex ?? 0)
-        .view()
-        .slice()
-    case 'command': {
-      const { requestId: id, idempotencyKey, command, version = 1, caller, condition, evaluation } = operation
-      if (evaluation !== undefined) writeEvaluation(evaluation)
-      if (caller !== undefined) header.byte(kinds.called).uvarint(caller.minVersion).uvarint(caller.version)
-      if (condition !== undefined) header.byte(kinds.conditional).text(condition)
-      if (version > 1) header.byte(kinds.versioned).uvarint(version)
-      if (idempotencyKey === null) header.byte(id === null ? kinds.command : kinds.sessionCommand)
-      else header.byte(id === null ? kinds.keyedCommand : kinds.keyedSessionCommand).text(idempotencyKey)
-      if (id !== null) header.uvarint(id.session).uvarint(id.sequence).uvarint(id.acknowledged)
-      return withPayload(command)
-    }
+      writer.uvarint(operation.version).uvarint(operation.formatLevel)
+      return writer.uvarint(operation.confIndex ?? 0)
   }
 }
 
+/** Completes the envelope in `writer` with a command, and returns the entry. */
+function encodeCommand(operation: CommandOperation): Uint8Array {
+  const { requestId: id, idempotencyKey, command, version = 1, caller, condition, evaluation } = operation
+  if (evaluation !== undefined) writeEvaluation(evaluation)
+  if (caller !== undefined) writer.byte(kinds.called).uvarint(caller.minVersion).uvarint(caller.version)
+  if (condition !== undefined) writer.byte(kinds.conditional).text(condition)
+  if (version > 1) writer.byte(kinds.versioned).uvarint(version)
+  if (idempotencyKey === null) writer.byte(id === null ? kinds.command : kinds.sessionCommand)
+  else writer.byte(id === null ? kinds.keyedCommand : kinds.keyedSessionCommand).text(idempotencyKey)
+  if (id !== null) writer.uvarint(id.session).uvarint(id.sequence).uvarint(id.acknowledged)
+
+  // The bytes of the command bypass `writer`, so that they are copied only once.
+  writer.uvarint(command.length)
+  const data = allocate(writer.length + command.length)
+  writer.copyTo(data)
+  data.set(command, writer.length)
+  return data
+}
+
 function writeEvaluation({ counter, base, context, checksum }: Evaluation): void {
-  header.byte(kinds.evaluated).uvarint(counter).uvarint(base[0]).uvarint(base[1]).uvarint(checksum)
-  header.uvarint(context.revision).uvarint(context.term).uvarint(context.timestamp).uvarint(context.elapsed)
-  header.uvarint(context.version)
+  writer.byte(kinds.evaluated).uvarint(counter).uvarint(base[0]).uvarint(base[1]).uvarint(checksum)
+  writer.uvarint(context.revision).uvarint(context.term).uvarint(context.timestamp).uvarint(context.elapsed)
+  writer.uvarint(context.version)
 }
 
 function readEvaluation(reader: ByteReader): Evaluation {
@@ -255,14 +277,6 @@ function readEvaluation(reader: ByteReader): Evaluation {
   }
 }
 
-function withPayload(payload: Uint8Array): Uint8Array {
-  header.uvarint(payload.length)
-  const data = allocate(header.length + payload.length)
-  header.copyTo(data)
-  data.set(payload, header.length)
-  return data
-}
-
 /**
  * Joins consecutive entries of one envelope each, because replicating an entry costs more than applying a
  * small command. An entry that is not joined with another entry is returned without a copy.
@@ -275,9 +289,10 @@ export function packEntries(
 ): Uint8Array[] {
   const entries: Uint8Array[] = []
   for (let start = 0, end = 1; start < singles.length; start = end++) {
+    // Extend the run from `start` to `end` for as long as the next envelope fits.
     const first = singles[start] as Uint8Array
     let size = first.length
-    for (; end < singles.length && end + 1 - start <= maxCount; end++) {
+    for (; end < singles.length && end - start < maxCount; end++) {
       const added = (singles[end] as Uint8Array).length - envelopesOffset
       if (size + added > maxBytes) break
       size += added
@@ -333,6 +348,7 @@ function readOperation(reader: ByteReader): Operation {
   let caller: VersionRange | undefined
   let condition: string | undefined
 
+  // The optional fields of a command precede its kind, in this order.
   if (kind === kinds.evaluated) {
     evaluation = readEvaluation(reader)
     kind = reader.byte()
@@ -359,12 +375,13 @@ function readOperation(reader: ByteReader): Operation {
     case kinds.keyedSessionCommand: {
       const hasLegacyKey =
         kind === kinds.legacyKeyedCommand || kind === kinds.legacyKeyedSessionCommand || undefined
-      const hasBoth = kind === kinds.keyedSessionCommand || kind === kinds.legacyKeyedSessionCommand
-      const idempotencyKey = kind === kinds.command || kind === kinds.sessionCommand ? null : reader.text()
-      const requestId =
-        hasBoth || kind === kinds.sessionCommand
-          ? { session: reader.uvarint(), sequence: reader.uvarint(), acknowledged: reader.uvarint() }
-          : null
+      const hasKey = kind !== kinds.command && kind !== kinds.sessionCommand
+      const hasSession =
+        kind !== kinds.command && kind !== kinds.keyedCommand && kind !== kinds.legacyKeyedCommand
+      const idempotencyKey = hasKey ? reader.text() : null
+      const requestId = hasSession
+        ? { session: reader.uvarint(), sequence: reader.uvarint(), acknowledged: reader.uvarint() }
+        : null
       const command = reader.bytes()
       return {
         type: 'command',

@@ -1,17 +1,21 @@
 /**
- * The replicated outcomes of the commands that were proposed with an idempotency key.
+ * The replicated results of the commands that were proposed with an idempotency key. `command-executor.ts`
+ * answers retries from them.
  *
- * Two tables keep large results from shortening the life of keys. `#outcomes` decides whether a key is known,
- * and has its result if that is small, or else a summary. `#results` has the latest large results.
+ * There are two tables, so that large results do not shorten the life of keys:
  *
- * In the logs of 1.0.0-rc.1, `#results` alone has every key. Those commands must replay under that rule: a
- * key that was evicted and used again would otherwise count as a retry, and an acknowledged command would
- * vanish.
+ * - `#outcomes` decides whether a key is known. It holds a small result itself, and only a summary of a large
+ *   result (`results.ts`).
+ * - `#results` holds the latest large results.
+ *
+ * 1.0.0-rc.1 kept every key in `#results` alone. Its commands are marked with `hasLegacyKey`, and replay
+ * under that legacy rule. Otherwise a key that was evicted and used again would count as a retry, and an
+ * acknowledged command would vanish. The first keyed command without the mark copies the keys to `#outcomes`.
  */
 
 import type { Revision } from '../../common/state-machine.ts'
 import type { Pause } from '../../common/time-slice.ts'
-import { defaultLimits, type Limits } from '../api/internals.ts'
+import type { Limits } from '../api/internals.ts'
 import { checksumOf, type CommandOperation } from './envelope.ts'
 import { KeyTable, type StoredKey } from './key-table.ts'
 import type { RecordChanges, StateRecord } from './records.ts'
@@ -23,7 +27,7 @@ export class IdempotencyKeys {
   readonly #limits: Limits
 
   /** @param changes - receives every change, unless it is `null` */
-  constructor(changes: RecordChanges | null, limits: Limits = defaultLimits) {
+  constructor(changes: RecordChanges | null, limits: Limits) {
     this.#limits = limits
     this.#outcomes = new KeyTable('outcomes', changes, limits)
     this.#results = new KeyTable('keys', changes, {
@@ -46,8 +50,8 @@ export class IdempotencyKeys {
   }
 
   /**
-   * The table that decides whether a key is known. These members evict nothing, so a call on only one
-   * replica does not make the replicas diverge.
+   * The table that decides whether a key is known, which is `#results` only under the legacy rule. These
+   * members evict nothing, so a call on only one replica does not make the replicas diverge.
    */
   get known(): Pick<KeyTable, 'has' | 'size' | 'sizes'> {
     return this.#outcomes.size > 0 ? this.#outcomes : this.#results
@@ -59,16 +63,16 @@ export class IdempotencyKeys {
   }
 
   /**
-   * Returns the cached result, `'new'` if the command must be executed, or `'key-reused'` if the key was used
-   * with another command.
+   * Evicts the keys that are due. Then returns the cached result, `'new'` if the command must be executed, or
+   * `'key-reused'` if the key was used with another command.
    */
   lookUp(key: string, operation: CommandOperation, elapsed: number): Uint8Array | 'new' | 'key-reused' {
-    // This also precedes the change of the rule. A node that has loaded a snapshot would otherwise keep the
-    // evicted keys of its oldest block, and skip a command that the other nodes apply.
+    // The eviction must precede the copying below. A node that has loaded a snapshot would otherwise copy the
+    // evicted keys of its oldest block (`key-table.ts`), and skip a command that the other nodes apply.
     this.#results.evict(elapsed)
     this.#outcomes.evict(elapsed)
     const { hasLegacyKey = false } = operation
-    // The first command with the current rule changes the rule for the existing keys too.
+    // The first command under the current rule copies the keys that were stored under the legacy rule.
     if (!hasLegacyKey && this.#outcomes.size === 0)
       for (const stored of this.#results.values()) this.#addOutcome(stored, ...unpackResult(stored.result))
 
@@ -76,7 +80,9 @@ export class IdempotencyKeys {
     if (stored === undefined) return 'new'
     if (stored.checksum !== checksumOf(operation)) return 'key-reused'
     const [{ kind }] = unpackResult(stored.result)
-    return ((kind === 'summary' ? this.#results.get(key) : undefined) ?? stored).result
+    if (kind !== 'summary') return stored.result
+    // A summary is the answer only once the large result has been evicted.
+    return (this.#results.get(key) ?? stored).result
   }
 
   /** Caches the result of a command for which {@link IdempotencyKeys.lookUp} has just returned `'new'`. */

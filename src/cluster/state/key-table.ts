@@ -1,8 +1,9 @@
 /**
  * A replicated table of idempotency keys with their results, which evicts the oldest keys first.
+ * `idempotency-keys.ts` keeps two such tables. All times are the cluster's elapsed time.
  *
- * Keys are appended to blocks in their stored form, and each block is one record. A snapshot therefore
- * encodes nothing, and handles one record for dozens of keys.
+ * Keys are appended to blocks in their stored form, and each block is one record (`records.ts`). A snapshot
+ * therefore encodes nothing, and handles one record for dozens of keys.
  *
  * The oldest block may begin with keys that have been evicted, and a node that loads the block gets those
  * keys back. No outcome changes as a result: the keys in force are always the newest keys that fit the
@@ -17,6 +18,7 @@ import { type RecordChanges, recordsOfType, type StateRecord } from './records.t
 
 export interface StoredKey {
   readonly key: string
+  /** When the key was stored. */
   readonly elapsed: number
   /** The CRC-32 of the command. */
   readonly checksum: number
@@ -47,6 +49,10 @@ export class KeyTable {
   readonly #limits: Limits
   /** The number of evicted keys in the oldest block. */
   #evicted = 0
+  /**
+   * The number and the size of the keys that are not evicted. Unlike `size`, these include the earlier use of
+   * a key that has been loaded twice (see `#addKey`).
+   */
   #count = 0
   #bytes = 0
 
@@ -102,18 +108,21 @@ export class KeyTable {
   }
 
   /**
-   * Returns the time until another key fits in `maxKeys`, or the key that it would displace may be evicted.
-   * @param pending - the number of keys that will be added before it
+   * Returns the time until there is room for a new key, or 0 if there is room now. In a full table, a new key
+   * displaces an old key, and must wait until that key is older than `minKeyRetentionMs`.
+   * @param pending - the number of keys that will be added before the new key
    */
   msUntilRoom(pending: number, now: number): number {
     const { maxKeys, minKeyRetentionMs } = this.#limits
     if (this.#count + pending < maxKeys) return 0
+    // The position of the displaced key, counted from the start of the oldest block.
     let displaced = this.#evicted + this.#count + pending - maxKeys
     for (const { times } of this.#blocks) {
       if (displaced < times.length)
         return Math.max(0, (times[displaced] as number) + minKeyRetentionMs + 1 - now)
       displaced -= times.length
     }
+    // The displaced key is one of the pending keys.
     return minKeyRetentionMs + 1
   }
 
@@ -135,10 +144,11 @@ export class KeyTable {
     return block
   }
 
+  /** Indexes a key whose bytes are already in the block, and end at the offset `end`. */
   #addKey(block: Block, key: string, elapsed: number, end: number): void {
-    // The key may have been evicted and used again. The eviction of the earlier use must not forget the later
-    // use, or a node that has loaded both would apply a retry that the other nodes skip. The earlier use is
-    // therefore renamed to the empty string, which is not a valid key.
+    // If a key was evicted and used again, a node that loads the blocks may find both uses. The eviction of
+    // the earlier use must not forget the later use, or that node would apply a retry that the other nodes
+    // skip. The earlier use is therefore renamed to the empty string, which is not a valid key.
     const earlier = this.#blockOfKey.get(key)
     if (earlier !== undefined) earlier.keys[earlier.keys.lastIndexOf(key)] = ''
     block.keys.push(key)
@@ -149,6 +159,7 @@ export class KeyTable {
     this.#bytes += sizeOf(block, block.keys.length - 1)
   }
 
+  /** Evicts the keys that have expired, and the oldest keys beyond the limits once they are old enough. */
   evict(now: number): void {
     const { keyRetentionMs, minKeyRetentionMs, maxKeys, maxKeyBytes } = this.#limits
     for (let block = this.#blocks[0]; block !== undefined; block = this.#blocks[0]) {
@@ -156,6 +167,7 @@ export class KeyTable {
       const age = now - (block.times[i] as number)
       const hasRoom = this.#count <= maxKeys && this.#bytes <= maxKeyBytes
       if (age <= keyRetentionMs && (hasRoom || age <= minKeyRetentionMs)) return
+
       this.#blockOfKey.delete(block.keys[i] as string)
       this.#count--
       this.#bytes -= sizeOf(block, i)

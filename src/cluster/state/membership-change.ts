@@ -54,6 +54,7 @@ export type MembershipChange<Reference = NodeId | string> =
 /** A change that a member can request from the leader. `revoke` comes only from {@link RaftNode.revoke}. */
 export type RequestedChange = MembershipChange<NodeId> | { readonly revoke: string }
 
+/** The properties that each kind of change allows. The property that names the kind holds its target. */
 const changeProperties = {
   add: ['add', 'as', 'address'],
   promote: ['promote'],
@@ -71,14 +72,10 @@ export function validateChange(value: unknown): string | null {
   const unknown = Object.keys(value).find((name) => allowed?.includes(name) !== true)
   if (unknown !== undefined) return `\`${unknown}\` is not allowed with \`${kind}\``
 
-  const {
-    as = 'voter',
-    address = kind === 'update' ? undefined : '',
-    addresses = {},
-    [kind]: target,
-  } = value as Record<string, unknown>
+  const { as = 'voter', address, addresses = {}, [kind]: target } = value as Record<string, unknown>
   if (as !== 'voter' && as !== 'learner') return '`as` is neither "voter" nor "learner"'
-  if (typeof address !== 'string') return '`address` is not a string'
+  const needsAddress = kind === 'update' || address !== undefined
+  if (needsAddress && typeof address !== 'string') return '`address` is not a string'
   if (!isAddresses(addresses)) return '`addresses` does not map node ids to strings'
 
   if (kind === 'add') {
@@ -131,8 +128,8 @@ export function resolveChange(change: MembershipChange, membership: Membership):
   if ('promote' in change) return { promote: resolve(change.promote) }
   if ('update' in change) return { ...change, update: resolve(change.update) }
   if (!('remove' in change)) return change
-  // Removing an evicted member keeps that member from rejoining. Removing a rejoining member ends the wait
-  // for its new id.
+  // The name may belong to a former member (see `membership.ts`). Removing an evicted member keeps it from
+  // returning. Removing a rejoining member ends the wait for its new id.
   const former = [...membership.evicted, ...membership.rejoining].find(([, name]) => name === change.remove)
   return { remove: former?.[0] ?? resolve(change.remove) }
 }

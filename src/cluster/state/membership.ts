@@ -4,6 +4,13 @@
  * Every member must compute the same membership from the same entries, and snapshots store it. A change to
  * these rules or to the encoding therefore needs a new format level. `membership-change.ts` validates what a
  * caller requests, and `operations/membership-plan.ts` turns a request into entries.
+ *
+ * A member can leave the configuration in three ways:
+ *
+ * - It is removed. Its id can never be added again.
+ * - It is evicted, after a long silence or `leave()`. It may return under its id.
+ * - It is replaced, because it has lost its storage. Its id is removed, and its name is rejoining until it is
+ *   added with a new id. If it was a voter, it leaves a vacancy until it votes again.
  */
 
 import { isNodeId } from '../../base/validate.ts'
@@ -21,11 +28,14 @@ import {
   type Member,
 } from '../api/members.ts'
 
-/** The context of a configuration change, in JSON. */
+/**
+ * What a configuration change does besides changing the `ConfState`. It is stored in the context, as JSON.
+ */
 export interface ChangeContext {
   readonly addresses?: Addresses
   /** Maps node ids to names. The type is shared with `addresses` only because the shape is the same. */
   readonly names?: Addresses
+  /** The members that the change evicts rather than removes. */
   readonly evicted?: readonly NodeId[]
   /** The member that the change removes to make room for a new member with the same name. */
   readonly replaced?: NodeId
@@ -149,7 +159,15 @@ export function applyConfChange(before: Membership, { index, change }: ConfChang
   const context = decodeContext(change?.context ?? null)
   const { addresses = {}, names = {}, revoked = [], voterCount = before.voterCount } = context
   const changes = changesOf(change)
-  const evicted = evictedAfter(before, changes, context)
+
+  const newlyEvicted = [...before.names].filter(([id]) => context.evicted?.includes(id) === true)
+  const evicted = new Map(
+    [...stillAway(before.evicted, changes, context), ...newlyEvicted].slice(-maxEvicted),
+  )
+  const replaced = [...before.names].filter(([id]) => id === context.replaced)
+  const rejoining = [...stillAway(before.rejoining, changes, context), ...replaced]
+
+  // An evicted member keeps its address and its storage id for its return.
   const isKept = (id: NodeId): boolean => isMember(confState, id) || evicted.has(id)
   const former = [...before.removed, ...before.evicted.keys(), ...memberIds(before.confState)]
   return {
@@ -158,7 +176,7 @@ export function applyConfChange(before: Membership, { index, change }: ConfChang
     voterCount,
     mostVoters: Math.max(before.mostVoters ?? 0, before.confState.voters.length),
     vacancies: vacanciesAfter(before, changes, context),
-    rejoining: rejoiningAfter(before, changes, context),
+    rejoining: new Map(rejoining.slice(-maxRejoining)),
     addresses: new Map([...before.addresses, ...addressEntries(addresses)].filter(([id]) => isKept(id))),
     names: new Map([...before.names, ...addressEntries(names)].filter(ofMember)),
     storageIds: new Map([...before.storageIds].filter(([id]) => isKept(id))),
@@ -174,8 +192,8 @@ export function revokedBy({ change }: ConfChangeEntry): readonly string[] {
 }
 
 /**
- * A vacancy ends when a member with that name is promoted, or is taken out for any reason other than another
- * replacement.
+ * A vacancy begins when a voter is replaced. It ends when a member with that name is promoted, or is taken
+ * out for any reason other than another replacement.
  */
 function vacanciesAfter(
   { confState, names, vacancies: before }: Membership,
@@ -192,31 +210,11 @@ function vacanciesAfter(
   return vacancies
 }
 
-/** A rejoin ends when the name is added or revoked, or when an operator removes the member. */
-function rejoiningAfter(
-  before: Membership,
-  changes: readonly ConfChangeSingle[],
-  context: ChangeContext,
-): Membership['rejoining'] {
-  const replaced = [...before.names].filter(([id]) => id === context.replaced)
-  return new Map([...unaffected(before.rejoining, changes, context), ...replaced].slice(-maxRejoining))
-}
-
 /**
- * An eviction ends when the id is added or removed, or when another node takes the name, or the name is
- * revoked.
+ * Returns the evicted or rejoining members in `former` that a change leaves as they are. An eviction or a
+ * rejoin ends when the id is added or removed, when a node takes the name, or when the name is revoked.
  */
-function evictedAfter(
-  before: Membership,
-  changes: readonly ConfChangeSingle[],
-  context: ChangeContext,
-): Membership['evicted'] {
-  const evicted = [...before.names].filter(([id]) => context.evicted?.includes(id) === true)
-  return new Map([...unaffected(before.evicted, changes, context), ...evicted].slice(-maxEvicted))
-}
-
-/** Returns the entries of `former`, except the members whose id or name the change mentions. */
-function unaffected(
+function stillAway(
   former: ReadonlyMap<NodeId, string>,
   changes: readonly ConfChangeSingle[],
   { names = {}, revoked = [] }: ChangeContext,

@@ -1,6 +1,6 @@
 /**
- * Records: the key-value form in which snapshots and on-disk state machines store the node's own replicated
- * state.
+ * Records: the key-value form in which snapshots and on-disk state machines store the system state
+ * (`system-state.ts`).
  */
 
 import { describeValue, unsupportedFormatError } from '../../base/errors.ts'

@@ -15,6 +15,14 @@ import { varintSize } from '../../core/entry-size.ts'
 import type { EffectResult } from '../api/effects.ts'
 
 export interface EncodedResult {
+  /**
+   * What `bytes` hold:
+   *
+   * - `value`: the value that the command returned, in the result codec.
+   * - `codecFailure`: the reason why that value could not be encoded, as text.
+   * - `rejection`: the reason, message and details of a {@link CommandRejectedError}.
+   * - `summary`: what remains of a large result. See {@link summarize}.
+   */
   readonly kind: (typeof kinds)[number]
   readonly bytes: Uint8Array
   /** The version of the machine's data from which a value was computed. The default is 1. */
@@ -31,8 +39,8 @@ const rejectionCodec =
   /* @__PURE__ */ jsonCodec<readonly [reason: string, message: string, details?: unknown]>()
 
 /**
- * A codec failure is not fatal: the state is correct, and a node that stopped would stop again at each
- * restart.
+ * Encodes the value that a command returned. A codec failure is not fatal: the state is correct, and a node
+ * that stopped would stop again at each restart.
  */
 export function encodeValue(value: unknown, codec: Codec<unknown>): EncodedResult {
   let problem: string
@@ -46,6 +54,7 @@ export function encodeValue(value: unknown, codec: Codec<unknown>): EncodedResul
   return { kind: 'codecFailure', bytes: encodeText(problem) }
 }
 
+/** Converts the result in an effect, which the leader has already encoded. */
 export function fromEffect({ text, version }: EffectResult): EncodedResult {
   return typeof text === 'string' || isBytes(text)
     ? { kind: 'value', bytes: toBytes(text), version }
@@ -61,19 +70,27 @@ export function encodeRejection({ reason, message, details }: CommandRejectedErr
   }
 }
 
+function decodeRejection(bytes: Uint8Array): CommandRejectedError {
+  try {
+    const [reason, message, details] = rejectionCodec.decode(bytes)
+    return new CommandRejectedError(reason, { message, details })
+  } catch (error) {
+    const message = `The command was rejected, but the reason cannot be decoded: ${describeCause(error)}`
+    return new CommandRejectedError('undecodable-rejection', { message })
+  }
+}
+
 /** A longer reason would let rejections fill the memory that is meant for keys. */
 const maxReasonLength = 64
 
 /**
- * Returns what remains of a large result for as long as its idempotency key: no bytes if the command was
- * applied, and otherwise the reason for the rejection in JSON.
+ * Returns the summary of a large result. An idempotency key keeps the summary after the result itself has
+ * been evicted. The summary is empty if the command was applied, and otherwise holds the reason for the
+ * rejection in JSON.
  */
 export function summarize(result: EncodedResult): EncodedResult {
   if (result.kind !== 'rejection') return { kind: 'summary', bytes: new Uint8Array(0) }
-  const { reason } = decodeResult(
-    { kind: 'rejection', bytes: result.bytes },
-    rejectionCodec,
-  ) as CommandRejectedError
+  const { reason } = decodeRejection(result.bytes)
   const kept = reason.length <= maxReasonLength ? reason : 'undecodable-rejection'
   return { kind: 'summary', bytes: encodeText(JSON.stringify(kept)) }
 }
@@ -102,14 +119,11 @@ export function decodeResult(
   if (kind === 'codecFailure') return new ResultCodecError(decodeText(bytes))
   if (kind === 'value' && version < minVersion) return versionError(version, `at least version ${minVersion}`)
   if (version > maxVersion) return versionError(version, `at most version ${maxVersion}`)
+  if (kind === 'rejection') return decodeRejection(bytes)
   try {
-    if (kind === 'value') return { value: codec.decode(bytes) }
-    const [reason, message, details] = rejectionCodec.decode(bytes)
-    return new CommandRejectedError(reason, { message, details })
+    return { value: codec.decode(bytes) }
   } catch (error) {
-    if (kind === 'value') return new ResultCodecError(describeCause(error))
-    const message = `The command was rejected, but the reason cannot be decoded: ${describeCause(error)}`
-    return new CommandRejectedError('undecodable-rejection', { message })
+    return new ResultCodecError(describeCause(error))
   }
 }
 

@@ -1,4 +1,14 @@
-/** The replicated state of client sessions, which deduplicate retried commands (thesis §6.3). */
+/**
+ * The replicated state of client sessions, with which `command-executor.ts` deduplicates retried commands
+ * (thesis §6.3). A session caches the result of each command, which can end in two ways:
+ *
+ * - The client acknowledges the result. The result is then deleted, and its sequence number is never
+ *   executed again.
+ * - The results of all sessions exceed `maxSessionBytes`. The oldest results are then discarded: each loses
+ *   its bytes, but keeps its record, so that a retry is not executed.
+ *
+ * The records (`records.ts`) have the keys `session/<id>` and `result/<id>/<sequence>/<revision>`.
+ */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { idRange } from '../../common/clock.ts'
@@ -20,6 +30,7 @@ interface SessionState {
    * loads the records evicts sessions in the same order as the other nodes.
    */
   lastUsed: Revision
+  /** The sequence number up to which all results have been deleted. */
   acknowledged: number
   /** The elapsed time after which the session is closed. */
   expiresAt: number
@@ -30,7 +41,7 @@ interface SessionState {
 interface CachedResult {
   /** The key of the result's record. */
   readonly key: string
-  /** Empty once the result has been discarded. The record remains, or else a retry would be applied again. */
+  /** Empty once the result has been discarded. */
   bytes: Uint8Array
 }
 
@@ -45,16 +56,13 @@ export class SessionTable {
   readonly #limits: Limits
   /** The results that have not been discarded, oldest first. */
   readonly #results = new Set<CachedResult>()
+  /** The size of `#results`, including the overhead of each. */
   #bytes = 0
   /** No session expires before this time. */
   #nextExpiry = 0
 
   /** @param changes - receives every change, unless it is `null` */
-  constructor(
-    records: readonly StateRecord[],
-    changes: RecordChanges | null,
-    limits: Limits = defaultLimits,
-  ) {
+  constructor(records: readonly StateRecord[], changes: RecordChanges | null, limits = defaultLimits) {
     this.#changes = changes
     this.#limits = limits
     const sessions = recordsOfType(records, 'session').map(([[id = 0], value]): SessionState => {
@@ -64,7 +72,10 @@ export class SessionTable {
     })
     for (const session of sessions.sort((a, b) => a.lastUsed - b.lastUsed))
       this.#sessions.set(session.id, session)
-    const results = recordsOfType(records, 'result').toSorted(([a], [b]) => (a[2] ?? 0) - (b[2] ?? 0))
+
+    // All nodes must discard results in the same order, that of their revisions.
+    const revisionOf = ([, , revision = 0]: readonly number[]): Revision => revision
+    const results = recordsOfType(records, 'result').toSorted(([a], [b]) => revisionOf(a) - revisionOf(b))
     for (const [ids, value] of results) this.#addResult(ids, new Uint8Array(value))
   }
 
@@ -100,6 +111,7 @@ export class SessionTable {
   expire(elapsed: number): void {
     if (elapsed <= this.#nextExpiry) return
     this.#nextExpiry = elapsed + this.#limits.sessionIdleMs
+    // The least recently used session is also the first to expire.
     for (const { id, expiresAt } of this.#sessions.values()) {
       if (expiresAt >= elapsed) {
         this.#nextExpiry = expiresAt
@@ -128,8 +140,9 @@ export class SessionTable {
   }
 
   /**
-   * Processes the request id of the command at `revision`. Returns the cached result, `'new'` if the command
-   * must be executed, or `'session-expired'` if the session is not open or has discarded the result.
+   * Records that the command at `revision` has used its session, and deletes the results that it
+   * acknowledges. Returns the cached result, `'new'` if the command must be executed, or `'session-expired'`
+   * if the session is not open or no longer has the result.
    */
   lookUp(
     { session: id, sequence, acknowledged }: RequestId,
@@ -156,6 +169,8 @@ export class SessionTable {
       this.#discard(oldest)
       this.#changes?.set(oldest.key, oldest.bytes)
     }
+
+    // A session with too many results loses the earliest, as if the client had acknowledged it.
     if (session.results.size <= this.#limits.maxResultsPerSession) return
     this.#acknowledge(session, Math.min(...session.results.keys()))
     this.#touch(session)
@@ -163,8 +178,7 @@ export class SessionTable {
 
   /**
    * Adds a result to its session.
-   * @param ids - the session id, the sequence number and the revision. All nodes discard results in the order
-   * of their revisions
+   * @param ids - the session id, the sequence number and the revision
    */
   #addResult(ids: readonly number[], bytes: Uint8Array): CachedResult {
     const [id = 0, sequence = 0] = ids
@@ -183,13 +197,14 @@ export class SessionTable {
     result.bytes = noBytes
   }
 
+  /** Makes the session the most recently used one, and records its change. */
   #touch(session: SessionState): void {
     this.#sessions.delete(session.id)
     this.#sessions.set(session.id, session)
     this.#changes?.set(`session/${session.id}`, encodeSession(session))
   }
 
-  /** Discards the results up to `sequence`. Those requests can no longer be executed. */
+  /** Deletes the results up to `sequence`. Those requests can no longer be executed. */
   #acknowledge(session: SessionState, sequence: number): void {
     if (sequence <= session.acknowledged) return
     session.acknowledged = sequence

@@ -1,6 +1,11 @@
 /**
  * The encoding of snapshot data: a header with the records of the system state, then the state machine's
  * bytes.
+ *
+ *     header = "qs" version:u8 frame* end
+ *     frame  = length:u32 (key value)*
+ *
+ * `end` is a frame of length 0. Lengths are big-endian.
  */
 
 import { isUnsupportedFormat } from '../../base/errors.ts'
@@ -31,9 +36,9 @@ export function encodeHeader(state: SystemState): Iterable<Uint8Array> {
   return encodeFrames([...state.records()])
 }
 
-/** Each frame starts with its length as a big-endian uint32. The last frame is empty. */
 function* encodeFrames(records: readonly StateRecord[]): Generator<Uint8Array> {
   const writer = new ByteWriter().raw(Uint8Array.of(...magic, versions.current))
+  // The length of a frame is filled in once the frame is complete. The last length stays 0, and is `end`.
   let start = writer.reserve(4)
   for (const [i, [key, value]] of records.entries()) {
     writer.text(key).bytes(value)
@@ -48,7 +53,7 @@ function* encodeFrames(records: readonly StateRecord[]): Generator<Uint8Array> {
 
 /**
  * Reads the header, and leaves `data` at the state machine's bytes.
- * @param tracksChanges - see {@link SystemState.load}
+ * @param tracksChanges - enables {@link SystemState.takeChanges} on the returned state
  * @throws StorageError if the header is malformed
  * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if the header has another format version or an unknown record
  */
@@ -79,12 +84,13 @@ export async function readHeader(
     const records: StateRecord[] = []
     for (const reader of frames.map((frame) => new ByteReader(frame, RangeError)))
       while (!reader.isAtEnd) records.push([reader.text(), reader.bytes()])
-    state = await SystemState.load(records, tracksChanges, limits, pause)
+    state = await SystemState.load(records, { tracksChanges, limits }, pause)
   } catch (cause) {
     throw isUnsupportedFormat(cause) ? cause : new StorageError(problem, index, cause)
   }
 
-  // Other implementations write an empty header.
+  // Another implementation of this format may write no records. The snapshot's metadata then supplies the
+  // membership.
   if (frames.length === 0) state.membership = { ...state.membership, confState, confIndex: index }
   // A restore or a recovery stores the state under a later index than the index at which the state
   // was captured.

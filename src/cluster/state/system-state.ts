@@ -1,4 +1,8 @@
-/** The replicated state besides the state machine. */
+/**
+ * The system state: the replicated state besides the state machine, such as the applied position, the
+ * membership and the client sessions. The applier owns it. Snapshots and on-disk state machines store it as
+ * records (`records.ts`).
+ */
 
 import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
 import type { Revision } from '../../common/state-machine.ts'
@@ -17,6 +21,12 @@ import { SessionTable } from './session-table.ts'
  */
 const fallbackRevisions = 1e9
 
+interface Options {
+  /** Enables {@link SystemState.takeChanges}, which an on-disk state machine needs. */
+  readonly tracksChanges?: boolean
+  readonly limits?: Limits
+}
+
 export class SystemState {
   /** The position of the last applied entry. */
   index: LogIndex = 0
@@ -34,38 +44,33 @@ export class SystemState {
   version = 1
   formatLevel = 1
   /**
-   * The last applied effect. A state machine with effects is never on disk, so `takeChanges` omits the head.
+   * The last applied effect. Snapshots include it, or else a restored follower would skip an effect that the
+   * others apply. A state machine with effects is never on disk, so `takeChanges` omits the head.
    */
   head: EffectId = noEffect
   readonly sessions: SessionTable
   readonly keys: IdempotencyKeys
+  /** Collects the changed records of the sessions and the keys. `null` unless changes are tracked. */
   readonly #changes: RecordChanges | null
-  #storedMembership: Membership
-  #storedVersion: number
-  #storedFormatLevel: number
+  /** The values as of the last `takeChanges`. They rarely change, so they are not stored at each commit. */
+  #stored: Pick<SystemState, 'membership' | 'version' | 'formatLevel'>
 
   /**
    * @param records - the output of {@link SystemState.records}
-   * @param tracksChanges - enables {@link SystemState.takeChanges}
    * @throws if a record is malformed or unknown
    */
-  static async load(
-    records: readonly StateRecord[],
-    tracksChanges: boolean,
-    limits: Limits,
-    pause: Pause,
-  ): Promise<SystemState> {
+  static async load(records: readonly StateRecord[], options: Options, pause: Pause): Promise<SystemState> {
     assertKnownRecords(records)
-    const state = new SystemState(records, tracksChanges, limits)
+    const state = new SystemState(records, options)
     await state.keys.load(records, pause)
     return state
   }
 
-  static empty(tracksChanges = false, limits: Limits = defaultLimits): SystemState {
-    return new SystemState([], tracksChanges, limits)
+  static empty(options: Options = {}): SystemState {
+    return new SystemState([], options)
   }
 
-  private constructor(records: readonly StateRecord[], tracksChanges: boolean, limits: Limits) {
+  private constructor(records: readonly StateRecord[], { tracksChanges, limits = defaultLimits }: Options) {
     this.#changes = tracksChanges ? new Map() : null
     this.sessions = new SessionTable(records, this.#changes, limits)
     this.keys = new IdempotencyKeys(this.#changes, limits)
@@ -74,17 +79,9 @@ export class SystemState {
       if (key === 'version') this.version = Number(decodeText(value))
       if (key === 'formatLevel') this.formatLevel = Number(decodeText(value))
       if (key === 'head') this.head = JSON.parse(decodeText(value)) as EffectId
-      if (key !== 'applied') continue
-      const reader = new ByteReader(value, RangeError)
-      this.index = reader.uvarint()
-      this.term = reader.uvarint()
-      this.timestamp = reader.uvarint()
-      this.elapsed = reader.uvarint()
-      this.revision = reader.uvarint()
+      if (key === 'applied') this.#decodeApplied(value)
     }
-    this.#storedMembership = this.membership
-    this.#storedVersion = this.version
-    this.#storedFormatLevel = this.formatLevel
+    this.#stored = { membership: this.membership, version: this.version, formatLevel: this.formatLevel }
   }
 
   /** Yields the state as records. Later changes of the state do not modify the yielded values. */
@@ -98,7 +95,10 @@ export class SystemState {
     yield* this.keys.records()
   }
 
-  /** Continues at the index that a restore or a recovery has derived from the time. See `skipAhead`. */
+  /**
+   * Continues at the index that a restore or a recovery has derived from the time. The revision continues at
+   * that index too, so that no fencing token is issued twice. See `operations/skip-ahead.ts`.
+   */
   skipTo(index: LogIndex): void {
     this.index = index
     this.revision = this.revision < index ? index : this.revision + fallbackRevisions
@@ -108,19 +108,27 @@ export class SystemState {
   takeChanges(): RecordChanges {
     const changes = new Map(this.#changes).set('applied', this.#encodeApplied())
     this.#changes?.clear()
-    if (this.membership !== this.#storedMembership)
-      changes.set('membership', encodeText(encodeMembership(this.membership)))
-    this.#storedMembership = this.membership
-    if (this.version !== this.#storedVersion) changes.set('version', encodeText(String(this.version)))
-    this.#storedVersion = this.version
-    if (this.formatLevel !== this.#storedFormatLevel)
-      changes.set('formatLevel', encodeText(String(this.formatLevel)))
-    this.#storedFormatLevel = this.formatLevel
+
+    const { membership, version, formatLevel } = this
+    const stored = this.#stored
+    if (membership !== stored.membership) changes.set('membership', encodeText(encodeMembership(membership)))
+    if (version !== stored.version) changes.set('version', encodeText(String(version)))
+    if (formatLevel !== stored.formatLevel) changes.set('formatLevel', encodeText(String(formatLevel)))
+    this.#stored = { membership, version, formatLevel }
     return changes
   }
 
   #encodeApplied(): Uint8Array {
     const writer = new ByteWriter(40).uvarint(this.index).uvarint(this.term)
     return writer.uvarint(this.timestamp).uvarint(this.elapsed).uvarint(this.revision).view()
+  }
+
+  #decodeApplied(value: Uint8Array): void {
+    const reader = new ByteReader(value, RangeError)
+    this.index = reader.uvarint()
+    this.term = reader.uvarint()
+    this.timestamp = reader.uvarint()
+    this.elapsed = reader.uvarint()
+    this.revision = reader.uvarint()
   }
 }

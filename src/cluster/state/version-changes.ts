@@ -20,17 +20,13 @@
 import { callStateMachine } from '../../common/errors.ts'
 import type { AnyStateMachine } from '../../common/state-machine.ts'
 import type { Term } from '../../core/types.ts'
-import {
-  assertSupported,
-  type ClusterVersion,
-  exceeds,
-  firstClusterVersion,
-  highestOf,
-} from '../api/cluster-version.ts'
+import { assertSupported, type ClusterVersion, exceeds, highestOf } from '../api/cluster-version.ts'
 import type { Upgrade } from '../api/effects.ts'
 import type { Config } from '../runtime/config.ts'
+import type { Activation } from './envelope.ts'
 import type { SystemState } from './system-state.ts'
 
+/** The part of a node's identity that holds its stored version and format level. */
 export interface StoredVersion {
   /**
    * The stored version: the version that the cluster is known to require, or the version with which the
@@ -68,7 +64,10 @@ export class VersionChanges {
     this.#upgrade?.start(cluster.version ?? 1)
   }
 
-  /** Returns the highest version that may stay in effect in `term` without another confirmation. */
+  /**
+   * Returns the highest version that may stay in effect in `term` before the members have confirmed again
+   * that they support it. See {@link Upgrade.confirmedVersion}.
+   */
   confirmedVersion(term: Term): number {
     return this.#upgrade?.confirmedVersion(term) ?? Infinity
   }
@@ -78,14 +77,23 @@ export class VersionChanges {
   }
 
   /**
-   * Raises the format level and the version in effect to `target`, passing through each version in between.
-   * @param isInitial - whether `target` is the version with which the cluster starts
+   * Applies an `activateVersion` operation. Returns `undefined` if the activation is skipped: the membership
+   * has changed since the members confirmed the version, and a new member may not support that version.
    */
-  async activate(state: SystemState, target: ClusterVersion, isInitial: boolean): Promise<void> {
+  activate(state: SystemState, activation: Activation): Promise<void> | undefined {
+    const isOutdated = activation.confIndex !== null && activation.confIndex < state.membership.confIndex
+    return isOutdated ? undefined : this.#raise(state, activation)
+  }
+
+  /**
+   * Raises the format level and the version in effect to `target`, passing through each version in between.
+   */
+  async #raise(state: SystemState, target: Activation): Promise<void> {
     await this.storeAndCheck(target)
     state.formatLevel = Math.max(state.formatLevel, target.formatLevel)
     while (state.version < target.version) await this.#enter(state, state.version + 1)
-    if (isInitial) this.#upgrade?.require(target.version)
+    // The version with which the cluster starts can never be reverted.
+    if (target.confIndex === null) this.#upgrade?.require(target.version)
   }
 
   /** Lowers the version in effect toward `target`. Returns `undefined` if the version does not change. */
@@ -112,10 +120,7 @@ export class VersionChanges {
    * @throws the errors of {@link assertSupported}
    */
   async storeAndCheck({ version, formatLevel }: ClusterVersion): Promise<void> {
-    const required = {
-      version: this.#upgrade === undefined ? version : firstClusterVersion.version,
-      formatLevel,
-    }
+    const required = { version: this.#upgrade === undefined ? version : 1, formatLevel }
     const identity = this.#identity
     if (exceeds(required, identity)) await identity.setVersion(highestOf(required, identity))
     assertSupported(required, this.supportedVersion)
@@ -131,7 +136,7 @@ export class VersionChanges {
    */
   storeAfterMigration(): Promise<void> | undefined {
     const identity = this.#identity
-    const version = this.#upgrade?.requiredVersion ?? firstClusterVersion.version
+    const version = this.#upgrade?.requiredVersion ?? 1
     if (version <= identity.version) return undefined
     return identity.setVersion({ version, formatLevel: identity.formatLevel })
   }

@@ -1,0 +1,227 @@
+/**
+ * Applies one batch of committed entries to the replicated state, on behalf of `applier.ts`. A normal entry
+ * holds one or more operations, each in an envelope (`envelope.ts`). Commands are passed to
+ * `command-executor.ts`, and changes of the version to `version-changes.ts`. The other operations are
+ * applied here.
+ */
+
+import { describeCause, unsupportedFormatError } from '../../base/errors.ts'
+import type { Steps } from '../../common/async.ts'
+import { timeSliceMs } from '../../common/clock.ts'
+import type { Revision } from '../../common/state-machine.ts'
+import { payloadSize } from '../../core/entry-size.ts'
+import { ConfChangeError } from '../../core/errors.ts'
+import type { ConfChangeEntry, Entry } from '../../core/types.ts'
+import type { StateObserver } from '../api/internals.ts'
+import type { Config } from '../runtime/config.ts'
+import { CommandExecutor, type Completion } from './command-executor.ts'
+import type { EntryQueue } from './entry-queue.ts'
+import {
+  type ChecksumReport,
+  decodeEnvelopes,
+  elapsedOf,
+  type Envelope,
+  hasTime,
+  operationCount,
+  timestampOf,
+} from './envelope.ts'
+import { applyAdmission, applyConfChange } from './membership.ts'
+import type { SystemState } from './system-state.ts'
+import type { VersionChanges } from './version-changes.ts'
+
+export type BatchRunnerOptions = Config<
+  'id' | 'stateMachine' | 'integration' | 'codecs' | 'clock' | 'limits' | 'observe' | 'version'
+>
+
+/** The entries applied in one time slice, and in one transaction of an on-disk state machine. */
+export interface AppliedBatch {
+  readonly entries: Entry[]
+  /** The sum of {@link operationCount} over the entries. */
+  operations: number
+  bytes: number
+  readonly startedAt: number
+  /** The revision before the batch, or the revision at which the batch has started a new cluster. */
+  previousRevision: Revision
+  /** Whether an entry has set the cluster time. */
+  hasSetTime: boolean
+  /** The outcomes of the operations that this node proposed. */
+  readonly completions: Completion[]
+  /** A configuration change ends a batch. Every node skips a change that is invalid. */
+  confChange: { readonly entry: ConfChangeEntry; readonly isSkipped: boolean } | null
+  /** Whether the last entry asks every node for its checksum. */
+  needsChecksum: boolean
+  readonly checksumReports: ChecksumReport[]
+}
+
+export class BatchRunner {
+  readonly executor: CommandExecutor
+  /** Set only in tests and simulations. */
+  readonly observer: StateObserver<SystemState, Envelope> | undefined
+  /** When the latest batch started. */
+  startedAt = 0
+  /** When a long batch last yielded to the event loop, which shows that the batch was making progress. */
+  yieldedAt = -Infinity
+  readonly #options: BatchRunnerOptions
+  readonly #incarnation: number
+  readonly #versions: VersionChanges
+
+  /** @param incarnation - identifies the envelopes that this node has proposed since its start */
+  constructor(options: BatchRunnerOptions, incarnation: number, versions: VersionChanges) {
+    this.executor = new CommandExecutor(options)
+    this.observer = options.observe?.(options)
+    this.#options = options
+    this.#incarnation = incarnation
+    this.#versions = versions
+  }
+
+  /**
+   * Applies at least one entry of `queue` to `state`. The generator yields each promise that it must wait
+   * for, so a batch of synchronous commands completes synchronously.
+   *
+   * A batch ends only between entries. The applied index could not describe a state within an entry, so a
+   * snapshot or a transaction that ended there would make a restarted node skip the remaining commands, or
+   * apply the first ones again.
+   */
+  *run(queue: EntryQueue, state: SystemState): Steps<AppliedBatch> {
+    const { clock, limits } = this.#options
+    const batch: AppliedBatch = {
+      entries: [],
+      operations: 0,
+      bytes: 0,
+      startedAt: clock.now(),
+      previousRevision: state.revision,
+      hasSetTime: false,
+      completions: [],
+      confChange: null,
+      needsChecksum: false,
+      checksumReports: [],
+    }
+    this.startedAt = batch.startedAt
+    // The clock is read once after each operation.
+    let now = batch.startedAt
+    let turnStartedAt = now
+    // Whether an operation of this batch has returned a promise.
+    let isAsync = false
+
+    for (;;) {
+      const entry = queue.take()
+      state.index = entry.index
+      state.term = entry.term
+      batch.entries.push(entry)
+      batch.operations += operationCount(entry)
+      batch.bytes += payloadSize(entry)
+
+      if (entry.type !== 'EntryNormal') {
+        applyConfEntry(entry, state, batch)
+      } else if (entry.data !== null && entry.data.length > 0) {
+        for (const envelope of beginEntry(entry.data, state, batch)) {
+          // Awaiting a promise does not let timers and I/O run, so a long batch waits for the next turn of
+          // the event loop. A synchronous batch does so only after two time slices, because it usually ends
+          // after the first.
+          if (now - turnStartedAt >= (isAsync ? 1 : 2) * timeSliceMs) {
+            this.yieldedAt = now
+            yield new Promise<void>((resolve) => clock.defer(resolve))
+            turnStartedAt = clock.now()
+          }
+          const pending = this.#applyEnvelope(envelope, state, batch)
+          if (pending !== undefined) {
+            isAsync = true
+            yield pending
+          }
+          this.observer?.executed(envelope, state)
+          now = clock.now()
+        }
+      }
+
+      const stored = this.#versions.storeAfterMigration()
+      if (stored !== undefined) yield stored
+      this.observer?.applied(entry, state)
+
+      // A configuration change and a checksum are handled after the batch, and need the state as of their own
+      // entry.
+      const isLast = batch.confChange !== null || batch.needsChecksum || !queue.hasNext
+      const isFull = batch.operations >= limits.maxApplyBatchOperations
+      const isTimeUp = now - batch.startedAt >= (isAsync ? limits.maxAsyncBatchMs : timeSliceMs)
+      if (isLast || isFull || isTimeUp) return batch
+    }
+  }
+
+  /** Applies one operation. Returns a promise if the operation completes asynchronously. */
+  #applyEnvelope(envelope: Envelope, state: SystemState, batch: AppliedBatch): Promise<void> | undefined {
+    const { term } = state
+    const { incarnation, operation } = envelope
+    const proposal = incarnation === this.#incarnation ? envelope.proposal : null
+
+    let pending: Promise<void> | undefined
+    let result: unknown
+    switch (operation.type) {
+      case 'command':
+        return this.executor.execute({ state, operation, proposal, completions: batch.completions })
+      case 'openSession':
+        result = state.sessions.open(++state.revision, operation.nonce, state.elapsed)
+        break
+      case 'skipTo':
+        // `completeRecovery` carries out the skip, after the whole log has been applied.
+        break
+      case 'startRevisions':
+        // Only a cluster that has not used a revision yet can choose its first one.
+        if (state.revision !== 0) break
+        state.revision = operation.revision
+        batch.previousRevision = operation.revision
+        break
+      case 'closeSession':
+        state.revision++
+        state.sessions.close(operation.session)
+        break
+      case 'admit':
+        state.membership = applyAdmission(state.membership, operation.node, operation.storageId)
+        break
+      case 'requestChecksums':
+        batch.needsChecksum = true
+        break
+      case 'reportChecksum':
+        batch.checksumReports.push(operation)
+        break
+      case 'activateVersion':
+        pending = this.#versions.activate(state, operation)
+        break
+      case 'revertVersion':
+        pending = this.#versions.revert(state, operation.version)
+        break
+    }
+
+    if (proposal !== null)
+      batch.completions.push({ proposal, outcome: { result, revision: state.revision, term } })
+    return pending
+  }
+}
+
+function applyConfEntry(entry: ConfChangeEntry, state: SystemState, batch: AppliedBatch): void {
+  try {
+    state.membership = applyConfChange(state.membership, entry)
+    batch.confChange = { entry, isSkipped: false }
+  } catch (error) {
+    if (!(error instanceof ConfChangeError)) throw error
+    batch.confChange = { entry, isSkipped: true }
+  }
+}
+
+/** Decodes the entry at the state's index, and advances the cluster time to the entry's time. */
+function beginEntry(data: Uint8Array, state: SystemState, batch: AppliedBatch): readonly Envelope[] {
+  let envelopes: readonly Envelope[]
+  try {
+    envelopes = decodeEnvelopes(data)
+  } catch (cause) {
+    throw unsupportedFormatError(
+      `This version of quorate cannot decode the entry at index ${state.index} (term ${state.term}): ${describeCause(cause)}`,
+      cause,
+    )
+  }
+  if (envelopes.some(({ operation }) => hasTime(operation))) {
+    state.timestamp = timestampOf(data)
+    state.elapsed = Math.max(state.elapsed, elapsedOf(data))
+    state.sessions.expire(state.elapsed)
+    batch.hasSetTime = true
+  }
+  return envelopes
+}
