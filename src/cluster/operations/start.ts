@@ -28,7 +28,6 @@ import { watchPeers } from './watch-peers.ts'
  */
 export interface StartedNode extends NodeParts {
   readonly admin: Admin
-  readonly leaderAdmin: LeaderAdmin
   readonly autopilot: Autopilot
   readonly shutdown: Shutdown
 }
@@ -146,5 +145,5 @@ async function openAndListen(config: NodeConfig, identity: Identity): Promise<St
 
   driver.start()
   formation.hellos.announce()
-  return Object.assign(parts, { admin, leaderAdmin, autopilot, shutdown })
+  return Object.assign(parts, { admin, autopilot, shutdown })
 }
