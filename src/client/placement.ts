@@ -44,10 +44,7 @@ export class Placement {
   #move: Move | null = null
   #pausedUntil = -Infinity
 
-  /**
-   * @param onConfirm - is called when `isLeaving` may have become true. The client should not wait for its
-   * next call, because the positions of its watchers may drop out of the history meanwhile
-   */
+  /** @param onConfirm - is called when `isLeaving` may have become true */
   constructor(options: SearchOptions, onConfirm: () => void) {
     this.#options = options
     this.#onConfirm = onConfirm

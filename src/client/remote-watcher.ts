@@ -75,8 +75,10 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
     if (signal?.aborted === true) {
       abort()
     } else if (withoutBarrier in options) {
+      // The built-in machines replace such a watcher unnoticed if it fails, so it needs no pin.
       subscription.add(this.#subscriber, after)
     } else {
+      subscription.pin(this.ended)
       // The member catches up before it responds with its position. That barrier is needed even with `after`,
       // which may come from a member that is ahead of the client's member. By then the member may have
       // applied what another process has written after the call, so `since` extends the stream backward.

@@ -33,20 +33,26 @@ interface Registration {
   since: CallTime | undefined
 }
 
-/** A member searches its history for each watcher that resumes, which must not stall the leader. */
-const maxMovedWatchers = 100
-
 export class Subscription {
   readonly #registrations = new Map<Subscriber, Registration>()
   readonly #byId = new Map<number, Subscriber>()
   #connection: MemberConnection | null = null
   #unacknowledgedLength = 0
+  /** The number of watchers that keep the client from moving. */
+  #pins = 0
 
-  /** Whether all watchers can continue on another member, and at little cost. */
+  /** Whether the client may leave a healthy member (`placement.ts`). */
   get canMove(): boolean {
-    const registrations = this.#registrations
-    if (registrations.size > maxMovedWatchers) return false
-    return [...registrations.values()].every(({ after }) => after !== undefined)
+    return this.#pins === 0 && [...this.#registrations.values()].every(({ after }) => after !== undefined)
+  }
+
+  /**
+   * Keeps the client from moving until `ended` is aborted. A watcher fails if its position leaves the history
+   * while the client reconnects, and a move must not cause a failure.
+   */
+  pin(ended: AbortSignal): void {
+    this.#pins++
+    ended.addEventListener('abort', () => this.#pins--)
   }
 
   /** @param after - with `undefined`, the subscriber starts from the applied state of the member */

@@ -170,8 +170,6 @@ export class ClientConnection implements ChannelListener {
 
   #complete(id: number, request: Request, outcome: Outcome, value: unknown): void {
     if (this.#state === 'closed') return
-    // A client moves after the response to its last command, and its watchers then need recent positions.
-    if (request.type === 'command' && !this.#isBusy) this.#events.reportIfOutdated()
     const mayWait = !isUrgent(request)
     if (mayWait && request.type !== 'command' && this.#isBusy) return this.#respond(id, 'busy', '')
     try {
@@ -292,9 +290,8 @@ export class ClientConnection implements ChannelListener {
     try {
       // A client that only watches sends no request at which its revocation would be noticed.
       this.#caller.authorize()
-      // The client may move to another member as soon as it has the status.
-      if (!this.#isBusy) this.#events.reportProgress()
       this.#channel.send(this.#encode({ type: 'status' }, stringifyValue(this.#status())))
+      if (!this.#isBusy) this.#events.reportProgress()
     } catch (error) {
       this.#disconnect(error)
     }

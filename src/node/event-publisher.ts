@@ -29,8 +29,7 @@ export class EventPublisher {
   readonly #slice: TimeSlice
   /** By the id of the `watch` request. */
   readonly #cursors = new Map<number, Cursor>()
-  /** The sequence number of each watched machine's latest event at the latest report of progress. */
-  readonly #feeds = new Map<Feed, number>()
+  readonly #feeds = new Set<Feed>()
   /** The watchers that may have unsent events, in the order of their turns. */
   readonly #behind = new Set<number>()
   #lastId = 0
@@ -69,7 +68,7 @@ export class EventPublisher {
     else cursor.resumeAfter(options.after)
     if (since !== undefined) cursor.resume(feed.history.firstSince(since, sequenceOf(options.after) ?? 0))
     this.#cursors.set(id, cursor)
-    if (!this.#feeds.has(feed)) this.#feeds.set(feed, feed.history.last)
+    this.#feeds.add(feed)
     this.#bytes += sizeOf(cursor)
     this.#lastId = id
   }
@@ -99,21 +98,13 @@ export class EventPublisher {
    */
   reportProgress(): void {
     if (this.#cursors.size === 0) return
-    const feeds = [...this.#feeds.keys()]
-    for (const feed of feeds) this.#feeds.set(feed, feed.history.last)
     const progress = JSON.stringify({
-      positions: feeds.map(({ name, history }) => [name, history.positionOf(history.last)]),
+      positions: Array.from(this.#feeds, ({ name, history }) => [name, history.positionOf(history.last)]),
       lastId: this.#lastId,
       behind: [...this.#behind],
     } satisfies Progress)
     if (progress !== this.#lastSentProgress) this.#channel.send(encodeMessage({ type: 'progress' }, progress))
     this.#lastSentProgress = progress
-  }
-
-  /** Reports the progress if more than an eighth of a history is newer than the latest report. */
-  reportIfOutdated(): void {
-    for (const [{ history }, reported] of this.#feeds)
-      if (history.last - reported > (history.last - history.first + 1) / 8) return this.reportProgress()
   }
 
   async #publish(): Promise<void> {

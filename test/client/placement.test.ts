@@ -1,6 +1,6 @@
 /** The move of a client that writes often to the leader, which is node 1. */
 
-import { defineMachine, map } from 'quorate-raft/machines'
+import { defineMachine, locks, map } from 'quorate-raft/machines'
 import { expect } from 'vitest'
 import { maxExtraClients } from '../../src/client/placement.ts'
 import type { Channel } from '../../src/client/protocol.ts'
@@ -10,6 +10,7 @@ import { connectTo } from './cluster.ts'
 
 const machines = {
   values: map<number>(),
+  locks: locks(),
   list: defineMachine({
     state: () => ({ last: 0 }),
     commands: {
@@ -51,51 +52,49 @@ async function connect(cluster: NodeCluster, ids?: number[]) {
 clusterTest('a writer moves to the leader, and returns once it is idle', async (cluster) => {
   await start(cluster, machines)
   const { client, values, write, warnings } = await connect(cluster)
-  const watcher = values.watch()
   await write()
   expect(client.member).toBe('n1')
   await cluster.sleep(62_000)
   expect(client.member).toBe('n2')
-
-  await values.set('key', 76)
-  for (let value = 1; value <= 76; value++)
-    expect((await watcher.next()).value).toMatchObject({ event: { value } })
+  expect(await values.get('key')).toBe(75)
   expect(warnings).toEqual([])
 })
 
-clusterTest('a watcher without events survives the moves on a busy map', async (cluster) => {
-  // The history holds the changes of 300 ms, which is less than the time between two statuses.
-  const small = { values: map<number>({ history: { maxBytes: 4000 } }) }
-  const on = await start(cluster, small)
-  const { client } = await connectTo(cluster, small)
-  const { values } = client.machines
-  const next = values.watch({ key: 'quiet' }).next()
-  next.catch(() => {})
-  await repeat(cluster, 1500, 20, (i) => values.set('key', i))
-  expect(client.member).toBe('n1')
-  await cluster.sleep(55_000)
-  expect(client.member).toBe('n1')
-  await repeat(cluster, 7000, 20, (i) => on(1).values.set('key', i))
-  expect(client.member).toBe('n2')
+for (const [phase, slowRequest] of [
+  ['is running', '"type":"open"'],
+  ['awaits its position', '"type":"position"'],
+] as const)
+  clusterTest(`a writer stays while a watcher ${phase}, and moves afterward`, async (cluster) => {
+    // The history holds the changes of 300 ms, so it would turn over during the handshake of a move.
+    const small = { values: map<number>({ history: { maxBytes: 4000 } }), other: map<number>() }
+    const on = await start(cluster, small)
+    const { client, network } = await connectTo(cluster, small)
+    const { values, other } = client.machines
+    const write = (ms: number) => repeat(cluster, ms, 20, (i) => other.set('key', i))
+    network.route = (message) => (message.includes(slowRequest) ? 1000 : 1)
+    const watcher = values.watch({ key: 'quiet' })
+    const next = watcher.next()
+    next.catch(() => {})
+    await Promise.all([write(3500), repeat(cluster, 3500, 20, (i) => on(1).values.set('key', i))])
 
-  await values.set('quiet', 1)
-  expect((await next).value).toMatchObject({ event: { key: 'quiet' } })
-})
+    await values.set('quiet', 1)
+    expect((await next).value).toMatchObject({ event: { key: 'quiet' } })
+    expect(client.member).toBe('n2')
+    await watcher.return?.()
+    await write(3500)
+    expect(client.member).toBe('n1')
+  })
 
-clusterTest('a watcher without events survives a move that waits for many commands', async (cluster) => {
-  const small = { values: map<number>({ history: { maxBytes: 4000 } }) }
-  await start(cluster, small)
-  const { client, network } = await connectTo(cluster, small)
-  const { values } = client.machines
-  const next = values.watch({ key: 'quiet' }).next()
-  next.catch(() => {})
-  // The commands in flight have more changes than the history holds.
-  network.route = (message) => (message.includes('"type":"command"') ? 200 : 1)
-  await repeat(cluster, 1500, 5, (i) => values.set('key', i))
+clusterTest('a writer that waits for a lock moves, and still learns of its turn at once', async (cluster) => {
+  const on = await start(cluster, machines)
+  const { client, write } = await connect(cluster)
+  const held = await on(3).locks.acquire('a')
+  const waiting = client.machines.locks.acquire('a')
+  await write()
   expect(client.member).toBe('n1')
 
-  await values.set('quiet', 1)
-  expect((await next).value).toMatchObject({ event: { key: 'quiet' } })
+  await held.release()
+  expect(await Promise.race([waiting, cluster.sleep(100)])).toHaveProperty('token')
 })
 
 clusterTest('overlapping commands keep their order, and none is sent twice', async (cluster) => {
@@ -128,17 +127,15 @@ clusterTest('a writer follows the leadership after a failover', async (cluster) 
   expect(client.member).toBe((await cluster.leader([2, 3])).name)
 })
 
-clusterTest('rare writers, local readers and clients with many watchers stay', async (cluster) => {
+clusterTest('rare writers and local readers stay', async (cluster) => {
   await start(cluster, machines)
-  const [rare, reader, watching] = [await connect(cluster), await connect(cluster), await connect(cluster)]
-  for (let i = 0; i <= 100; i++) watching.values.watch({ key: `other-${i}` })
+  const [rare, reader] = [await connect(cluster), await connect(cluster)]
   await Promise.all([
     repeat(cluster, 30_000, 1500, (i) => rare.values.set('key', i)),
     reader.write(),
     repeat(cluster, 1500, 10, () => reader.values.with({ consistency: 'local' }).get('key')),
-    watching.write(),
   ])
-  expect([rare, reader, watching].map(({ client }) => client.member)).toEqual(['n2', 'n2', 'n2'])
+  expect([rare, reader].map(({ client }) => client.member)).toEqual(['n2', 'n2'])
 })
 
 clusterTest('a writer that cannot reach the leader keeps its connection', async (cluster) => {
