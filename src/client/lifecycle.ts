@@ -78,7 +78,7 @@ export class ClientLifecycle {
     if (this.#phase === 'connecting') this.#phase = 'serving'
   }
 
-  /** Stops the client because no connection can follow. */
+  /** Stops the client because it can never work again. */
   fail(error: RefusedError): void {
     // While the client is connecting, `startClient` reports the error to the caller.
     if (this.#phase !== 'connecting')

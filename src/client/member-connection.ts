@@ -1,5 +1,6 @@
 /** One connection of a client. It waits until its member is ready, and ends once the member no longer is. */
 
+import { InvariantError } from '../base/errors.ts'
 import { type Deferred, deferred } from '../common/async.ts'
 import type { Clock } from '../common/clock.ts'
 import { parseValue } from '../common/codecs.ts'
@@ -54,6 +55,8 @@ export class MemberConnection {
   /** Why the connection has ended. Its requests then get no response. */
   error: ChannelError | null = null
   onEnd: (error: Error) => void = () => {}
+  /** Called if an assertion has failed while a message was being handled. */
+  onInvariantError: (error: InvariantError) => void = () => {}
   /** Called for each status of a member that is not ready, before the connection has opened. */
   onWaiting: ((problem: Error) => void) | null = null
   onSplit: () => void = () => {}
@@ -128,6 +131,9 @@ export class MemberConnection {
       this.#responders.delete(id)
       respond?.(outcome, value)
     } catch (error) {
+      // Another member would not repair the client's own state. The transport would take a rethrown error
+      // for a fault of the connection.
+      if (error instanceof InvariantError) this.onInvariantError(error)
       this.end(error as Error)
     }
   }

@@ -1,9 +1,10 @@
-import { UsageError } from 'quorate-raft'
+import { InvariantError, UsageError } from 'quorate-raft'
 import { CommandRejectedError, OutcomeUnknownError, RefusedError } from 'quorate-raft/cluster'
 import { defineMachine, locks, map, scheduler } from 'quorate-raft/machines'
 import { startTestCluster } from 'quorate-raft/testing'
 import { describe, expect, test, vi } from 'vitest'
 import { z } from 'zod'
+import { TimeReserve } from '../../src/client/time-reserve.ts'
 import { accessOf, start, take } from '../machines/cluster.ts'
 import { clusterTest } from '../support/node-cluster.ts'
 import { connectTo, loseNextResult } from './cluster.ts'
@@ -261,6 +262,24 @@ describe('a client', () => {
       expect(warnings).toContainEqual(expect.stringContaining('has stopped: n2 belongs to the cluster other'))
     },
   )
+
+  clusterTest('stops if an assertion fails while it handles a response', async (cluster) => {
+    await start(cluster, machines)
+    const { client, warnings } = await connectTo(cluster, machines)
+    const remote = client.machines.counter
+    await remote.add(1)
+    const cause = new InvariantError('a property of the client')
+    const record = vi.spyOn(TimeReserve.prototype, 'record').mockImplementationOnce(() => {
+      throw cause
+    })
+    const [command, query] = await Promise.allSettled([remote.add(1), remote.total()])
+    record.mockRestore()
+
+    expect(command).toMatchObject({ reason: { applied: 'unknown' } })
+    expect(query).toMatchObject({ reason: { reason: 'stopped' } })
+    await expect(client.stopped).rejects.toMatchObject({ reason: 'stopped', cause })
+    expect(warnings).toEqual([expect.stringContaining('Invariant violated: a property of the client')])
+  })
 
   clusterTest('ends its pending calls at once if its cluster is replaced during close()', async (cluster) => {
     await start(cluster, machines)
