@@ -120,9 +120,13 @@ function run(member: Member, process: MemberProcess): Promise<unknown> {
   const isLeftToClients = rng.fork('leases of clients').below(2) === 0
   const useLocks = lockWorkloads[lockWorkloadOf(process.world.config.seed)]
   const leases = isLeftToClients && process.client === undefined ? [] : [useLocks, runJob]
-  return Promise.all(
-    [watchFromStart, watch, followMap, registerKeys, ...leases].map((task) => task(member, process)),
-  )
+  // A client with a watcher does not move to the leader, so some clients start their watchers late.
+  const watchesLate = process.client !== undefined && process.rng.below(2) === 0
+  const watchers = [watchFromStart, watch, followMap].map(async (task) => {
+    if (watchesLate) await member.sleep(3000)
+    if (!member.signal.aborted) await task(member, process)
+  })
+  return Promise.all([...watchers, ...[registerKeys, ...leases].map((task) => task(member, process))])
 }
 
 interface Cursor {
