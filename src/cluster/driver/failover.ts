@@ -1,6 +1,9 @@
 /**
  * Holds an election without waiting for the election timeout, when the transport hints that the leader's
- * process has ended.
+ * process has ended. The driver passes on the hint, and asks `accepts` about each message.
+ *
+ * An attempt lasts from the hint until an election starts or the election timeout ends. It is divided into
+ * turns of a few ticks. In each turn one voter campaigns, in the order of the ids, to avoid a split vote.
  *
  * Safety does not depend on the hint. A pre-vote succeeds only if a quorum has forgotten the leader (thesis
  * §9.6), and a response of the leader undoes a false hint. With leases, the core does not forget its leader,
@@ -17,7 +20,7 @@ type Parts = Pick<AllParts, 'lifecycle' | 'core' | 'applier' | 'reports'>
 
 interface Attempt {
   readonly term: Term
-  /** The leader of that term, until it responds to a request that was sent after the hint. */
+  /** The leader of that term, or `null` once it has responded to a request that was sent after the hint. */
   suspect: NodeId | null
   readonly endsAt: number
   /** The remaining voters, in the order of their turns. */
@@ -65,10 +68,9 @@ export class Failover {
     if (this.#attempt === null) return true
     const { term, suspect, rejectedBy, isYielding } = this.#attempt
 
-    // Accept entries and heartbeats only if their sender is not the suspect, or their term differs. The
-    // suspect's last messages may arrive after the hint. A voter that took such a message as a sign of life
-    // would ignore vote requests for an election timeout (thesis §4.2.3), and a voter that appended the
-    // message's entries would reject the winner of the pre-vote (§5.4.1).
+    // The suspect's last entries and heartbeats may arrive after the hint, and are dropped. A voter that took
+    // such a message as a sign of life would ignore vote requests for an election timeout (thesis §4.2.3),
+    // and a voter that appended the message's entries would reject the winner of the pre-vote (§5.4.1).
     if (message.type === 'MsgApp' || message.type === 'MsgHeartbeat')
       return message.from !== suspect || message.term !== term
 
@@ -94,12 +96,14 @@ export class Failover {
     if (this.#attempt !== null) this.#attempt.isYielding = true
   }
 
+  /** Clears the suspicion if the leader responds, so that its next heartbeat ends the attempt. */
   async #probeSuspect(attempt: Attempt): Promise<void> {
     if (attempt.suspect === null) return
     const responses = await this.#parts.reports.poll([attempt.suspect], this.#options.electionTimeoutMs)
     if (responses.size > 0) attempt.suspect = null
   }
 
+  /** Ends the attempt if it is over. Otherwise campaigns in this node's turn, and schedules the next turn. */
   #takeTurn(attempt: Attempt, turn: number): void {
     const { id, clock, tickMs } = this.#options
     const { lifecycle, core, applier } = this.#parts

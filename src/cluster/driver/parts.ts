@@ -47,7 +47,6 @@ import { Applier } from '../state/applier.ts'
 import { ManualActivation } from '../versions/manual-activation.ts'
 import { Rejoins } from '../versions/rejoins.ts'
 import { Versions } from '../versions/versions.ts'
-import { idleWhenShutOut } from './shut-out.ts'
 
 export interface Parts {
   readonly lifecycle: Lifecycle
@@ -156,7 +155,6 @@ export function createParts(config: NodeConfig, identity: Identity): Parts {
   const checksums = new Checksums(config, { ...requests, snapshots })
   const formation = new Formation(config, { ...requests, snapshots })
   const filter = new MessageFilter(config, { ...requests, succession, formation })
-  idleWhenShutOut({ ...runtime, snapshots, formation })
 
   return {
     ...requests,

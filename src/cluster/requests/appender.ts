@@ -1,4 +1,9 @@
-/** Appends entries to the log of a leader, or refuses all of them. */
+/**
+ * Appends entries to the log of a leader, or refuses all of them, for `intake.ts` and `evaluator.ts`.
+ *
+ * A change is an entry that may alter the state machine or the revision, such as a command. Checksums and
+ * membership changes are not changes in this sense. The appender stamps each change with the cluster's time.
+ */
 
 import { overloadedError, RefusedError } from '../../common/errors.ts'
 import type { ClusterTime } from '../../common/state-machine.ts'
@@ -35,10 +40,7 @@ export class Appender {
     this.commitLatency = new CommitLatency(options.clock)
   }
 
-  /**
-   * Returns the index of the last entry of `term` that may change the state machine or the revision, or 0 if
-   * there is none. Checksums and membership changes affect neither.
-   */
+  /** Returns the index of the last change that this node has appended in `term`, or 0 if there is none. */
   lastChangeIndex(term: Term): LogIndex {
     return this.#lastChange.term === term ? this.#lastChange.index : 0
   }
@@ -55,7 +57,9 @@ export class Appender {
     if (this.mustStartRevisions(term) && (isChange || hasOperation(entries, closesSession)))
       this.startRevisions(raw, term)
     if (isChange) setTime(entries, time ?? this.#parts.timekeeper.stamp(term))
-    return this.#propose(raw, entries, term, isChange)
+    const index = this.#propose(raw, entries)
+    if (isChange) this.#lastChange = { index: index + entries.length - 1, term }
+    return index
   }
 
   /** Returns whether {@link Appender.startRevisions} must precede the next change. */
@@ -77,21 +81,20 @@ export class Appender {
       throw new RefusedError('wrong-clock', problem)
     }
     const operation = { type: 'startRevisions', revision: now * indexesPerMs } as const
-    this.#propose(raw, [encodeEnvelope({ incarnation: 0, proposal: 0, operation })], term, true)
+    // No proposal waits for this entry, so its envelope names none.
+    const index = this.#propose(raw, [encodeEnvelope({ incarnation: 0, proposal: 0, operation })])
+    this.#lastChange = { index, term }
   }
 
-  #propose(raw: CoreRequests, entries: readonly Uint8Array[], term: Term, isChange: boolean): LogIndex {
-    const { id } = this.#options
-    const { peers } = this.#parts
+  #propose(raw: CoreRequests, entries: readonly Uint8Array[]): LogIndex {
     const { index, dropped } = raw.proposeWithoutCopy(entries)
     if (index !== undefined) {
-      const lastIndex = index + entries.length - 1
-      if (isChange) this.#lastChange = { index: lastIndex, term }
-      this.commitLatency.appended(lastIndex)
+      this.commitLatency.appended(index + entries.length - 1)
       return index
     }
     if (dropped === 'index-overflow') throw overloadedError('The log of the leader has no index left')
-    throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is giving up leadership`)
+    const name = this.#parts.peers.nameOf(this.#options.id)
+    throw new RefusedError('transferring', `Node ${name} is giving up leadership`)
   }
 
   /** @throws RefusedError if `append` is certain to refuse */
@@ -106,7 +109,11 @@ export class Appender {
       throw overloadedError('The leader has `maxPendingBytes` of entries to apply')
   }
 
-  /** @throws RefusedError unless this node is the established leader of `term` */
+  /**
+   * Checks that this node is the established leader of `term`: it leads that term, has applied an entry of
+   * that term, and knows the cluster's time. If only the time is missing, the timekeeper starts to obtain it.
+   * @throws RefusedError otherwise
+   */
   assertLeader(term: Term): void {
     const { id } = this.#options
     const { core, applier, peers, timekeeper } = this.#parts
@@ -119,14 +126,11 @@ export class Appender {
     // The leader also waits until it has applied an entry of its own term. Before that, the leader may not
     // know that the proposer has been removed from the cluster, and may not know the time of
     // the last command.
-    const isEstablished = role === 'leader' && currentTerm === term && applier.term >= term
-    if (isEstablished) timekeeper.prepare(term)
-    if (!isEstablished || !timekeeper.isReady) {
-      throw new RefusedError(
-        'not-leader',
-        `Node ${peers.nameOf(id)} is not the established leader of term ${term}`,
-      )
-    }
+    const isCurrent = role === 'leader' && currentTerm === term && applier.term >= term
+    if (isCurrent) timekeeper.prepare(term)
+    if (isCurrent && timekeeper.isReady) return
+    const problem = `Node ${peers.nameOf(id)} is not the established leader of term ${term}`
+    throw new RefusedError('not-leader', problem)
   }
 }
 

@@ -1,6 +1,9 @@
 /**
- * Estimates the time that this node needs to apply its log, and slows down the peers that would add
- * to the backlog.
+ * Estimates the backlog, which is the committed commands that this node has yet to apply, and slows down the
+ * peers that would add to it. The driver reports commits and applied batches. The estimate decides:
+ *
+ * - on a follower, which entries it accepts (`admit`), and whether it can take over as leader;
+ * - on the leader, whether it accepts a follower's proposals (`assertCanAppend`).
  */
 
 import { overloadedError } from '../../common/errors.ts'
@@ -37,6 +40,8 @@ const drainRatio = 1.1
  * that long.
  */
 const maxTakeoverBacklog = 4
+/** A state machine that makes no progress for this multiple of `maxBacklogMs` is considered to hang. */
+const hangFactor = 4
 
 export class Backlog {
   /** The durations of the applied batches. */
@@ -44,6 +49,7 @@ export class Backlog {
   readonly #options: Options
   readonly #parts: Parts
   #commitIndex: LogIndex = 0
+  /** The time per command in the latest batch with commands, or `null` before the first. */
   #msPerCommand: number | null = null
   /** A follower with a backlog accepts further entries once it has reached this revision. */
   #resumeRevision = 0
@@ -110,27 +116,15 @@ export class Backlog {
    */
   admit(message: MsgApp): MsgApp | null {
     const { entries, commit } = message
-    const { clock, maxPendingBytes, limits } = this.#options
-    const { writes, applier } = this.#parts
-    const unapplied = this.#unapplied
-    const { backlog } = writes
-    if (
-      writes.isFull ||
-      unapplied + backlog.entries >= limits.maxBacklogCommands ||
-      backlog.bytes >= maxPendingBytes
-    )
-      return null
-    // The cluster stays writable if it depends on a follower whose state machine hangs.
-    if (entries.length === 0 || applier.stalledMs >= 4 * limits.maxBacklogMs) return message
+    const { limits } = this.#options
+    const { applier } = this.#parts
+    if (this.#isFull) return null
+    // Without this exception, a cluster whose quorum needs a follower with a hanging state machine could not
+    // commit.
+    if (entries.length === 0 || applier.stalledMs >= hangFactor * limits.maxBacklogMs) return message
 
-    // A small backlog need not shrink. During a takeover, the threshold is above the backlog that
-    // `allowsTakeover` accepts, so that the follower does not delay the transfer.
-    const mustDrain =
-      applier.revisionInProgress < this.#resumeRevision &&
-      this.durationMs >
-        (clock.now() < this.#takeoverUntil ? 2 * maxTakeoverBacklog : 0.5) * limits.maxBacklogMs
-    const maxCommands = mustDrain ? 0 : limits.maxBacklogMs / this.msPerCommand
-
+    // Committed entries are accepted in any case. Other entries are accepted up to `maxCommands`.
+    const maxCommands = this.#mustDrain ? 0 : limits.maxBacklogMs / this.msPerCommand
     let count = 0
     let commands = 0
     for (const entry of entries) {
@@ -144,6 +138,27 @@ export class Backlog {
     return count === entries.length ? message : { ...message, entries: entries.slice(0, count) }
   }
 
+  /** Whether this follower holds so much that it accepts no entries at all. */
+  get #isFull(): boolean {
+    const { maxPendingBytes, limits } = this.#options
+    // `writes.backlog` is the entries that wait for a snapshot to be restored.
+    const { isFull: isDiskBehind, backlog: behindSnapshot } = this.#parts.writes
+    const commands = this.#unapplied + behindSnapshot.entries
+    return isDiskBehind || commands >= limits.maxBacklogCommands || behindSnapshot.bytes >= maxPendingBytes
+  }
+
+  /**
+   * Whether this follower must apply more commands before it accepts further uncommitted entries. A small
+   * backlog need not shrink. During a takeover, the threshold is above the backlog that `allowsTakeover`
+   * accepts, so that the follower does not delay the transfer.
+   */
+  get #mustDrain(): boolean {
+    const { clock, limits } = this.#options
+    if (this.#parts.applier.revisionInProgress >= this.#resumeRevision) return false
+    const factor = clock.now() < this.#takeoverUntil ? 2 * maxTakeoverBacklog : 0.5
+    return this.durationMs > factor * limits.maxBacklogMs
+  }
+
   /**
    * Limits the leader's backlog of forwarded proposals. A follower cannot enforce this limit, because it
    * measures only the delay until it applies its own proposals, which does not include the leader's backlog.
@@ -152,8 +167,8 @@ export class Backlog {
   assertCanAppend(commands: number, isHighPriority: boolean): void {
     const { maxBacklogMs, maxBacklogCommands } = this.#options.limits
     const unapplied = this.#unapplied
-    // The leader's own proposals alone keep the backlog near `maxBacklogMs`, and the proposals of followers
-    // keep it near twice that value.
+    // The leader's own proposals keep the backlog near `maxBacklogMs`, so followers need a higher limit.
+    // Their normal proposals keep the backlog near that limit, so high priority needs a higher one again.
     const maxMs = (isHighPriority ? 4 : 2) * maxBacklogMs
     const fits = unapplied < maxBacklogCommands && (unapplied + commands) * this.msPerCommand <= maxMs
     if (unapplied === 0 || fits) return

@@ -1,4 +1,7 @@
-/** Delivers the refusals of an overloaded node, and reports them to the health check. */
+/**
+ * Delivers the refusals of an overloaded node after a short delay, and reports them to the health check.
+ * Proposals and reads each have an instance, for the requests that they refuse on arrival.
+ */
 
 import type { RefusedError } from '../../common/errors.ts'
 import type { HealthCheck } from '../peers/health/health-check.ts'
@@ -12,7 +15,7 @@ interface Parts {
   readonly health: Pick<HealthCheck, 'recordOverload'>
 }
 
-/** Several times the CPU time that a refusal costs. */
+/** The delay that each refused request adds. It is several times the CPU time that a refusal costs. */
 const delayPerRefusalMs = 0.025
 
 export class DelayedRejections {
@@ -28,15 +31,17 @@ export class DelayedRejections {
   }
 
   /**
-   * Returns a promise that rejects a few milliseconds later, with the error of the first request refused by
-   * then.
+   * Returns a promise that rejects a few milliseconds later. The requests that are refused in the meantime
+   * share that promise, and so get the error of the first request.
    *
    * A caller that retries an immediate rejection in a loop runs in microtasks only. No timer or socket would
    * be served, so the overload would never end and the node would lose its leadership. The delay grows with
-   * the number of requests refused at the start of the delay, so that thousands of such callers still leave
-   * most of the time to other work. Requests that are refused later in the delay are not retries. If those
-   * requests counted, a high rate of arrivals would always cause the longest delay, and keep their
-   * callers in memory.
+   * the number of refused requests, so that thousands of such callers still leave most of the time to other
+   * work.
+   *
+   * The delay is fixed after half a tick, when those callers have all retried. Later requests are new ones.
+   * If they counted, a high rate of arrivals would always cause the longest delay, and keep their callers in
+   * memory.
    */
   reject(refusal: RefusedError): Promise<never> {
     const { clock, tickMs, limits } = this.#options

@@ -1,11 +1,12 @@
 /**
- * Runs submitted commands on the leader, and appends their effects
- * (ADR 0023).
+ * Runs submitted commands on the leader, and appends their effects (ADR 0023). `intake.ts` adds the batches.
  *
  * A command must see the effects of all earlier commands, including the commands in flight, so the commands
- * run in one order on a draft of the state. Each time slice is evaluated and appended in one synchronous
- * step. Between slices, the draft therefore includes every change in the log, or the draft is known
- * to be invalid.
+ * run in one order on a draft of the state. A prediction is such a draft together with what else the applier
+ * will know once it has applied the log, such as the revision.
+ *
+ * A slice is the part of a batch that fits in one time slice. It is evaluated and appended in one synchronous
+ * step. Between slices, the draft therefore includes every change in the log, or is known to be invalid.
  */
 
 import { describeCause, invariant } from '../../base/errors.ts'
@@ -42,7 +43,7 @@ type Options = Config<
 interface Parts {
   readonly lifecycle: Pick<Lifecycle, 'onStopped' | 'onShutOut' | 'fail'>
   readonly loop: Pick<Loop, 'hasBudget' | 'spend'>
-  readonly tasks: Pick<Tasks, 'wake' | 'pollEveryTick'>
+  readonly tasks: Pick<Tasks, 'wake' | 'waitUntil'>
   readonly core: Pick<CoreHandle, 'status' | 'request'>
   readonly applier: Pick<
     Applier,
@@ -73,19 +74,20 @@ interface QueuedBatch extends Batch {
   readonly refusals: Refusals
 }
 
-/** The draft, and the rest of the state that the applier will have once it has applied `lastIndex`. */
+/** The state that the applier will have once it has applied `lastIndex`. */
 interface Prediction {
   readonly draft: Draft
   readonly term: Term
   readonly version: number
-  /** The value of `Applier.skippedEffects`. */
+  /** The value of `Applier.skippedEffects` when the draft was created. */
   readonly skippedEffects: number
   lastIndex: LogIndex
   revision: Revision
+  /** The latest effect. The next effect names it as its base, so that the applier can detect a stale one. */
   head: EffectId
   /** The idempotency keys and request ids of the commands in flight, with their revisions. */
   readonly requests: Map<string, Revision>
-  /** The size of the entries that have been appended. */
+  /** The size of the effects that the draft has produced. */
   bytes: number
 }
 
@@ -106,6 +108,7 @@ export class Evaluator {
   readonly #queue: QueuedBatch[] = []
   #prediction: Prediction | null = null
   #effectCounter = 0
+  /** Whether `#continueAfterPasses` is working through the queue. */
   #isScheduled = false
 
   constructor(options: Options, effects: Effects, parts: Parts) {
@@ -152,12 +155,12 @@ export class Evaluator {
   }
 
   /**
-   * The rest of the queue waits for the applier or for the next time slice, both of which end with a pass of
-   * the driver.
+   * Runs the queue after each pass until it is empty. The queue is waiting either for the applier or for the
+   * next time slice, and a pass follows both.
    */
   #continueAfterPasses(): void {
     this.#isScheduled = true
-    this.#parts.tasks.pollEveryTick(() => {
+    void this.#parts.tasks.waitUntil(() => {
       const isFinished = this.#run()
       this.#isScheduled = !isFinished
       return isFinished
@@ -179,14 +182,14 @@ export class Evaluator {
   #advance(batch: QueuedBatch): 'advanced' | 'must-wait' {
     const { loop, tasks, keyAdmission } = this.#parts
     try {
-      const prediction = this.#admit(batch)
+      const prediction = this.#prepare(batch)
       if (prediction === null) return 'must-wait'
       if (!loop.hasBudget) {
         tasks.wake()
         return 'must-wait'
       }
       try {
-        this.#appendSlice(batch, prediction)
+        this.#runSlice(batch, prediction)
       } finally {
         keyAdmission.endBatch(prediction.lastIndex)
       }
@@ -198,11 +201,11 @@ export class Evaluator {
   }
 
   /**
-   * Returns the prediction from which the batch can continue, or `null` if the batch must wait
-   * for the applier.
+   * Brings the prediction up to date for the next slice of a batch, and returns it. Returns `null` if the
+   * batch must wait for the applier.
    * @throws RefusedError if no more of the batch will be appended
    */
-  #admit(batch: QueuedBatch): Prediction | null {
+  #prepare(batch: QueuedBatch): Prediction | null {
     const { clock, limits } = this.#options
     const { core, appender } = this.#parts
     const { term, index, entrySizes, arrivedAt } = batch
@@ -217,38 +220,56 @@ export class Evaluator {
     return this.#prediction
   }
 
+  /** Returns a prediction for the log up to `lastIndex`, or `null` if none can be made yet. */
   #predict(term: Term, lastIndex: LogIndex): Prediction | null {
     const { clock, maxEffectBytes, maxDataBytes, maxCommandMs } = this.#options
     const { applier } = this.#parts
     const { revision, version, head, skippedEffects } = applier
     const current = this.#prediction
-    // An activation changes the version and the revision, and the entries of an earlier term may have been
-    // replaced. After a skipped effect, the draft has changes that the replicas lack.
+    // The current prediction is invalid in three cases. In a new term, its entries may have been replaced. A
+    // change that the evaluator has not appended, such as an activation, is missing from it. And after the
+    // applier has skipped an effect, the draft has changes that the replicas lack.
     const isAtEnd = current?.term === term && current.lastIndex === lastIndex
     if (isAtEnd && current.skippedEffects === skippedEffects && current.bytes < maxDraftBytes) return current
-    // A draft that lacked a debit in the log would let the next command spend the same money. The entries of
-    // earlier terms are applied, because the leader has applied an entry of its own term.
+    // A new draft starts from the applied state, so every change in the log must be applied. A draft that
+    // lacked a debit would let the next command spend the same money. The entries of earlier terms are
+    // applied, because the leader has applied an entry of its own term.
     if (applier.index < lastIndex || !applier.isReadable) return null
     const draft = this.#effects.draft({ clock, maxEffectBytes, maxDataBytes, maxCommandMs })
     return { draft, term, version, skippedEffects, lastIndex, revision, head, requests: new Map(), bytes: 0 }
   }
 
-  /** @throws RefusedError if the slice was not appended */
-  #appendSlice(batch: QueuedBatch, prediction: Prediction): void {
-    const { clock, limits } = this.#options
-    const { loop, core, applier, timekeeper, appender } = this.#parts
-    const { envelopes, term } = batch
-    invariant(prediction.term === term, 'a prediction is used only in its own term')
+  /**
+   * Evaluates and appends the next slice of a batch, and responds if the batch ends there.
+   * @throws RefusedError if the slice was not appended
+   */
+  #runSlice(batch: QueuedBatch, prediction: Prediction): void {
+    const { applier, timekeeper } = this.#parts
+    invariant(prediction.term === batch.term, 'a prediction is used only in its own term')
 
+    // The applier itself recognizes a retry of a command that it has applied.
     for (const [request, revision] of prediction.requests) {
       if (revision > applier.revision) break
       prediction.requests.delete(request)
     }
 
-    const { timestamp, elapsed } = timekeeper.stamp(term)
+    const { timestamp, elapsed } = timekeeper.stamp(batch.term)
     const time = { timestamp: Math.max(0, Math.floor(timestamp)), elapsed: Math.floor(elapsed) }
+    const evaluated = this.#evaluateSlice(batch, prediction, time)
+    if (evaluated.length > 0) this.#appendSlice(batch, prediction, evaluated, time)
+
+    // A batch of slow commands must not delay the other members' batches for long. The proposer submits the
+    // remaining commands again.
+    const isTooLong = batch.evaluationMs >= this.#options.limits.maxBacklogMs / 4
+    if (batch.position === batch.envelopes.length || isTooLong || this.#isResponseFull(batch)) this.#finish()
+  }
+
+  /** Returns the encoded envelopes to append, and records the refused commands in the batch. */
+  #evaluateSlice(batch: QueuedBatch, prediction: Prediction, time: ClusterTime): Uint8Array[] {
+    const { clock, limits } = this.#options
+    const { envelopes } = batch
     const startedAt = clock.now()
-    const singles: Uint8Array[] = []
+    const evaluated: Uint8Array[] = []
     let bytes = 0
     let durationMs: number
 
@@ -257,7 +278,7 @@ export class Evaluator {
       try {
         const operation = this.#evaluate(submitted, prediction, time)
         const data = encodeEnvelope({ incarnation, proposal, operation })
-        singles.push(data)
+        evaluated.push(data)
         bytes += data.length
       } catch (error) {
         if (!isCommandError(error)) throw error
@@ -271,31 +292,30 @@ export class Evaluator {
       durationMs < timeSliceMs &&
       bytes < limits.maxProposalBatchBytes
     )
-    loop.spend(durationMs)
+    this.#parts.loop.spend(durationMs)
     batch.evaluationMs += durationMs
+    prediction.bytes += bytes
+    return evaluated
+  }
 
-    if (singles.length > 0) {
-      const entries = packEntries(singles, limits.maxCommandsPerEntry, limits.maxSharedEntryBytes)
-      // If the core refuses the entries, as during a leadership transfer, the draft has effects that will
-      // never be applied.
-      this.#prediction = null
-      const index = core.request((raw) => appender.append(raw, entries, term, time))
-      this.#prediction = prediction
-      prediction.lastIndex = index + entries.length - 1
-      prediction.bytes += bytes
-      batch.index ||= index
-      batch.entrySizes.push(...entries.map(envelopeCount))
-      // These invariants concern only what this process has just appended, so replaying the log cannot
-      // violate them.
-      const { lastIndex } = prediction
-      invariant(lastIndex === appender.lastChangeIndex(term), 'the prediction ends at the last change')
-      invariant(lastIndex === batch.index + batch.entrySizes.length - 1, 'a batch has consecutive entries')
-    }
+  #appendSlice(batch: QueuedBatch, prediction: Prediction, evaluated: Uint8Array[], time: ClusterTime): void {
+    const { limits } = this.#options
+    const { core, appender } = this.#parts
+    const entries = packEntries(evaluated, limits.maxCommandsPerEntry, limits.maxSharedEntryBytes)
+    // The prediction is discarded if the core refuses the entries, as during a leadership transfer, because
+    // the draft then has effects that will never be applied.
+    this.#prediction = null
+    const index = core.request((raw) => appender.append(raw, entries, batch.term, time))
+    this.#prediction = prediction
 
-    // A batch of slow commands must not delay the other members' batches for long. The proposer submits the
-    // remaining commands again.
-    const isAtLimit = batch.evaluationMs >= limits.maxBacklogMs / 4 || this.#isResponseFull(batch)
-    if (batch.position === envelopes.length || isAtLimit) this.#finish()
+    const lastIndex = index + entries.length - 1
+    prediction.lastIndex = lastIndex
+    if (batch.entrySizes.length === 0) batch.index = index
+    batch.entrySizes.push(...entries.map(envelopeCount))
+    // These invariants concern only what this process has just appended, so replaying the log cannot
+    // violate them.
+    invariant(lastIndex === appender.lastChangeIndex(batch.term), 'the prediction ends at the last change')
+    invariant(lastIndex === batch.index + batch.entrySizes.length - 1, 'a batch has consecutive entries')
   }
 
   /**
@@ -312,12 +332,8 @@ export class Evaluator {
     }
     this.#parts.keyAdmission.admit(operation)
     const context = { revision, term, timestamp, elapsed, version }
-    const effect = draft.evaluate(
-      this.#decode(operation.command),
-      context,
-      operation.caller,
-      operation.condition,
-    )
+    const command = this.#decode(operation.command)
+    const effect = draft.evaluate(command, context, operation.caller, operation.condition)
     const counter = ++this.#effectCounter
     prediction.revision = revision
     prediction.head = [term, counter]
@@ -342,10 +358,7 @@ export class Evaluator {
     try {
       return this.#options.codecs.command.decode(command)
     } catch (error) {
-      throw new RefusedError(
-        'undecodable-command',
-        `The leader cannot decode the command: ${describeCause(error)}`,
-      )
+      throw undecodableError(error)
     }
   }
 
@@ -353,16 +366,23 @@ export class Evaluator {
   #finish(refusal?: RefusedError): void {
     const { respond, index, entrySizes, refusals, position, evaluationMs } =
       this.#queue.shift() as QueuedBatch
-    // After a refusal, the proposer would submit the commands of the earlier slices again, and they would be
-    // applied twice.
+    // A batch is refused only if none of it was appended. Otherwise the proposer would submit the commands of
+    // the earlier slices again, and they would be applied twice.
     if (refusal !== undefined && entrySizes.length === 0) respond(refusal)
     else respond({ index, entrySizes, refusals: refusals.encoded, evaluationMs: evaluationMs / position })
   }
 
   #isResponseFull({ refusals }: QueuedBatch): boolean {
-    // Only a quarter, because a character may take several bytes, and the last refusal exceeds the limit.
+    // The refusals get a quarter of the limit, because a character may take several bytes, and because this
+    // check comes after a refusal has been added.
     return refusals.characters >= this.#options.maxBatchBytes / 4
   }
+}
+
+/** Returns the refusal of a command for which the leader's codec has thrown `cause`. */
+export function undecodableError(cause: unknown): RefusedError {
+  const problem = `The leader cannot decode the command: ${describeCause(cause)}`
+  return new RefusedError('undecodable-command', problem)
 }
 
 /** Returns the names under which the applier recognizes a retry of the command. */

@@ -1,10 +1,12 @@
 /**
- * The leader's side of proposals. The intake takes batches from this node and from the followers. The
- * commands of machines go to the evaluator, which appends their effects, and everything else is appended as
- * it is.
+ * The leader's side of proposals. The intake takes batches from this node's `proposals.ts`, and through the
+ * driver from the followers. The commands of machines go to `evaluator.ts`, which appends their effects, and
+ * everything else goes to `appender.ts` as it is.
+ *
+ * A batch arrives as entries, each with one or more envelopes (`state/envelope.ts`). The leader refuses a
+ * whole batch with a `RefusedError`, and single commands by their positions in its response.
  */
 
-import { describeCause } from '../../base/errors.ts'
 import { RefusedError } from '../../common/errors.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
 import type { Directories } from '../peers/health/directories.ts'
@@ -25,7 +27,7 @@ import {
 } from '../state/envelope.ts'
 import type { Appender } from './appender.ts'
 import type { Backlog } from './backlog.ts'
-import type { Batch, Evaluator } from './evaluator.ts'
+import { type Batch, type Evaluator, undecodableError } from './evaluator.ts'
 import type { KeyAdmission } from './key-admission.ts'
 
 type Options = Config<'codecs' | 'tickMs'>
@@ -46,6 +48,7 @@ interface Parts {
 
 interface LocalBatch extends Omit<Batch, 'envelopes'> {
   readonly entries: readonly Uint8Array[]
+  /** Whether the batch consists of the node's own operations, which are never evaluated. */
   readonly isInternal: boolean
   /** Whether a command has an idempotency key. Other batches need not be decoded. */
   readonly hasKeys: boolean
@@ -65,8 +68,8 @@ export class Intake {
    */
   prepareLocal(term: Term): boolean {
     const { writes, applier, timekeeper } = this.#parts
-    // Proposals that arrive during a write form the next batch. The time limit lets followers commit if the
-    // disk stalls.
+    // Proposals that arrive during a write wait for its end, and form the next batch. They wait for at most a
+    // tick, so that the followers can still commit them if this node's disk stalls.
     const isWriting = (writes.age ?? Infinity) < this.#options.tickMs
     if (isWriting || applier.term < term || !applier.isInitialized) return false
     timekeeper.prepare(term)
@@ -108,9 +111,10 @@ export class Intake {
     if (hasCommand(envelopes)) {
       const error = this.#commandRefusal()
       if (error !== null) throw error
-      // The follower may have started just now, and not have heard of a split.
-      const refusal = suspension.refusal()
-      if (refusal !== null) return refusal
+      // A suspended member refuses its own calls, but a follower that has just started may not know of a
+      // split yet.
+      const delayedRejection = suspension.refusal()
+      if (delayedRejection !== null) return delayedRejection
     }
     const isHighPriority = priority === 'high'
     if (!envelopes.some(({ operation }) => isInternal(operation))) {
@@ -124,6 +128,7 @@ export class Intake {
       }
     }
     const refusals = this.#findUndecodable(envelopes)
+    // The follower submits the other commands of the batch again.
     if (refusals.length > 0) return { index: 0, entrySizes: [], refusals, evaluationMs: 0 }
     return core.request((raw) => this.#append(raw, entries, term, envelopes))
   }
@@ -160,11 +165,11 @@ export class Intake {
     const refusals = new Refusals()
     for (const [position, { operation }] of envelopes.entries()) {
       try {
+        // A command of a version that is not in effect is refused when it is applied, without being decoded.
         if (operation.type === 'command' && (operation.version ?? 1) <= applier.version)
           this.#options.codecs.command.decode(operation.command)
       } catch (error) {
-        const problem = `The leader cannot decode the command: ${describeCause(error)}`
-        refusals.add(position, new RefusedError('undecodable-command', problem))
+        refusals.add(position, undecodableError(error))
       }
     }
     return refusals.encoded
@@ -172,7 +177,7 @@ export class Intake {
 
   /**
    * Appends a batch, apart from the commands for whose idempotency keys there is no room.
-   * @param envelopes - the contents of `entries`, which may be omitted if no command has a key
+   * @param envelopes - the contents of `entries`, which may be left empty if no command has a key
    * @throws RefusedError if the whole batch is refused
    */
   #append(

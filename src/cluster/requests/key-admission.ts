@@ -1,8 +1,9 @@
 /**
- * Limits the rate of new idempotency keys, because no key is evicted before `minKeyRetentionMs`.
+ * Limits the rate of new idempotency keys, because no key is evicted before `minKeyRetentionMs`. The leader
+ * calls `admit` for each command of a batch before it appends the batch, and `endBatch` afterward.
  *
- * The leader decides, before the log. A follower may not know yet that a command is a retry, and a refusal in
- * the applier would let the refused commands fill the log.
+ * The leader decides, before the command enters the log. A follower may not know yet that a command is a
+ * retry, and a refusal in the applier would let the refused commands fill the log.
  */
 
 import { overloadedError } from '../../common/errors.ts'
@@ -18,10 +19,12 @@ interface Parts {
 
 export class KeyAdmission {
   readonly #parts: Parts
-  /** The admitted keys that the applier has yet to reach, oldest first, with the end of their batch. */
+  /** The admitted keys that the applier has yet to reach, oldest first, each with its batch. */
   readonly #inFlight = new Map<string, { lastIndex: LogIndex }>()
+  /** Shared by the keys of the current batch, whose last index is known only at `endBatch`. */
   #batch = { lastIndex: Infinity }
-  #appliedIndex: LogIndex = 0
+  /** The applied index at which `#releaseApplied` last ran for the current batch, or `null` if it has not. */
+  #releasedAt: LogIndex | null = null
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -32,7 +35,7 @@ export class KeyAdmission {
     if (operation.type !== 'command' || operation.idempotencyKey === null) return
     const { applier, timekeeper } = this.#parts
     const key = operation.idempotencyKey
-    if (applier.index !== this.#appliedIndex) this.#release(applier.index)
+    if (applier.index !== this.#releasedAt) this.#releaseApplied(applier.index)
     if (this.#inFlight.has(key) || !applier.appearsNew(operation)) return
     const waitMs = applier.msUntilRoomForKey(this.#inFlight.size, timekeeper.elapsed())
     if (waitMs > 0) throw overloadedError('The cluster has no room for another idempotency key', waitMs)
@@ -45,11 +48,12 @@ export class KeyAdmission {
   endBatch(lastIndex: LogIndex): void {
     this.#batch.lastIndex = lastIndex
     this.#batch = { lastIndex: Infinity }
-    this.#appliedIndex = 0
+    this.#releasedAt = null
   }
 
-  #release(appliedIndex: LogIndex): void {
-    this.#appliedIndex = appliedIndex
+  /** Forgets the keys of the applied batches, which the applier now counts itself. */
+  #releaseApplied(appliedIndex: LogIndex): void {
+    this.#releasedAt = appliedIndex
     for (const [key, { lastIndex }] of this.#inFlight) {
       if (lastIndex > appliedIndex) return
       this.#inFlight.delete(key)

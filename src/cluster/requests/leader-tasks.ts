@@ -1,4 +1,8 @@
-/** Runs application tasks while this node is the leader. */
+/**
+ * Runs the tasks of `whileLeader`, and the library's own, while this node is the leader. A run is one call of
+ * a task, for one term. A task that returns is not run again in that term, and a task that throws is
+ * restarted.
+ */
 
 import { describeCause } from '../../base/errors.ts'
 import { detached } from '../../common/async-context.ts'
@@ -36,10 +40,11 @@ interface Registration {
    * in that time.
    */
   readonly isInternal: boolean
-  /** The latest run, until it is aborted. */
+  /** The latest run until it is aborted, even if the task has returned. */
   run: { readonly term: Term; readonly controller: AbortController } | null
-  /** Whether the promise of the latest run has yet to settle. */
+  /** Whether the promise of the latest run has yet to settle, even if that run has been aborted. */
   isRunning: boolean
+  /** The earliest time for the next run. A failure delays the next run. */
   startAt: number
 }
 
@@ -80,6 +85,7 @@ export class LeaderTasks {
     if (this.#registrations.size === 0) return
     const establishedTerm = this.#establishedTerm()
     for (const registration of this.#registrations) {
+      // The term in which the task should be running, or `null` if it should not.
       const term = this.#parts.suspension.cause === null || registration.isInternal ? establishedTerm : null
       if (registration.run?.term === term) continue
       abort(registration)
@@ -126,9 +132,8 @@ export class LeaderTasks {
       await promiseTry(() => registration.task({ signal, term }))
     } catch (error) {
       if (signal.aborted) return
-      log('error', `a whileLeader task failed and will be restarted: ${describeCause(error)}`, {
-        err: error,
-      })
+      const message = `a whileLeader task failed and will be restarted: ${describeCause(error)}`
+      log('error', message, { err: error })
       registration.startAt = clock.now() + electionTimeoutMs
       abort(registration)
     } finally {

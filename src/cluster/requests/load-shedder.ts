@@ -1,7 +1,10 @@
 /**
  * Decides which requests are refused at the two ends of a queue: when they arrive, and when they are about to
- * start (docs/internals/architecture.md). The decision needs only the throughput, regardless of whether the
- * state machine, a disk or a link is the bottleneck.
+ * start. Proposals and queries each have a load shedder. The decision needs only the throughput, regardless
+ * of whether the state machine, a disk or a link is the bottleneck.
+ *
+ * The throughput is the work that completes per millisecond. The caller chooses the unit of work: a small
+ * command, or a query. It is measured in consecutive intervals, and only while requests have to wait.
  *
  * A request is never refused while it waits in between. The throughput is an estimate, and a single pause of
  * the network can lower the estimate. Applying the estimate to the whole queue would then refuse most of a
@@ -37,11 +40,13 @@ export class LoadShedder {
   readonly #options: Config<'clock' | 'limits'>
   /** The current interval, or `null` if no request has had to wait recently. */
   #interval: { readonly startedAt: number; work: number; arrivals: number } | null = null
-  /** The work per millisecond in the latest intervals. */
+  /** The throughput in the latest intervals. */
   #samples: readonly number[] = []
-  /** The work per millisecond, or `Infinity` while there is no estimate. */
-  #rate = Infinity
+  /** The estimate, or `Infinity` while there is none, so that every wait is expected to be 0. */
+  #throughput = Infinity
+  /** When a request last had to wait. */
   #saturatedAt = 0
+  /** When a request was last refused because of its deadline. */
   #refusedAt = -Infinity
   /** The time for which requests have been arriving faster than they complete. */
   #excessMs = 0
@@ -61,7 +66,7 @@ export class LoadShedder {
     this.#interval ??= { startedAt: this.#saturatedAt, work: 0, arrivals: 0 }
   }
 
-  /** Records completed work. */
+  /** Records completed work, and updates the estimate at the end of an interval. */
   completed(work: number): void {
     const interval = this.#interval
     if (interval === null) return
@@ -77,7 +82,7 @@ export class LoadShedder {
     const best = Math.max(...this.#samples)
     const isSteady = best < growthFactor * Math.max(0, ...this.#samples.slice(0, -steadyIntervals))
     // Only the first estimate waits for a steady throughput.
-    if (isSteady || this.#rate < Infinity) this.#rate = best
+    if (isSteady || this.#throughput < Infinity) this.#throughput = best
     this.#error = null
   }
 
@@ -85,21 +90,21 @@ export class LoadShedder {
   reset(): void {
     this.#interval = null
     this.#samples = []
-    this.#rate = Infinity
+    this.#throughput = Infinity
     this.#excessMs = 0
   }
 
   /**
-   * Returns an error if a new request should not wait for the work `ahead` of it, or else `null`.
+   * Counts a new request. Returns an error if it should not wait for the work `ahead` of it, or else `null`.
    * @param queued - the part of `ahead` that counts toward `maxStandingQueue`
    */
-  errorAtArrival(context: RequestContext, ahead: number, queued: number): RefusedError | null {
+  checkArrival(context: RequestContext, ahead: number, queued: number): RefusedError | null {
     if (this.#interval === null) return null
     this.#interval.arrivals++
-    // All earlier work is done, and the next work may be much cheaper. After a refusal, however, the callers
-    // are about to retry.
+    // Once all earlier work is done, the estimate is discarded, because the next work may be much cheaper. It
+    // is kept after a recent refusal, because the refused callers are about to retry.
     if (ahead === 0 && this.#options.clock.now() - this.#refusedAt > 2 * this.#intervalMs) this.reset()
-    return this.#errorIfStanding(context, queued) ?? this.errorIfLate(context, arrivalMargin * ahead)
+    return this.#checkStandingQueue(context, queued) ?? this.checkDeadline(context, arrivalMargin * ahead)
   }
 
   /**
@@ -110,16 +115,16 @@ export class LoadShedder {
    * @param running - the work in progress
    * @param joining - further work that is about to start
    */
-  errorAtStart(context: RequestContext, running: number, joining = 0): RefusedError | null {
-    return running === 0 ? null : this.errorIfLate(context, startMargin * (running + joining))
+  checkStart(context: RequestContext, running: number, joining = 0): RefusedError | null {
+    return running === 0 ? null : this.checkDeadline(context, startMargin * (running + joining))
   }
 
   /**
    * Returns an error if the work `ahead` of a request is expected to last beyond its deadline, or else
-   * `null`.
+   * `null`. A refusal counts as saturation, so that the measurement continues.
    */
-  errorIfLate({ deadline }: RequestContext, ahead: number): RefusedError | null {
-    const waitMs = ahead / this.#rate
+  checkDeadline({ deadline }: RequestContext, ahead: number): RefusedError | null {
+    const waitMs = ahead / this.#throughput
     if (waitMs === 0) return null
     const leftMs = deadline - this.#options.clock.now()
     if (waitMs <= leftMs) return null
@@ -132,12 +137,14 @@ export class LoadShedder {
   }
 
   /**
+   * Returns an error if the queue is standing, that is, long because of a lasting overload, or else `null`.
+   *
    * A long queue absorbs a burst, but is of no use under a lasting overload, which only keeps it full (CoDel,
    * RFC 8289). On a fast node the queue then holds so many objects that garbage collection takes most of the
    * time, so a standing queue is kept short. An overload counts as a burst for half of a request's timeout,
    * so that a caller can choose to wait through a long burst.
    */
-  #errorIfStanding({ timeoutMs }: RequestContext, queued: number): RefusedError | null {
+  #checkStandingQueue({ timeoutMs }: RequestContext, queued: number): RefusedError | null {
     const { maxStandingQueue, maxBacklogMs } = this.#options.limits
     if (this.#excessMs < Math.max(maxBacklogMs, timeoutMs / 2) || queued < maxStandingQueue) return null
     return (this.#error ??= overloadedError(

@@ -1,4 +1,10 @@
-/** Decides which of this node's commands are refused for lack of time or memory. */
+/**
+ * Decides which of this node's commands are refused for lack of time or memory. A command is checked when it
+ * arrives (`rejectIfOverloaded`), once it is encoded (`reserveMemory`), and before it is submitted
+ * (`checkSubmission`). `proposals.ts` reports the progress from which `load-shedder.ts` estimates the time.
+ *
+ * `proposal-queue.ts` defines the lanes, and `proposal-window.ts` defines work.
+ */
 
 import { invariant } from '../../base/errors.ts'
 import { overloadedError, RefusedError } from '../../common/errors.ts'
@@ -11,7 +17,7 @@ import { LoadShedder } from './load-shedder.ts'
 import type { Lane, ProposalQueue, Queued } from './proposal-queue.ts'
 import type { Amount, ProposalWindow } from './proposal-window.ts'
 
-type Options = Config<'clock' | 'tickMs' | 'timeoutMs' | 'maxPendingBytes' | 'limits'>
+export type AdmissionOptions = Config<'clock' | 'tickMs' | 'timeoutMs' | 'maxPendingBytes' | 'limits'>
 
 export interface AdmissionParts {
   readonly tasks: Tasks
@@ -19,7 +25,7 @@ export interface AdmissionParts {
 }
 
 interface Parts extends AdmissionParts {
-  readonly window: ProposalWindow
+  readonly window: Pick<ProposalWindow, 'work' | 'unappliedWork'>
   readonly queue: Pick<ProposalQueue<Queued>, 'size' | 'workAhead'>
   /** The proposals that are not settled. */
   readonly pending: { readonly size: number }
@@ -37,11 +43,12 @@ const priorityMargin = 4
 const progressBacklogs = 2
 
 export class ProposalAdmission {
-  readonly #options: Options
+  /** The caller reports when a proposal has to wait for room in the window, or for an overloaded leader. */
+  readonly loadShedder: LoadShedder
+  readonly #options: AdmissionOptions
   readonly #parts: Parts
-  readonly #loadShedder: LoadShedder
   readonly #delayedRejections: DelayedRejections
-  /** The size of the data of the pending proposals in the sheddable lanes. */
+  /** The size of the data of the pending proposals in the lanes `normal` and `patient`. */
   #pendingBytes = 0
   /** Set from a refusal for lack of memory until a proposal releases memory. */
   #memoryError: RefusedError | null = null
@@ -49,10 +56,10 @@ export class ProposalAdmission {
   /** The time at which a proposal of this node was last applied. */
   #progressAt = -Infinity
 
-  constructor(options: Options, parts: Parts) {
+  constructor(options: AdmissionOptions, parts: Parts) {
     this.#options = options
     this.#parts = parts
-    this.#loadShedder = new LoadShedder(options)
+    this.loadShedder = new LoadShedder(options)
     this.#delayedRejections = new DelayedRejections(options, parts)
   }
 
@@ -79,20 +86,20 @@ export class ProposalAdmission {
    * that a refusal is cheap.
    */
   rejectIfOverloaded(context: RequestContext): Promise<never> | null {
-    const error = this.#errorAtArrival(context)
+    const error = this.#checkArrival(context)
     return error === null ? null : this.#rejectAtArrival(error)
   }
 
-  #errorAtArrival(context: RequestContext): RefusedError | null {
+  #checkArrival(context: RequestContext): RefusedError | null {
     // The command is not encoded yet, so it counts as the least possible work.
     const lane = this.laneOf(context, 1)
     const queued = this.#parts.queue.workAhead(lane)
     // High-priority commands are refused early, by `priorityMargin`. Otherwise, under sustained overload, the
     // node would submit each of them just before its deadline, and none would succeed.
-    if (lane === 'high') return this.#loadShedder.errorIfLate(context, priorityMargin * queued)
+    if (lane === 'high') return this.loadShedder.checkDeadline(context, priorityMargin * queued)
 
     const ahead = this.#parts.window.unappliedWork + queued
-    return this.#loadShedder.errorAtArrival(context, ahead, queued) ?? this.#memoryError
+    return this.loadShedder.checkArrival(context, ahead, queued) ?? this.#memoryError
   }
 
   /** Counts a call that is refused before it becomes a proposal, and returns the promise for its caller. */
@@ -129,14 +136,18 @@ export class ProposalAdmission {
     )
   }
 
-  /** Returns the refusal for a proposal that would miss its deadline behind `work` in the same batch. */
-  errorIfLate({ lane, context }: Queued & Waiter, room: Amount, work: number): RefusedError | null {
+  /**
+   * Returns the refusal for a proposal that would miss its deadline if it were submitted now, or else `null`.
+   * @param room - the most that the batch may contain
+   * @param work - the work that precedes the proposal in the batch
+   */
+  checkSubmission({ lane, context }: Queued & Waiter, room: Amount, work: number): RefusedError | null {
     if (!isSheddable(lane)) return null
     // The applier reports results in batches, so a command may also wait for the commands that are submitted
     // behind it.
     const batchWork = Math.min(room.work, room.commands, work + this.#parts.queue.size)
     const ahead = this.#parts.window.unappliedWork + work
-    return this.#loadShedder.errorAtStart(context, ahead, Math.max(0, batchWork - work))
+    return this.loadShedder.checkStart(context, ahead, Math.max(0, batchWork - work))
   }
 
   /**
@@ -156,6 +167,7 @@ export class ProposalAdmission {
       : refusalError(what, cancellation)
   }
 
+  /** Counts the error with which a proposal has failed, if its reason is `overloaded`. */
   countIfOverloaded(error: Error): void {
     if (error instanceof RefusedError && error.reason === 'overloaded') {
       this.#overloaded++
@@ -163,38 +175,11 @@ export class ProposalAdmission {
     }
   }
 
-  // Measuring the throughput.
-
-  /** Records that a proposal has to wait for room in the window, or for an overloaded leader. */
-  saturated(): void {
-    this.#loadShedder.saturated()
-  }
-
-  /**
-   * A refused command counts as throughput. Otherwise the estimate would fall to the rate of the other
-   * commands, and the load shedder would refuse those commands.
-   */
-  refusedByLeader(work: number): void {
-    this.#loadShedder.completed(work)
-  }
-
-  /** Records that a batch of entries was applied, with this many commands of this node. */
-  applied(commands: number): void {
-    const work = this.#parts.window.recordApplied(commands)
-    if (work > 0) {
-      this.#progressAt = this.#options.clock.now()
-      this.#loadShedder.completed(work)
-    }
-    this.#parts.window.advance()
-  }
-
-  /**
-   * Empties the window and forgets the estimates. The next leader appends nothing until it has applied the
-   * earlier entries, and that leader may have a different capacity.
-   */
-  leaderChanged(): void {
-    this.#parts.window.clear()
-    this.#loadShedder.reset()
+  /** Records that a batch of entries was applied, which contained this much of this node's work. */
+  applied(work: number): void {
+    if (work === 0) return
+    this.#progressAt = this.#options.clock.now()
+    this.loadShedder.completed(work)
   }
 }
 

@@ -1,8 +1,10 @@
-/** The order in which a node submits its proposals. */
+/** The queue of `proposals.ts`, which decides the order in which a node submits its proposals. */
 
 import { type Link, LinkedList } from '../../common/linked-list.ts'
 
 /**
+ * The queue has one first-in, first-out list for each lane:
+ *
  * - `internal`: an operation of the node itself, which precedes all other proposals.
  * - `high`: a command with `priority: 'high'`, which precedes the other commands.
  * - `patient`: the timeout is longer than the node's default. These commands take turns with the `normal`
@@ -14,6 +16,7 @@ export interface Queued {
   /** Only the queue sets this field. Initially `null`. */
   queueLink: Link<this> | null
   readonly lane: Lane
+  /** The proposal's size in small commands (`proposal-window.ts`). */
   readonly work: number
 }
 

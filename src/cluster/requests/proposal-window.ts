@@ -1,6 +1,12 @@
 /**
- * Counts this node's submitted proposals until they are applied, and decides how much the next batch may add
- * (docs/internals/architecture.md).
+ * Counts the proposals that `proposals.ts` has submitted until they are applied, and decides how much the
+ * next batch may add. It counts in two units, and has three limits:
+ *
+ * - **Work** is size, measured in small commands, so a large command counts several times. Work loads the
+ *   disks and the links. Its limit follows the latency of the submissions (`window.ts`).
+ * - **Commands** load the state machine, whatever their size. Their limit follows the time per command.
+ * - **Priority work** is the work of the commands with high priority. Its limit is half of the lower of the
+ *   other two, and is the only one that such a command must observe.
  */
 
 import { invariant } from '../../base/errors.ts'
@@ -13,11 +19,10 @@ import type { Backlog } from './backlog.ts'
 import type { Lane, Queued } from './proposal-queue.ts'
 import { localLatencyMs, Window } from './window.ts'
 
-/** An amount of proposals. Work is measured in small commands, so a large command counts several times. */
+/** An amount of proposals, as each of the three limits counts it. */
 export interface Amount {
   readonly commands: number
   readonly work: number
-  /** The part of `work` that has high priority. */
   readonly priorityWork: number
 }
 
@@ -25,7 +30,7 @@ export interface Amount {
 export interface WindowSlot extends Amount {
   readonly term: Term
   /** The work in the window just after the submission was added. */
-  readonly windowUsed: number
+  readonly windowWork: number
   readonly submittedAt: number
   /** The indexes of the submission's entries, or `null` until the leader has reported them. */
   entries: { readonly first: LogIndex; readonly last: LogIndex } | null
@@ -34,11 +39,12 @@ export interface WindowSlot extends Amount {
   link: Link<WindowSlot> | null
 }
 
+export type ApplySpeed = Pick<Backlog, 'isMeasured' | 'msPerCommand'>
 type Options = Config<'clock' | 'limits'>
 
 export interface WindowParts {
   readonly tasks: Tasks
-  readonly backlog: Pick<Backlog, 'isMeasured' | 'msPerCommand'>
+  readonly backlog: ApplySpeed
   readonly applier: Pick<Applier, 'index' | 'term'>
 }
 
@@ -54,10 +60,11 @@ export class ProposalWindow {
   readonly #parts: Parts
   /** Oldest first. */
   readonly #slots = new LinkedList<WindowSlot>()
+  /** Holds the total work of the slots, and its limit. */
   readonly #window: Window
-  #commands = 0
-  #priorityWork = 0
-  /** The work of the oldest submission that this node has already applied. */
+  /** The totals of the slots for the other two limits. */
+  readonly #used = { commands: 0, priorityWork: 0 }
+  /** A slot leaves the window as a whole. This is the part of the oldest slot that is already applied. */
   #appliedWork = 0
 
   constructor(options: Options, parts: Parts) {
@@ -66,10 +73,12 @@ export class ProposalWindow {
     this.#window = new Window(options, options.limits.maxBacklogMs)
   }
 
+  /** The work of all submissions in the window. */
   get work(): number {
     return this.#window.used
   }
 
+  /** The submitted work for which a new command would have to wait. */
   get unappliedWork(): number {
     return Math.max(0, this.work - this.#appliedWork)
   }
@@ -79,25 +88,21 @@ export class ProposalWindow {
    * there is no room for other work.
    */
   room(): Amount {
-    const { limits } = this.#options
     const minimum = this.#minimum()
-    const size = Math.max(minimum, this.#window.size())
-    // Two round trips of work keep the state machine busy. More work would only delay reads, and cannot be
-    // withdrawn if `apply` becomes slower. This limit also shrinks as soon as `apply` slows down, whereas
-    // `size` shrinks only once a slow submission has completed.
-    const busyMs = Math.min(2 * Math.max(localLatencyMs, this.#window.roundTripMs), limits.maxBacklogMs)
-    const maxCommands = Math.max(minimum, busyMs / this.#msPerCommand)
+    const maxWork = Math.max(minimum, this.#window.size())
+    const maxCommands = Math.max(minimum, this.#commandsToStayBusy())
+    // With the whole window in one batch, the state machine would be idle while the next batch is replicated.
+    const maxBatchWork = Math.max(minimum, maxWork / 2)
+    // With half a window, high-priority commands can neither flood the log nor starve the other commands.
+    const maxPriorityWork = Math.min(maxWork, maxCommands) / 2
     return {
-      commands: maxCommands - this.#commands,
-      // With the whole window in one batch, the state machine would be idle while the next batch is
-      // replicated.
-      work: Math.min(size - this.work, Math.max(minimum, size / 2)),
-      // High priority gets only half a window, so high-priority commands can neither flood the log nor starve
-      // the other commands.
-      priorityWork: Math.min(size, maxCommands) / 2 - this.#priorityWork,
+      commands: maxCommands - this.#used.commands,
+      work: Math.min(maxWork - this.work, maxBatchWork),
+      priorityWork: maxPriorityWork - this.#used.priorityWork,
     }
   }
 
+  /** Adds a submission to the window. */
   enter(proposals: readonly Queued[], term: Term): WindowSlot {
     const work = proposals.reduce((sum, proposal) => sum + proposal.work, 0)
     const slot: WindowSlot = {
@@ -105,7 +110,7 @@ export class ProposalWindow {
       work,
       priorityWork: proposals.reduce((sum, one) => (one.lane === 'high' ? sum + one.work : sum), 0),
       term,
-      windowUsed: this.work + work,
+      windowWork: this.work + work,
       submittedAt: this.#options.clock.now(),
       entries: null,
       isRoundTripMeasured: false,
@@ -113,8 +118,8 @@ export class ProposalWindow {
     }
     slot.link = this.#slots.add(slot)
     this.#window.used += work
-    this.#commands += slot.commands
-    this.#priorityWork += slot.priorityWork
+    this.#used.commands += slot.commands
+    this.#used.priorityWork += slot.priorityWork
     return slot
   }
 
@@ -135,24 +140,26 @@ export class ProposalWindow {
   advance(): void {
     const { applier, tasks, queue } = this.#parts
     for (const slot of this.#slots) {
-      // A submission of an earlier term has been applied, or never will be.
+      // Only a submission of the applied term or a later one can be outstanding. An earlier submission has
+      // been applied, or never will be.
       if (slot.term >= applier.term) {
         if (slot.entries === null) continue
         if (slot.entries.last > applier.index) return
       }
 
-      this.#window.record(slot.windowUsed, this.#options.clock.now() - slot.submittedAt)
+      this.#window.record(slot.windowWork, this.#options.clock.now() - slot.submittedAt)
       this.leave(slot)
       if (queue.size > 0) tasks.wake()
     }
   }
 
+  /** Removes a submission without measuring it. Does nothing if the submission has already left. */
   leave(slot: WindowSlot): void {
     const wasInWindow = this.#slots.delete(slot.link)
     if (!wasInWindow) return
     this.#window.used -= slot.work
-    this.#commands -= slot.commands
-    this.#priorityWork -= slot.priorityWork
+    this.#used.commands -= slot.commands
+    this.#used.priorityWork -= slot.priorityWork
     this.#appliedWork = 0
     // Work that stayed in the window would reduce the room for good, until the node submits nothing.
     invariant(this.#slots.size > 0 || this.work === 0, 'only submissions occupy the window')
@@ -161,7 +168,7 @@ export class ProposalWindow {
   /** Records that some of this node's commands were applied, and returns their estimated work. */
   recordApplied(commands: number): number {
     // The proposals whose callers have stopped waiting count too, but their sizes are no longer known.
-    const work = (commands * this.work) / Math.max(1, this.#commands)
+    const work = (commands * this.work) / Math.max(1, this.#used.commands)
     this.#appliedWork += work
     return work
   }
@@ -175,11 +182,11 @@ export class ProposalWindow {
    */
   committed(index: LogIndex): void {
     const [oldest] = this.#slots
-    if (oldest === undefined || oldest.isRoundTripMeasured || (oldest.entries?.first ?? Infinity) > index)
-      return
+    if (oldest === undefined || oldest.isRoundTripMeasured) return
+    if (oldest.entries === null || oldest.entries.first > index) return
     oldest.isRoundTripMeasured = true
     const latencyMs = this.#options.clock.now() - oldest.submittedAt
-    const isUnloaded = oldest.work === oldest.windowUsed && oldest.work <= this.#options.limits.minWindow
+    const isUnloaded = oldest.work === oldest.windowWork && oldest.work <= this.#options.limits.minWindow
     this.#window.roundTripMs = isUnloaded ? latencyMs : Math.min(this.#window.roundTripMs, latencyMs)
   }
 
@@ -189,25 +196,34 @@ export class ProposalWindow {
     this.#window.reset()
   }
 
+  /**
+   * Returns the number of commands that the state machine handles in two round trips, which keeps it busy.
+   * More commands would only delay reads, and cannot be withdrawn if `apply` becomes slower. This number
+   * shrinks as soon as `apply` slows down, whereas the limit on work waits for a slow submission to complete.
+   */
+  #commandsToStayBusy(): number {
+    const roundTripMs = Math.max(localLatencyMs, this.#window.roundTripMs)
+    return Math.min(2 * roundTripMs, this.#options.limits.maxBacklogMs) / this.#msPerCommand
+  }
+
+  /** The time per command of the slower stage: applying on this node, or evaluating on the leader. */
   get #msPerCommand(): number {
     return Math.max(this.#parts.backlog.msPerCommand, this.evaluationMs)
   }
 
   /**
-   * Returns the work that may be submitted however long it takes. A delay that this node has not caused, such
-   * as a slow fsync or the load of other members, would otherwise reduce the window to one command
-   * per round trip.
+   * Returns the number of small commands that may be submitted whatever the latency, which is the floor of
+   * both the limit on work and the limit on commands. A delay that this node has not caused, such as a slow
+   * fsync or the load of other members, would otherwise reduce the window to one command per round trip.
    */
   #minimum(): number {
-    const { limits } = this.#options
-    const affordable = this.#parts.backlog.isMeasured
-      ? limits.maxBacklogMs / 4 / this.#msPerCommand
-      : initialWindow
-    return Math.max(1, Math.min(limits.minWindow, affordable))
+    const { maxBacklogMs, minWindow } = this.#options.limits
+    const affordable = this.#parts.backlog.isMeasured ? maxBacklogMs / 4 / this.#msPerCommand : initialWindow
+    return Math.max(1, Math.min(minWindow, affordable))
   }
 }
 
-/** Returns whether the window admits another proposal of a lane, after a batch of this size. */
+/** Returns whether a batch that already has `work` and `commands` may take another proposal of `lane`. */
 export function hasRoom(room: Amount, lane: Lane, work: number, commands: number): boolean {
   if (lane === 'internal') return true
   return lane === 'high' ? work < room.priorityWork : work < room.work && commands < room.commands

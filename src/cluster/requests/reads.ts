@@ -1,8 +1,9 @@
 /**
- * Pending reads. Each read waits for the leader to confirm a read index, then for that index to
- * be applied (thesis §6.4). A barrier then resolves, and a query runs on the state machine.
+ * Pending reads. Each read waits for the leader to confirm a read index, then for that index to be applied
+ * (thesis §6.4). There are two kinds of read. A barrier then resolves, and a query runs on the state machine
+ * when `query-limiter.ts` allows it. A read can be cancelled while it waits, for example by its timeout.
  *
- * A pending read ends when it is cancelled, for example by its timeout.
+ * In each pass, the driver calls `submit`, then `confirm` with each read index of a Ready, then `execute`.
  */
 
 import { InvariantError } from '../../base/errors.ts'
@@ -21,13 +22,15 @@ import { RetryDelay } from '../runtime/retry-delay.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Applier } from '../state/applier.ts'
 import { DelayedRejections } from './delayed-rejections.ts'
-import { LoadShedder } from './load-shedder.ts'
-import { Window } from './window.ts'
+import { QueryLimiter } from './query-limiter.ts'
 
 /** What a query waits for: a known index, or a read index that a quorum or the leader's lease confirms. */
 export type QueryTarget = LogIndex | 'linearizable' | 'lease'
 
-/** Only a barrier can wait for a revision, because a query may skip `confirmed`, where it is checked. */
+/**
+ * A barrier can also wait for a revision. A query cannot, because the revision is checked in the state
+ * `confirmed`, which a query may skip.
+ */
 export type ReadTarget = QueryTarget | { readonly revision: Revision }
 
 /** The states of a read, each with the states that may follow it. */
@@ -46,9 +49,9 @@ const nextStates = {
   /** In `#runnable`. The query waits for its turn on the state machine. */
   runnable: ['running', 'done'],
   /** Within `#runQuery`, where it cannot be cancelled. A `too-slow` or `migrating` query may be repeated. */
-  running: ['done', 'runnable', 'waiting'],
-  /** In `#waiting`, until `retryWaiting`. The query waits for the data of its machine. */
-  waiting: ['runnable', 'done'],
+  running: ['done', 'runnable', 'awaiting-migration'],
+  /** In `#awaitingMigration`, until `retryWaiting`. The data of the query's machine is being migrated. */
+  'awaiting-migration': ['runnable', 'done'],
   /** The caller has the outcome, or waits for an asynchronous query to end. */
   done: [],
 } as const
@@ -57,6 +60,7 @@ type ReadState = keyof typeof nextStates
 
 /** A request for a read index, shared by all reads that arrived in the same turn of the event loop. */
 interface Round {
+  /** Identifies the round in the core's `readIndex` and in its response. */
   readonly context: Uint8Array
   readonly requireQuorum: boolean
   readonly reads: Set<Read>
@@ -72,21 +76,20 @@ interface Read extends Waiter {
   group: Set<Read> | null
   /** The index that a `confirmed` read waits for. */
   index: LogIndex
+  /** The revision that a barrier also waits for, or 0. */
   readonly revision: Revision
   readonly kind: 'barrier' | 'query'
   readonly query: unknown
-  /**
-   * Set while the query waits for the data of its machine. The caller gets this error if the query times out.
-   */
-  refusal: RefusedError | null
+  /** The latest `migrating` error of the query. The caller gets this error if the query times out. */
+  migrationError: RefusedError | null
   /** Whether an attempt has exceeded the time limit of a query. */
   wasTooSlow: boolean
   readonly resolve: (result: unknown) => void
   readonly reject: (error: unknown) => void
 }
 
-/** The asynchronous queries that may run at once however long they take. */
-const minRunningQueries = 32
+/** Whether a step has done all that is possible now, or has run out of its time slice. */
+type Progress = 'done' | 'slice-over'
 
 type Options = Config<
   'id' | 'clock' | 'random' | 'tickMs' | 'timeoutMs' | 'heartbeatIntervalMs' | 'electionTimeoutMs' | 'limits'
@@ -108,7 +111,7 @@ export class Reads {
   readonly #options: Options
   readonly #parts: Parts
   readonly #queued = { linearizable: new Set<Read>(), lease: new Set<Read>() }
-  /** Requests in flight, by context. */
+  /** The rounds in flight, by context. */
   readonly #rounds = new Map<string, Round>()
   /** Reads by the index that they wait for. */
   readonly #confirmed = new Map<LogIndex, Set<Read>>()
@@ -118,26 +121,20 @@ export class Reads {
    */
   readonly #runnable = new Set<Read>()
   /** The queries that were refused with `migrating`. */
-  readonly #waiting = new Set<Read>()
-  /**
-   * Limits the asynchronous queries in progress, since entries are applied only after all running queries
-   * have ended.
-   */
-  readonly #window: Window
-  readonly #loadShedder: LoadShedder
+  readonly #awaitingMigration = new Set<Read>()
+  readonly #limiter: QueryLimiter
   readonly #delayedRejections: DelayedRejections
   readonly #retryDelay: RetryDelay
+  /** The pending reads of each kind. */
   readonly #counts = { barrier: 0, query: 0 }
+  /** Shared by all refusals for `maxPendingReads`, because creating an error is slow. */
   #limitError: RefusedError | null = null
   #nextRound = 1
-  /** The period for which running queries last kept entries from being applied. */
-  #blocked: { readonly since: number; until: number } | null = null
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
-    this.#window = new Window(options, options.limits.maxBacklogMs / 2)
-    this.#loadShedder = new LoadShedder(options)
+    this.#limiter = new QueryLimiter(options)
     this.#delayedRejections = new DelayedRejections(options, parts)
     this.#retryDelay = new RetryDelay(options)
     parts.lifecycle.onRemoved(() => this.#cancelAll(removal))
@@ -149,6 +146,8 @@ export class Reads {
     return this.#counts.barrier + this.#counts.query
   }
 
+  // 1. Adding a read.
+
   /** Resolves with the index that `target` stands for, once this node has applied it. */
   barrier(target: ReadTarget, context: RequestContext): Promise<LogIndex> {
     return this.#add('barrier', target, context, undefined) as Promise<LogIndex>
@@ -158,12 +157,45 @@ export class Reads {
   query(target: QueryTarget, context: RequestContext, query: unknown): Promise<unknown> {
     const { timeoutMs } = this.#options
     // Queries run in order, so a backlog of queries with long timeouts would keep the other queries out for
-    // just as long.
-    const limit = context.timeoutMs > timeoutMs ? this.#parts.tasks.context(timeoutMs) : context
-    const queued = this.#runnable.size
-    const error = this.#loadShedder.errorAtArrival(limit, this.#window.used + queued, queued)
+    // just as long. A query is therefore admitted only if it can complete within the default timeout.
+    const capped = context.timeoutMs > timeoutMs ? this.#parts.tasks.context(timeoutMs) : context
+    const error = this.#limiter.checkArrival(capped, this.#runnable.size)
     return error === null ? this.#add('query', target, context, query) : this.#delayedRejections.reject(error)
   }
+
+  #add(kind: Read['kind'], target: ReadTarget, context: RequestContext, query: unknown): Promise<unknown> {
+    const { lifecycle, tasks } = this.#parts
+    lifecycle.assertServing()
+    if (this.#counts[kind] >= this.#options.limits.maxPendingReads) {
+      this.#limitError ??= overloadedError('Too many reads are pending')
+      return this.#delayedRejections.reject(this.#limitError)
+    }
+
+    tasks.wake()
+    return new Promise((resolve, reject) => {
+      const read: Read = {
+        waiterLink: null,
+        context,
+        state: 'new',
+        group: null,
+        index: 0,
+        revision: typeof target === 'object' ? target.revision : 0,
+        kind,
+        query,
+        migrationError: null,
+        wasTooSlow: false,
+        resolve,
+        reject,
+        cancel: (cancellation) => this.#cancel(read, cancellation),
+      }
+      if (typeof target === 'string') moveTo(read, 'queued', this.#queued[target])
+      // The index of a revision is unknown, so the read joins the reads that wait for index 1.
+      else this.#awaitIndex(read, typeof target === 'number' ? target : 1)
+      this.#register(read)
+    })
+  }
+
+  // 2. Obtaining a read index.
 
   /**
    * Requests a read index for new reads, and repeats the requests that may have been lost. A retry keeps its
@@ -205,13 +237,14 @@ export class Reads {
     for (const [key, round] of this.#rounds) {
       if (round.reads.size === 0) this.#rounds.delete(key)
       else if (round.retryAt <= now) {
-        // On the leader, the next heartbeat repeats a lost heartbeat.
+        // The leader rarely needs a retry, because each of its heartbeats asks for the confirmation again.
         round.retryAt = now + (leader === id ? electionTimeoutMs : this.#retryDelay.after(round.retries++))
         raw.readIndex(round.context, round.requireQuorum)
       }
     }
   }
 
+  /** Gives the reads of a round their read index. */
   confirm(context: Uint8Array, index: LogIndex): void {
     const key = context.join()
     const round = this.#rounds.get(key)
@@ -221,13 +254,6 @@ export class Reads {
     for (const read of round.reads) this.#awaitIndex(read, index)
   }
 
-  /** Runs the queries that were refused with `migrating` again. */
-  retryWaiting(): void {
-    if (this.#waiting.size > 0) this.#parts.tasks.wake()
-    for (const read of this.#waiting) moveTo(read, 'runnable', this.#runnable)
-    this.#waiting.clear()
-  }
-
   /** Queues all unconfirmed reads again, after the leader has changed. */
   requeue(): void {
     for (const { reads, requireQuorum } of this.#rounds.values())
@@ -235,80 +261,73 @@ export class Reads {
     this.#rounds.clear()
   }
 
-  /**
-   * Executes the reads whose index is applied, for one time slice. Returns false if the time slice ended
-   * first, so that the caller must schedule another pass.
-   * @param isWriterWaiting - whether entries or a snapshot are waiting to be applied. The state cannot change
-   * while an asynchronous query runs, so if new queries kept overlapping with running queries, the writer
-   * would wait forever
-   */
-  execute(isWriterWaiting: boolean): boolean {
-    const { applier } = this.#parts
-    if (!applier.isReadable || this.size === 0) return true
+  #awaitIndex(read: Read, index: LogIndex): void {
+    if (read.kind === 'query' && index <= this.#readableIndex) return moveTo(read, 'runnable', this.#runnable)
+    let group = this.#confirmed.get(index)
+    if (group === undefined) this.#confirmed.set(index, (group = new Set()))
+    read.index = index
+    moveTo(read, 'confirmed', group)
+  }
 
-    const { clock, limits } = this.#options
+  // 3. Executing the reads whose index is applied.
+
+  /**
+   * Resolves barriers and starts queries, for one time slice. After `slice-over`, the caller must schedule
+   * another pass.
+   * @param isWriterWaiting - whether entries or a snapshot are waiting to be applied
+   */
+  execute(isWriterWaiting: boolean): Progress {
+    const { applier } = this.#parts
+    if (!applier.isReadable || this.size === 0) return 'done'
+    if (this.#releaseConfirmed() === 'slice-over') return 'slice-over'
+    this.#limiter.observeWriter(isWriterWaiting, applier.hasRunningQueries)
+    return this.#limiter.isYielding || this.#runnable.size === 0 ? 'done' : this.#startQueries()
+  }
+
+  /** Resolves the barriers whose index and revision are applied, and makes such queries runnable. */
+  #releaseConfirmed(): Progress {
     const applied = this.#readableIndex
-    // First, resolve the barriers whose index and revision are applied, and make such queries runnable.
-    let count = 0
+    let barriers = 0
     for (const [index, reads] of this.#confirmed) {
       if (index > applied) continue
       for (const read of reads) {
-        if (read.revision > applier.revision) continue
+        if (read.revision > this.#parts.applier.revision) continue
         if (read.kind === 'query') {
           this.#leaveGroup(read)
           moveTo(read, 'runnable', this.#runnable)
           continue
         }
-        if (count >= limits.maxReadsPerSlice) return false
-        count++
+        if (barriers >= this.#options.limits.maxReadsPerSlice) return 'slice-over'
+        barriers++
         this.#unregister(read)
         resolveRead(read, index)
       }
     }
+    return 'done'
+  }
 
-    const isYielding = this.#updateYielding(isWriterWaiting)
-    if (isYielding || this.#runnable.size === 0) return true
-
-    // Second, start the runnable queries. They have their own allowance of `maxReadsPerSlice`.
-    const windowSize = Math.max(minRunningQueries, this.#window.size())
+  #startQueries(): Progress {
+    const { clock, limits } = this.#options
+    const maxRunning = this.#limiter.maxRunning()
     const deadline = clock.now() + timeSliceMs
-    count = 0
+    let started = 0
     for (const read of this.#runnable) {
-      const isWindowFull = this.#window.used >= windowSize
-      const isSliceOver = count > 0 && (count >= limits.maxReadsPerSlice || clock.now() >= deadline)
+      const isWindowFull = this.#limiter.running >= maxRunning
+      const isSliceOver = started > 0 && (started >= limits.maxReadsPerSlice || clock.now() >= deadline)
       if (isWindowFull || isSliceOver) {
-        this.#loadShedder.saturated()
+        this.#limiter.loadShedder.saturated()
         // With a full window, the caller need not schedule a pass, because the end of a query schedules one.
-        return isWindowFull
+        return isWindowFull ? 'done' : 'slice-over'
       }
-      count++
+      started++
       this.#runQuery(read)
     }
-    return true
+    return 'done'
   }
 
   /**
-   * Updates `#blocked`, and returns whether new queries must wait for the writer. They wait until the running
-   * queries have ended, and then for as long as those queries have delayed the writer. If the writer got a
-   * single batch per turn, a flood of slow queries would leave the writes a tenth of the time.
-   */
-  #updateYielding(isWriterWaiting: boolean): boolean {
-    const { clock, limits } = this.#options
-    if (isWriterWaiting && this.#parts.applier.hasRunningQueries) {
-      this.#blocked ??= { since: clock.now(), until: 0 }
-      this.#blocked.until = clock.now()
-      return true
-    }
-    if (this.#blocked === null) return false
-    const { since, until } = this.#blocked
-    if (isWriterWaiting && clock.now() - until < Math.min(until - since, limits.maxBacklogMs / 2)) return true
-    this.#blocked = null
-    return false
-  }
-
-  /**
-   * Only local reads, which wait for index 0, may see the state from before the first version of the cluster
-   * is in effect.
+   * The applied index, as far as reads may rely on it. Until the first version of the cluster is in effect,
+   * it is 0, so that only local reads, which wait for index 0, see the state.
    */
   get #readableIndex(): LogIndex {
     const { applier } = this.#parts
@@ -318,10 +337,11 @@ export class Reads {
   #runQuery(read: Read): void {
     this.#unregister(read)
     moveTo(read, 'running')
-    // The member may have been suspended while the query waited.
-    const rejection = this.#parts.suspension.refusal()
-    if (rejection !== null) return resolveRead(read, rejection)
-    const refusal = this.#loadShedder.errorAtStart(read.context, this.#window.used)
+    // The member may have been suspended while the query waited. The read then adopts a promise that rejects
+    // after a delay.
+    const delayedRejection = this.#parts.suspension.refusal()
+    if (delayedRejection !== null) return resolveRead(read, delayedRejection)
+    const refusal = this.#limiter.checkStart(read.context)
     if (refusal !== null) {
       this.#parts.health.recordOverload()
       return rejectRead(read, refusal)
@@ -331,31 +351,17 @@ export class Reads {
       if (result instanceof Promise) return resolveRead(read, this.#awaitQuery(result, read.context))
       resolveRead(read, result)
     } catch (error) {
-      const isMigrating = error instanceof RefusedError && error.reason === 'migrating'
-      const isTooSlow = error instanceof HandlerError && error.reason === 'too-slow'
-      if (isMigrating && read.context.failsIfMigrating !== true) {
-        read.refusal = error
-        moveTo(read, 'waiting', this.#waiting)
-      } else if (isTooSlow && !read.wasTooSlow) {
-        // The process may only have been paused. The time slice is over, so heartbeats are sent before the
-        // second attempt.
-        read.wasTooSlow = true
-        moveTo(read, 'runnable', this.#runnable)
-      } else rejectRead(read, error)
-      if (read.state !== 'done') this.#register(read)
+      this.#retryOrReject(read, error)
     }
-    this.#loadShedder.completed(1)
+    this.#limiter.loadShedder.completed(1)
   }
 
+  /** Keeps an asynchronous query in the window until it ends, even if its caller stops waiting earlier. */
   #awaitQuery(result: Promise<unknown>, context: RequestContext): Promise<unknown> {
-    const { clock } = this.#options
     const { tasks } = this.#parts
-    const startedAt = clock.now()
-    const used = ++this.#window.used
+    const leaveWindow = this.#limiter.begin()
     const end = (): void => {
-      this.#window.record(used, clock.now() - startedAt)
-      this.#window.used--
-      this.#loadShedder.completed(1)
+      leaveWindow()
       tasks.wake()
     }
     void tasks.spawn(result.then(end, end))
@@ -364,43 +370,34 @@ export class Reads {
     )
   }
 
-  #add(kind: Read['kind'], target: ReadTarget, context: RequestContext, query: unknown): Promise<unknown> {
-    const { lifecycle, tasks } = this.#parts
-    lifecycle.assertServing()
-    if (this.#counts[kind] >= this.#options.limits.maxPendingReads) {
-      return this.#delayedRejections.reject(
-        (this.#limitError ??= overloadedError('Too many reads are pending')),
-      )
-    }
-
-    tasks.wake()
-    return new Promise((resolve, reject) => {
-      const read: Read = {
-        waiterLink: null,
-        context,
-        state: 'new',
-        group: null,
-        index: 0,
-        revision: typeof target === 'object' ? target.revision : 0,
-        kind,
-        query,
-        refusal: null,
-        wasTooSlow: false,
-        resolve,
-        reject,
-        cancel: (cancellation) => this.#cancel(read, cancellation),
-      }
-      if (typeof target === 'string') moveTo(read, 'queued', this.#queued[target])
-      // The index of a revision is unknown, so the read joins the reads that wait for index 1.
-      else this.#awaitIndex(read, typeof target === 'number' ? target : 1)
-      this.#register(read)
-    })
+  #retryOrReject(read: Read, error: unknown): void {
+    const isMigrating = error instanceof RefusedError && error.reason === 'migrating'
+    const isTooSlow = error instanceof HandlerError && error.reason === 'too-slow'
+    if (isMigrating && read.context.failsIfMigrating !== true) {
+      read.migrationError = error
+      moveTo(read, 'awaiting-migration', this.#awaitingMigration)
+    } else if (isTooSlow && !read.wasTooSlow) {
+      // The process may only have been paused. The time slice is over, so heartbeats are sent before the
+      // second attempt.
+      read.wasTooSlow = true
+      moveTo(read, 'runnable', this.#runnable)
+    } else return rejectRead(read, error)
+    this.#register(read)
   }
 
+  /** Runs the queries that were refused with `migrating` again. */
+  retryWaiting(): void {
+    if (this.#awaitingMigration.size > 0) this.#parts.tasks.wake()
+    for (const read of this.#awaitingMigration) moveTo(read, 'runnable', this.#runnable)
+    this.#awaitingMigration.clear()
+  }
+
+  // 4. Cancellation and bookkeeping.
+
   #cancel(read: Read, cancellation: Cancellation): void {
-    const { state, index, revision, refusal } = read
+    const { state, index, revision, migrationError } = read
     this.#unregister(read)
-    if (refusal !== null && cancellation.reason === 'timeout') return rejectRead(read, refusal)
+    if (migrationError !== null && cancellation.reason === 'timeout') return rejectRead(read, migrationError)
     let what = 'The query was waiting for the state machine'
     if (state === 'queued' || state === 'requested') what = 'No leader has confirmed the read'
     if (state === 'confirmed')
@@ -409,18 +406,11 @@ export class Reads {
   }
 
   #cancelAll(cancellation: Cancellation): void {
+    // These two calls move the reads of the rounds and of `#awaitingMigration` into the sets below.
     this.requeue()
     this.retryWaiting()
     for (const reads of [...Object.values(this.#queued), ...this.#confirmed.values(), this.#runnable])
       for (const read of reads) read.cancel(cancellation)
-  }
-
-  #awaitIndex(read: Read, index: LogIndex): void {
-    if (read.kind === 'query' && index <= this.#readableIndex) return moveTo(read, 'runnable', this.#runnable)
-    let group = this.#confirmed.get(index)
-    if (group === undefined) this.#confirmed.set(index, (group = new Set()))
-    read.index = index
-    moveTo(read, 'confirmed', group)
   }
 
   /** Counts a read as pending, and makes it subject to its timeout and its signal. */
@@ -441,7 +431,10 @@ export class Reads {
   }
 }
 
-/** The caller removes the read from its previous set, or discards that whole set. */
+/**
+ * Changes the state of a read, and adds it to `group`. The caller removes the read from its previous set, or
+ * discards that whole set.
+ */
 function moveTo(read: Read, next: ReadState, group: Set<Read> | null = null): void {
   const allowed: readonly ReadState[] = nextStates[read.state]
   if (!allowed.includes(next))

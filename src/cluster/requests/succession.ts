@@ -1,6 +1,10 @@
 /**
- * Finds a voter that can take over as leader, and hands over to such a voter when the leader stalls, has
- * diverged or is replaying its log (thesis §3.10).
+ * Both sides of choosing the next leader (thesis §3.10).
+ *
+ * - The leader asks the voters whether they could take over (`findTransferee`). It hands over by itself if it
+ *   stalls, has diverged or is replaying its log (`onTimer`).
+ * - A follower answers that question (`confirmReady`), which `operations/rpc-server.ts` receives. During a
+ *   membership change, it answers the simpler question whether it has applied an index (`confirmApplied`).
  */
 
 import { RefusedError } from '../../common/errors.ts'
@@ -76,6 +80,7 @@ export class Succession {
    *
    * The core only requires a matching log. A voter with a matching log may still be restoring a snapshot or
    * shutting down, and the cluster would be unavailable for as long as that voter leads it.
+   * @param targets - the voters to ask, or `null` to ask all of them
    */
   async findTransferee(targets: readonly NodeId[] | null): Promise<NodeId | null> {
     const { id: self, electionTimeoutMs } = this.#options
@@ -85,12 +90,8 @@ export class Succession {
       .filter(({ id }) => id !== self && (targets?.includes(id) ?? true) && confState.voters.includes(id))
       .toSorted((a, b) => b.match - a.match)
     const { confIndex } = applier.membership
-    const request = {
-      type: 'readyToLead',
-      index: applier.index,
-      confIndex,
-      elapsed: timekeeper.elapsed(),
-    } as const
+    const elapsed = timekeeper.elapsed()
+    const request = { type: 'readyToLead', index: applier.index, confIndex, elapsed } as const
     const responses = candidates.map(({ id }) =>
       rpc.request(id, request, 2 * electionTimeoutMs).then(() => id),
     )
@@ -107,7 +108,7 @@ export class Succession {
   }
 
   /**
-   * Resolves once this node could take over from a leader that has applied `index`.
+   * Resolves once this node could take over from a leader that has applied `index`, and prepares for that.
    *
    * Under overload, a follower that applies more slowly than the leader is always seconds behind. Such a
    * follower is therefore ready if it makes progress and has a bounded backlog. The follower first waits a
@@ -117,7 +118,7 @@ export class Succession {
    */
   async confirmReady({ index, confIndex, elapsed }: ReadyToLeadRequest): Promise<void> {
     const { id, clock, limits, electionTimeoutMs } = this.#options
-    const { lifecycle, tasks, writes, applier, backlog, peers, suspension, timekeeper } = this.#parts
+    const { lifecycle, tasks, applier, backlog, peers, timekeeper } = this.#parts
     const startedAt = clock.now()
     const waitMs = Math.min(limits.maxBacklogMs, electionTimeoutMs) / 4
 
@@ -133,21 +134,21 @@ export class Succession {
     )
     timekeeper.learn(index, elapsed)
 
-    if (lifecycle.departure !== null)
-      throw new RefusedError('transferee-not-ready', `Node ${peers.nameOf(id)} is ${lifecycle.departure}`)
-    if (suspension.has('diverged'))
-      throw new RefusedError('transferee-not-ready', `The state of node ${peers.nameOf(id)} has diverged`)
-    if (writes.snapshots.length > 0 || (writes.age ?? 0) >= electionTimeoutMs)
-      throw new RefusedError('transferee-not-ready', `Node ${peers.nameOf(id)} is waiting for its storage`)
-    // If the same command stalls every member, the members would otherwise pass leadership around.
-    if (applier.stalledMs >= electionTimeoutMs) {
-      throw new RefusedError(
-        'transferee-not-ready',
-        `Node ${peers.nameOf(id)} is waiting for its state machine`,
-      )
-    }
-
+    const obstacle = this.#obstacleToLeading(peers.nameOf(id))
+    if (obstacle !== null) throw new RefusedError('transferee-not-ready', obstacle)
     backlog.expectTakeover()
+  }
+
+  /** Returns why this node would be a poor leader although its log is up to date, or `null`. */
+  #obstacleToLeading(name: string): string | null {
+    const { electionTimeoutMs } = this.#options
+    const { lifecycle, writes, applier, suspension } = this.#parts
+    if (lifecycle.departure !== null) return `Node ${name} is ${lifecycle.departure}`
+    if (suspension.has('diverged')) return `The state of node ${name} has diverged`
+    if (writes.snapshots.length > 0 || (writes.age ?? 0) >= electionTimeoutMs)
+      return `Node ${name} is waiting for its storage`
+    // If the same command stalls every member, the members would otherwise pass leadership around.
+    return applier.stalledMs >= electionTimeoutMs ? `Node ${name} is waiting for its state machine` : null
   }
 
   /**
@@ -155,9 +156,8 @@ export class Succession {
    * soon appends no further proposals, yet its heartbeats prevent an election.
    */
   onTimer(): void {
-    const { id } = this.#options
     const { tasks, core, writes, applier, suspension } = this.#parts
-    if (this.#isHandingOver || core.leader !== id) return
+    if (this.#isHandingOver || core.leader !== this.#options.id) return
     if ((writes.age ?? 0) >= this.#maxStallMs) void tasks.spawn(this.#handOver('a write has stalled'))
     else if (applier.stalledMs >= this.#maxStallMs)
       void tasks.spawn(this.#handOver('the state machine has stalled'))
@@ -166,6 +166,10 @@ export class Succession {
       void tasks.spawn(this.#handOver('this node is still applying its log', () => this.#isReplaying))
   }
 
+  /**
+   * Tries once to transfer leadership, and allows the next attempt an election timeout later.
+   * @param isNeeded - whether the cause still holds once a voter has been found
+   */
   async #handOver(cause: string, isNeeded = (): boolean => true): Promise<void> {
     const { id, log, electionTimeoutMs } = this.#options
     const { tasks, core, peers } = this.#parts

@@ -1,18 +1,11 @@
-/** Lets asynchronous code wait for a state of the node. */
+/** The conditions for which asynchronous code waits. `tasks.ts` evaluates them after each pass. */
 
 import { deferred } from '../../common/async.ts'
-import type { Clock } from '../../common/clock.ts'
 
-/** Pending conditions, which the driver evaluates after each pass. */
 export class Conditions {
-  readonly #clock: Clock
   /** Each returns true once it has settled its promise. */
   readonly #checks = new Set<() => boolean>()
   #isClosed = false
-
-  constructor(clock: Clock) {
-    this.#clock = clock
-  }
 
   get size(): number {
     return this.#checks.size
@@ -33,12 +26,6 @@ export class Conditions {
     const isSettled = check()
     if (!isSettled) this.#checks.add(check)
     return promise
-  }
-
-  /** Resolves after `ms` milliseconds, or earlier if {@link Conditions.close} is called. */
-  sleep(ms: number): Promise<void> {
-    const end = this.#clock.now() + ms
-    return this.when(() => this.#clock.now() >= end)
   }
 
   evaluate(): void {

@@ -1,4 +1,10 @@
-/** Access to the core for everything except the driver, which alone steps it and takes its Readys. */
+/**
+ * Access to the core for everything except the driver, which alone steps it and takes its Readys.
+ *
+ * The handle reports the core's own status only while the node takes part in Raft. Before the core exists, it
+ * reports the status that was read from the storage. Once the node has stopped or has been shut out, the
+ * status is frozen as that of a follower without a leader.
+ */
 
 import { invariant } from '../../base/errors.ts'
 import type { RawNode } from '../../core/raw-node.ts'
@@ -21,21 +27,21 @@ export type CoreRequests = Pick<
   | 'campaign'
 >
 
-/** The methods of the core that depend on time. */
+/** The methods of the core that advance its time, or replace the wait for an election timeout. */
 type CoreTiming = Pick<RawNode, 'tick' | 'releaseLease' | 'campaign'>
 
 export class CoreHandle {
   readonly #loop: Loop
   #raw: RawNode | null = null
-  /** Reported before the core exists, and after the node has stopped or has been shut out. */
+  /** The initial or the frozen status, or `null` while the core's own status is reported. */
   #fixedStatus: Status | null
   /** The status as of the latest change of role or leader. */
-  #view: Status
+  #statusAtChange: Status
   #leader: NodeId | null = null
 
   constructor(initial: Status, lifecycle: Lifecycle, loop: Loop, events: EventQueue) {
     this.#fixedStatus = initial
-    this.#view = initial
+    this.#statusAtChange = initial
     this.#loop = loop
     const freeze = (): void => {
       const { role, term } = this.#freeze()
@@ -52,12 +58,12 @@ export class CoreHandle {
 
   /** The term in which the node's role or leader last changed. */
   get leaderTerm(): Term {
-    return this.#view.term
+    return this.#statusAtChange.term
   }
 
   /**
-   * The core's methods for the ticker. Unlike {@link CoreHandle.request}, this getter schedules no pass,
-   * because the ticker runs just before a pass or keeps the timer running.
+   * Unlike {@link CoreHandle.request}, this getter schedules no pass. Its callers either run just before a
+   * pass, as the ticker does, or schedule one themselves.
    */
   get timing(): CoreTiming {
     return this.#active()
@@ -82,10 +88,10 @@ export class CoreHandle {
 
   /**
    * Called by the driver for each Ready that changes the role or the leader. Returns the leader that this
-   * node reports.
+   * node reports, which is `null` if the status is frozen.
    */
   setLeader(leader: NodeId | null): NodeId | null {
-    this.#view = this.status()
+    this.#statusAtChange = this.status()
     this.#leader = this.#fixedStatus === null ? leader : null
     return this.#leader
   }
@@ -97,7 +103,7 @@ export class CoreHandle {
 
   /** Makes the node report itself as a follower without a leader, and returns its last real status. */
   #freeze(): Status {
-    let last = this.#view
+    let last = this.#statusAtChange
     try {
       last = this.status()
     } catch {

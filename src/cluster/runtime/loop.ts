@@ -1,6 +1,9 @@
 /**
- * Schedules the passes and the timer of a node, and limits the time that the state machine gets in a turn of
- * the event loop.
+ * Schedules the passes and the timer of a node, whose callbacks the driver attaches. `ticker.ts` and
+ * `tasks.ts` choose the rate of the timer.
+ *
+ * The loop also keeps the budget: the time that commands and queries may still use in this turn of the event
+ * loop.
  */
 
 import { detached } from '../../common/async-context.ts'
@@ -56,11 +59,6 @@ export class Loop {
   /** Sets the callbacks. Nothing is scheduled until the node has started. */
   attach(onPass: () => void, onTimer: () => void): void {
     this.#onPass = onPass
-    this.#onTimer = onTimer
-  }
-
-  /** Replaces the timer's callback, and leaves the rate unchanged. */
-  replaceTimer(onTimer: () => void): void {
     this.#onTimer = onTimer
   }
 

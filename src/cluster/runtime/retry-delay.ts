@@ -1,4 +1,4 @@
-/** The time after which a missing response suggests that a message was lost. */
+/** The time after which a missing response suggests that a message was lost. Used for reads and for RPCs. */
 
 import type { Config } from './config.ts'
 
@@ -8,6 +8,7 @@ type Options = Config<'heartbeatIntervalMs' | 'electionTimeoutMs'>
 export class RetryDelay {
   readonly #options: Options
   #latestMs = 0
+  /** The lower of the two latest response times. */
   #usualMs = 0
 
   constructor(options: Options) {

@@ -58,15 +58,6 @@
 
 import { invariant } from '../../base/errors.ts'
 
-export type StartState =
-  | 'opening'
-  | 'bootstrapping'
-  | 'joining'
-  | 'loading'
-  | 'catching-up'
-  | 'awaiting-vote'
-  | 'started'
-
 /** The states that may follow each state. */
 export type Transitions<State extends string> = Readonly<Record<State, readonly State[]>>
 
@@ -74,7 +65,7 @@ export type Transitions<State extends string> = Readonly<Record<State, readonly 
  * Each transition to `joining`, except the first, changes the node's id. No such transition is possible from
  * `loading` on (rule 2).
  */
-export const startTransitions: Transitions<StartState> = {
+export const startTransitions = {
   opening: ['bootstrapping', 'joining', 'loading'],
   bootstrapping: ['joining', 'loading'],
   joining: ['joining', 'loading'],
@@ -82,7 +73,9 @@ export const startTransitions: Transitions<StartState> = {
   'catching-up': ['awaiting-vote', 'started'],
   'awaiting-vote': ['started'],
   started: ['awaiting-vote'],
-}
+} as const
+
+export type StartState = keyof typeof startTransitions
 
 /**
  * Returns `to`.

@@ -1,4 +1,7 @@
-/** The pending work of a node: what the node is waiting for, and what must finish before it can stop. */
+/**
+ * The pending work of a node: what the node is waiting for, and what must finish before it can stop. Every
+ * part waits through this class, so that a stop ends all waits.
+ */
 
 import { settlesWithin } from '../../common/async.ts'
 import { type Cancellation, type RequestContext, Waiters } from '../../common/waiters.ts'
@@ -17,7 +20,7 @@ type ToError = (cancellation: Cancellation) => Error
  *   whether the node is still running.
  * - `waitAsRequest` and `raceAsRequest` reject. They count as pending requests, which delay a graceful stop.
  * - `raceInBackground` rejects, and does not delay a stop.
- * - `pollEveryTick` and `pollAfterPasses` return no promise, and report nothing.
+ * - `pollAfterPasses` returns no promise, and reports nothing.
  *
  * Only `waitUntilOrTimeout` sets a separate timer. The other methods rely on the driver, which calls
  * `evaluate` after each pass, and `expire` when the driver's timer fires.
@@ -30,7 +33,7 @@ export class Tasks {
   readonly #loop: Loop
   /** The node's own timeouts, which do not delay a stop. */
   readonly #backgroundWaiters = new Waiters()
-  readonly #conditions: Conditions
+  readonly #conditions = new Conditions()
   /** How many conditions are sleeps of an election timeout or more, which do not need every tick. */
   #longSleepCount = 0
   #polledSteps: (() => boolean)[] = []
@@ -45,7 +48,6 @@ export class Tasks {
     this.#options = options
     this.#lifecycle = lifecycle
     this.#loop = loop
-    this.#conditions = new Conditions(options.clock)
     lifecycle.onStopped((cancellation) => {
       this.requests.close(cancellation)
       this.#backgroundWaiters.close(cancellation)
@@ -73,6 +75,7 @@ export class Tasks {
     this.#loop.wake()
   }
 
+  /** Returns the context for a request that starts now. */
   context(timeoutMs: number, signal: AbortSignal | null = null): RequestContext {
     return { deadline: this.#options.clock.now() + timeoutMs, timeoutMs, signal }
   }
@@ -96,16 +99,19 @@ export class Tasks {
 
   /** Resolves after `ms` milliseconds, or when the node stops. */
   sleep(ms: number): Promise<void> {
-    const isLong = ms >= this.#options.electionTimeoutMs
-    if (isLong) this.#loop.startTimer()
-    else this.#loop.setRate('every-tick')
-    const slept = this.#conditions.sleep(ms)
-    if (!isLong) return slept
+    const { clock, electionTimeoutMs } = this.#options
+    const endsAt = clock.now() + ms
+    const hasEnded = (): boolean => clock.now() >= endsAt
+    if (ms < electionTimeoutMs) return this.waitUntil(hasEnded)
+    this.#loop.startTimer()
     this.#longSleepCount++
-    return slept.finally(() => this.#longSleepCount--)
+    return this.#conditions.when(hasEnded).finally(() => this.#longSleepCount--)
   }
 
-  /** Resolves once `condition` holds, or when the node stops. Rejects if `condition` throws. */
+  /**
+   * Resolves once `condition` holds, or when the node stops. Rejects if `condition` throws. The condition is
+   * evaluated at once and after each pass, and a pass runs at every tick meanwhile.
+   */
   waitUntil(condition: () => boolean): Promise<void> {
     this.#loop.setRate('every-tick')
     return this.#conditions.when(condition)
@@ -122,15 +128,10 @@ export class Tasks {
     if (ms > 0) await settlesWithin(clock, ms, met)
   }
 
-  /** Runs `step` now and after each pass, until it returns true or the node stops. `step` must not throw. */
-  pollEveryTick(step: () => boolean): void {
-    void this.waitUntil(step)
-  }
-
   /** Schedules a pass, and resolves when it has run or the node stops. */
   nextPass(): Promise<void> {
     this.#loop.wake()
-    // A condition is evaluated at once, and then after each pass.
+    // The condition fails its immediate evaluation, and holds at the next one, which follows a pass.
     let isWaiting = false
     const hasRun = this.#conditions.when(() => isWaiting)
     isWaiting = true
@@ -160,7 +161,7 @@ export class Tasks {
   }
 
   /**
-   * Runs `step` after each pass, until it returns true. Unlike {@link Tasks.pollEveryTick}, this method does
+   * Runs `step` after each pass, until it returns true. Unlike {@link Tasks.waitUntil}, this method does
    * not run `step` immediately, and does not make the timer fire at every tick.
    */
   pollAfterPasses(step: () => boolean): void {

@@ -1,4 +1,7 @@
-/** Turns elapsed time into ticks of the core, and decides how often the timer fires. */
+/**
+ * Turns elapsed time into ticks of the core, and decides how often the timer fires: at every tick, or once
+ * per heartbeat interval while the node is idle. The driver calls the ticker around each pass.
+ */
 
 import type { NodeId } from '../../core/types.ts'
 import type { Config } from './config.ts'
@@ -15,7 +18,6 @@ interface Parts {
   readonly liveness: { lastSeen(peer: NodeId): number }
 }
 
-/** Runs the timer at every tick, and once per heartbeat interval while the node is idle. */
 export class Ticker {
   readonly #options: Options
   readonly #parts: Parts
@@ -48,16 +50,20 @@ export class Ticker {
     if (!lifecycle.hasCore || lifecycle.shutOut !== null) return
     const limit = this.#maxOverdueTicks()
     for (let count = Math.min(overdue, limit); count > 0; count--) core.timing.tick()
+    // The core never learns of the remaining ticks, so it cannot tell whether its lease has expired.
     if (overdue > limit) core.timing.releaseLease()
   }
 
-  /** @param isBusy - whether the node has work that is due sooner than the next heartbeat */
+  /**
+   * Raises the rate of the timer unless the node is idle.
+   * @param isBusy - whether the node has work that is due sooner than the next heartbeat
+   */
   afterPass(isBusy: boolean): void {
     const { loop } = this.#parts
     if (loop.rate !== 'every-tick' && !this.#isIdle(isBusy)) loop.setRate('every-tick')
   }
 
-  /** Called when the timer fires, after the pass. */
+  /** Lowers the rate of the timer if the node is idle. Called when the timer fires, after the pass. */
   afterTimer(isBusy: boolean): void {
     if (this.#isIdle(isBusy)) this.#parts.loop.setRate('every-heartbeat')
   }

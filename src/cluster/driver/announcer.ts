@@ -1,0 +1,62 @@
+/**
+ * Makes an idle leader send its delayed announcements of the commit index (`delayed-messages.ts`) without
+ * waiting for the timer, so that the followers can apply the last entries at once.
+ *
+ * An announcement costs a message to each follower and a response, which is wasted if entries follow within a
+ * tick and carry the commit index themselves. Each early announcement therefore uses a credit. A steady
+ * stream of entries uses up the credits, even if the leader is idle for a moment between them. A pause
+ * restores the credits. Such a pause also occurs when clients take turns, for example at a lock, and the next
+ * client is waiting for the announcement.
+ */
+
+import type { Config } from '../runtime/config.ts'
+import type { DelayedMessages } from './delayed-messages.ts'
+import type { Parts as AllParts } from './parts.ts'
+
+type Options = Config<'clock' | 'tickMs'>
+type Parts = Pick<AllParts, 'lifecycle' | 'loop' | 'proposals'> & { readonly messages: DelayedMessages }
+
+/** The number of early announcements after a pause, like Linux's quick acknowledgments in TCP. */
+const maxCredits = 16
+
+export class Announcer {
+  readonly #options: Options
+  readonly #parts: Parts
+  #credits = maxCredits
+  #committedAt = -Infinity
+  #isScheduled = false
+
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+  }
+
+  /** Records that the leader has committed entries. */
+  recordCommit(): void {
+    const now = this.#options.clock.now()
+    const hasPaused = now - this.#committedAt >= this.#options.tickMs / 2
+    if (hasPaused) this.#credits = maxCredits
+    this.#committedAt = now
+  }
+
+  /**
+   * Runs the timer early, which sends the delayed messages. This waits for one turn of the event loop, in
+   * which the callers that have just been answered may propose again. Part of each pass.
+   */
+  announceIfIdle(): void {
+    if (this.#isScheduled || !this.#shouldAnnounce) return
+    const { lifecycle, loop } = this.#parts
+    this.#isScheduled = true
+    loop.defer(() => {
+      if (lifecycle.handlesInput && this.#shouldAnnounce) {
+        this.#credits--
+        loop.runTimer()
+      }
+      this.#isScheduled = false
+    })
+  }
+
+  get #shouldAnnounce(): boolean {
+    return this.#parts.proposals.size === 0 && this.#credits > 0 && this.#parts.messages.hasFinalCommit
+  }
+}
