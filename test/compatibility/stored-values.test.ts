@@ -62,3 +62,18 @@ test.each<[string, (directory: string) => unknown]>([
     expect(next!.event.key).toBe(entries[(i + 1) % entries.length]![0])
   }
 })
+
+// Version 1.0.0-rc.1 names a timer after its key, without escaping. The backup has the permanent key
+// `\0lease\0kept`, and three keys with a `ttlMs` of 300.
+test('keys of 1.0.0-rc.1 expire even if they are named like the timers of leases', async () => {
+  const member = { name: 'a', directory: temporaryDirectory() }
+  await restoreBackup({ ...member, backup: createReadStream(fixture('timer-names.backup')) })
+  await using node = await openNode({ ...commonOptions, ...member, machines: { values: machines.values } })
+  const { values } = node.machines
+  await values.register('worker', 1)
+
+  const events = (await take(values.watch({ after: '0' }), 8)).map(({ event }) => event)
+  const expired = events.filter(({ type }) => type === 'expire').map(({ key }) => key)
+  expect(expired.toSorted()).toEqual(['\0lease\0\0lease\0kept', '\0lease\0a', '\0lease\0tick'])
+  expect((await values.list()).entries.map(([key]) => key)).toEqual(['\0lease\0kept', 'worker'])
+})

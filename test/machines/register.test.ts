@@ -198,9 +198,11 @@ test('a backup has the registered keys, which expire in the restored cluster', a
 clusterTest('a key may have the name of the timer of a lease', async (cluster) => {
   const { values } = (await startMembers(cluster, machines))(1)
   await values.register('a', 1)
-  await values.set('\0lease\0tick', 1, { ttlMs: 3000 })
+  const timers = [...accessOf(cluster, 1).find('values').store.rows('timers').keys()]
+  expect(timers).toHaveLength(2)
+  await values.update(timers.map((key) => ({ key, value: 1, ttlMs: 3000 })))
   await cluster.sleep(2900)
-  expect((await values.list()).entries).toHaveLength(2)
+  expect((await values.list()).entries).toHaveLength(3)
   await cluster.sleep(200)
   expect((await values.list()).entries).toEqual([['a', 1]])
 })

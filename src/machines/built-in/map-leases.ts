@@ -48,8 +48,11 @@ export type RegistrationPage = [id: number, isHeld: boolean][]
 
 export const registrationsPerPage = 1000
 
-/** Separates the timers of leases from those of keys. */
-const timerPrefix = '\0lease\0'
+/**
+ * Separates the timers of leases from those of keys. Version 1.0.0-rc.1 has named each timer after its key,
+ * without escaping, so the prefix has random digits with which no key of that version starts.
+ */
+const timerPrefix = '\0lease-c41e7b09d6a3f258\0'
 const tickTimer = `${timerPrefix}tick`
 /** A lease lasts up to one interval longer for each change of the leader. */
 const ticksPerLease = 20
