@@ -169,13 +169,15 @@ test('prints the same tables and rows from a running cluster and from its backup
   }
 })
 
-test('prints the rows of registered keys and of semaphores', async () => {
+test('prints the rows of registered keys, semaphores and elections', async () => {
   const { flags, mutexes, run, json } = await openOne()
   const value = 'x'.repeat(3000)
   await flags.register('kept', value, { ttlMs: 600_000 })
   await flags.register('taken', 1, { ttlMs: 600_000 })
   await flags.delete('taken')
   const lock = await mutexes.acquire('moves', { limit: 3, ttlMs: 600_000 })
+  const election = mutexes.election('leader', { value: { port: 80 }, ttlMs: 600_000 })
+  await new Promise((resolve) => void election.run(resolve))
   const file = join(temporaryDirectory(), 'app.backup')
   await run(`backup ${file}`)
 
@@ -193,6 +195,10 @@ test('prints the rows of registered keys and of semaphores', async () => {
     ])
     expect(await rows('mutexes state.semaphores')).toMatchObject([
       { key: 'moves', value: { counts: { 3: 1 } } },
+    ])
+    expect(await rows('mutexes state.requests')).toMatchObject([
+      { value: { candidate: { value: { port: 80 } } } },
+      { value: { limit: 3 } },
     ])
     // The names of a lease's timers contain a control character.
     expect((await run(`machine rows flags timers${source}`)).out).toMatch(/^[^\0]*lease[^\0]*$/)
