@@ -61,6 +61,10 @@ export async function callBuiltIns(connect: Connect, cluster: NodeCluster): Prom
 
   await first.close({ timeoutMs: 0 })
   await operator.close()
+
+  const worker = await connect('worker', builtIns)
+  await worker.machines.values.register('worker', 1)
+  await worker.close()
 }
 
 async function callMap({ values }: Caller, cluster: NodeCluster): Promise<void> {

@@ -20,8 +20,8 @@ function changesOf(values: MapClient<unknown>): string[] {
 }
 
 /** Returns the tables with rows that belong to keys or leases. */
-function usedTables(cluster: NodeCluster): string[] {
-  const { tables } = accessOf(cluster, 1).find('values').store
+function usedTables(cluster: NodeCluster, host = 1): string[] {
+  const { tables } = accessOf(cluster, host).find('values').store
   return tables.filter((name) => name !== 'fields' && name !== 'meta')
 }
 
@@ -41,7 +41,7 @@ callerTest('keeps a key without events, and leaves nothing after unregister', as
   expect([changes, usedTables(cluster), caller.warnings]).toEqual([['set a', 'delete a'], [], []])
 })
 
-callerTest('a stop deletes the keys at once', async (_, start) => {
+callerTest('a stop deletes the keys at once', async (cluster, start) => {
   const [caller, other] = await start(machines)
   const { values } = caller.machines
   const { signal } = await values.register('a', 1)
@@ -51,6 +51,70 @@ callerTest('a stop deletes the keys at once', async (_, start) => {
   expect((await other.machines.values.list()).entries).toEqual([])
   expect(signal.reason).toMatchObject({ reason: 'stopped' })
   await expect(values.register('c', 1)).rejects.toMatchObject({ reason: 'stopped' })
+  await cluster.sleep(65_000)
+  expect(usedTables(cluster, other.host)).toEqual([])
+})
+
+callerTest('a stop deletes no key that was taken over, and leaves none in flight', async (cluster, start) => {
+  const [caller, other] = await start(machines)
+  const { values } = caller.machines
+  const changes = changesOf(other.machines.values)
+  const [released] = await Promise.all(['a', 'b', 'c', 'taken'].map((key) => values.register(key, 1)))
+  await other.machines.values.set('taken', 2)
+  await Promise.all([released!.unregister(), values.register('d', 1), values.register('e', 1), caller.stop()])
+  expect((await other.machines.values.list()).entries).toEqual([['taken', 2]])
+
+  await cluster.sleep(500)
+  const removals = changes.filter((change) => !change.startsWith('set'))
+  expect(removals.toSorted()).toEqual(['a', 'b', 'c', 'd', 'e'].map((key) => `delete ${key}`))
+})
+
+for (const state of ['registered', 'being registered', 'being unregistered'] as const) {
+  clusterTest(`\`close\` deletes any number of keys that are ${state}`, async (cluster) => {
+    // Together, the keys are many times as large as an effect.
+    const on = await startMembers(cluster, machines, { maxCommandBytes: 4096 })
+    const { client, network } = await connectTo(cluster, machines, [1])
+    const { values } = on(1)
+    const changes = changesOf(values)
+    const keys = Array.from({ length: 200 }, (_, i) => String(i).padEnd(500, '.'))
+    const register = (key: string) => client.machines.values.register(key, 1, { ttlMs: 60_000 })
+    const first = await register('first')
+    const registrations = state === 'being registered' ? [] : await Promise.all(keys.map(register))
+
+    // The client has no time to wait for the response to one command, and then to send another.
+    network.route = (_, direction) => (direction === 'request' ? 1 : 3000)
+    if (state === 'being registered') void Promise.allSettled(keys.map(register))
+    if (state === 'being unregistered') for (const one of [first, ...registrations]) void one.unregister()
+    await client.close()
+    expect((await values.list()).entries).toEqual([])
+    expect(changes.filter((change) => change.startsWith('delete'))).toHaveLength(changes.length / 2)
+  })
+}
+
+clusterTest('the keys of a stopped process count as deleted before their removal', async (cluster) => {
+  const on = await startMembers(cluster, machines, { maxCommandBytes: 4096 })
+  const { client } = await connectTo(cluster, machines, [1])
+  const { values } = on(1)
+  const keys = Array.from({ length: 95 }, (_, i) => String(i).padEnd(2000, '.'))
+  // Ids are ordered as strings, so the keys with the ids 96 to 99 are removed last.
+  await Promise.all([...keys, 'a', 'b', 'c', 'd'].map((key) => client.machines.values.register(key, 5)))
+  const changes = changesOf(values)
+  await client.close()
+
+  const results = await Promise.all([
+    values.list(),
+    values.get('d'),
+    values.increment('a'),
+    values.delete('b'),
+    values.compareAndSet('c', undefined, 1),
+  ])
+  expect(results.slice(1)).toEqual([undefined, 1, false, true])
+  expect(results[0].entries.filter(([, value]) => value === 5)).toEqual([])
+  expect(changes).not.toContain('delete d')
+
+  await cluster.sleep(1000)
+  expect(Object.fromEntries((await values.list()).entries)).toEqual({ a: 1, c: 1 })
+  expect(changes.filter((change) => change.startsWith('delete'))).toHaveLength(99)
 })
 
 callerTest('the keys of a dead process expire after ttlMs', async (cluster, start, kind) => {
@@ -149,7 +213,7 @@ clusterTest('a key expires although the leader keeps changing', async (cluster) 
   expect((await on(1).values.list()).entries).toEqual([['live', 1]])
 })
 
-clusterTest('the quota refuses a registration, but no renewal', async (cluster) => {
+clusterTest('the quota refuses a registration, but no renewal and no stop', async (cluster) => {
   const on = await startMembers(cluster, machines)
   const { client } = await connectTo(cluster, machines, [1, 2, 3])
   const { values } = client.machines
@@ -161,6 +225,8 @@ clusterTest('the quota refuses a registration, but no renewal', async (cluster) 
   // The times in the rows of the lease gain digits.
   await cluster.sleep(25_000)
   expect([changes, (await on(1).values.list()).entries.length]).toEqual([['set a'], 1])
+  await client.close()
+  expect(await on(1).values.get('a')).toBeUndefined()
 })
 
 clusterTest(
@@ -198,7 +264,10 @@ test('a backup has the registered keys, which expire in the restored cluster', a
 clusterTest('a key may have the name of the timer of a lease', async (cluster) => {
   const { values } = (await startMembers(cluster, machines))(1)
   await values.register('a', 1)
-  const timers = [...accessOf(cluster, 1).find('values').store.rows('timers').keys()]
+  const timers = Array.from(
+    accessOf(cluster, 1).find('values').store.rows('timers').entries(),
+    ([key]) => key,
+  )
   expect(timers).toHaveLength(2)
   await values.update(timers.map((key) => ({ key, value: 1, ttlMs: 3000 })))
   await cluster.sleep(2900)
@@ -206,6 +275,17 @@ clusterTest('a key may have the name of the timer of a lease', async (cluster) =
   await cluster.sleep(200)
   expect((await values.list()).entries).toEqual([['a', 1]])
 })
+
+clusterTest(
+  '`register`, `watch` and `follow` explain that `with` does not apply to them',
+  async (cluster) => {
+    const { values } = (await startMembers(cluster, machines))(1)
+    const untyped = values.with({ timeoutMs: 100 }) as MapClient<unknown>
+    expect(() => untyped.register('a', 1)).toThrow('Call register() on the map itself')
+    for (const method of [() => untyped.watch(), () => untyped.follow()])
+      expect(method).toThrow(expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT' }))
+  },
+)
 
 callerTest('refuses invalid arguments', async (cluster, start) => {
   const { values } = (await start(machines))[0].machines

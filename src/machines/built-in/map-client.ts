@@ -1,5 +1,10 @@
-/** The methods of a map, as a member or a client exposes them. */
+/**
+ * The methods of a map, as a member or a client exposes them. They are built from the commands and queries of
+ * map.ts, by packing their values (map-values.ts), hiding those for leases, and adding `follow` and
+ * `register`.
+ */
 
+import { argumentError } from '../../base/errors.ts'
 import type { ClientContext, MachineCallOptions } from '../api/client.ts'
 import type { WatchOptions } from '../api/watch.ts'
 import { follow, type Followed, type FollowOptions } from './follow.ts'
@@ -54,7 +59,10 @@ export interface MapMethods<Value> {
 
 /** A map as `node.machines` exposes it. */
 export interface MapClient<Value> extends MapMethods<Value> {
-  /** Returns the methods with these options, as in `flags.with({ signal }).get('beta')`. */
+  /**
+   * Returns the commands and queries with these options, as in `flags.with({ signal }).get('beta')`.
+   * `register`, `watch` and `follow` last longer than one request, and take options of their own.
+   */
   with(options: MachineCallOptions): MapMethods<Value>
   /**
    * Sets a key, and keeps it for as long as this process lives. Renewals cause no event. A stop of the node
@@ -118,7 +126,7 @@ export function createMapClient<Value>(machine: object, context: ClientContext):
   }
   return {
     ...withoutLeaseCalls(calls),
-    with: (callOptions) => withoutLeaseCalls(calls.with(callOptions)),
+    with: (callOptions) => ({ ...withoutLeaseCalls(calls.with(callOptions)), ...refusedAfterWith }),
     watch: calls.watch,
     follow: (followOptions) => follow(calls, context, followOptions),
     register: createRegister(calls, context),
@@ -130,6 +138,18 @@ type AllCalls<Value> = MapMethods<Value> & LeaseCalls
 interface CommonCalls<Value> {
   readonly with: (options: MachineCallOptions) => AllCalls<Value>
   readonly watch: MapClient<Value>['watch']
+}
+
+/** The types omit these methods after `with`. In JavaScript, a call gets an error that explains why. */
+const refusedAfterWith = {
+  register: () => refuseAfterWith('register'),
+  watch: () => refuseAfterWith('watch'),
+  follow: () => refuseAfterWith('follow'),
+}
+
+function refuseAfterWith(method: string): never {
+  const summary = `Cannot call ${method}() after with(), whose options apply to single commands and queries`
+  throw argumentError(summary, `Call ${method}() on the map itself`, method)
 }
 
 /** Wraps the calls whose arguments or results have values. See map-values.ts. */
@@ -158,6 +178,7 @@ function withoutLeaseCalls<Value>(calls: AllCalls<Value>): MapMethods<Value> {
   const {
     register: _register,
     renew: _renew,
+    revoke: _revoke,
     unregister: _unregister,
     registrations: _list,
     ...methods

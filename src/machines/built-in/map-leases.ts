@@ -1,15 +1,18 @@
 /**
- * The replicated part of `register`. The registrations that one process makes with one `ttlMs` share a lease,
- * so a renewal costs the same for any number of keys.
+ * The replicated part of `register`, for the handlers in map.ts. registration.ts is the process's part.
  *
- * A lease runs in leader time: the time for which the cluster has provably had a leader. A timer ticks while
- * there are leases, and only the time between two ticks of one term counts. Nobody can renew a lease without
- * a leader, and a lease that restarted in each term would never end while the leader keeps changing.
+ * - A **registration** ties a key to a process, which gives it an id. It is the **owner** of that key.
+ * - A **lease** groups the registrations that one process makes with one `ttlMs`, so a renewal costs the same
+ *   for any number of keys. It **expires** after `ttlMs` of leader time (map-leader-time.ts) without a
+ *   renewal, and is **revoked** when its process stops.
+ * - A **takeover** is a later write or deletion of the key. The registration then remains without a key, so
+ *   that its process can learn of the takeover.
  */
 
 import type { CommandContext } from '../api/definition.ts'
 import type { DeepReadonly } from '../api/handler-types.ts'
 import { type Table, table } from '../data/table.ts'
+import { leaderTimeAt, nextTick, type Tick } from './map-leader-time.ts'
 import { leaseTime } from './schemas.ts'
 
 interface Lease {
@@ -17,33 +20,26 @@ interface Lease {
   renewedAt: number
   /** The revision of the latest change to the lease's registrations. */
   changedAt: number
-}
-
-interface Tick {
-  readonly term: number
-  readonly elapsed: number
-  readonly leaderTime: number
-  /** The delay of the next tick. */
-  readonly intervalMs: number
+  isRevoked?: true
 }
 
 export interface LeaseState {
-  /** By {@link leaseName}. A lease without registrations has no row. */
+  /** By {@link leaseName}. A lease without registrations has no row, unless it is revoked. */
   readonly leases: Table<Lease>
-  /** The key of each registration, or `null` after a takeover, by the lease's name, a space and the id. */
+  /** The key of each registration, or `null` after a takeover, by {@link registrationName}. */
   readonly registrations: Table<string | null>
-  /** The row of `registrations`, by each registered key. */
+  /** The {@link registrationName} of the owner, by each registered key. */
   readonly owners: Table<string>
-  /** `null` while there is no lease. */
+  /** The latest tick, or `null` while there is no lease. */
   tick: Tick | null
 }
 
 type Context = Omit<CommandContext<LeaseState>, 'emit'>
 
-/** Deletes a key of the map. */
-type Erase = (key: string) => void
+/** Why a key disappears, as the type of its event. */
+export type Removal = 'delete' | 'expire'
 
-/** A page of the query `registrations`. */
+/** A page of the query `registrations`. `isHeld` is false after a takeover. */
 export type RegistrationPage = [id: number, isHeld: boolean][]
 
 export const registrationsPerPage = 1000
@@ -54,15 +50,6 @@ export const registrationsPerPage = 1000
  */
 const timerPrefix = '\0lease-c41e7b09d6a3f258\0'
 const tickTimer = `${timerPrefix}tick`
-/** A lease lasts up to one interval longer for each change of the leader. */
-const ticksPerLease = 20
-/** The ticks of a term start at this interval and slow down, so that most of a short term counts too. */
-const firstIntervalMs = 10
-const intervalGrowth = 1.25
-/**
- * A leader whose tick is later than this share of a lease has stalled, and has accepted no renewals either.
- */
-const maxLateShare = 0.2
 
 export function createLeaseState(): LeaseState {
   return { leases: table(), registrations: table(), owners: table(), tick: null }
@@ -81,6 +68,19 @@ function ttlOf(lease: string): number {
   return Number.parseInt(lease, 10)
 }
 
+/** Without `id`, returns the prefix that the registrations of the lease share. */
+function registrationName(lease: string, id?: number): string {
+  return `${lease} ${id ?? ''}`
+}
+
+function leaseOf(registration: string): string {
+  return registration.slice(0, registration.indexOf(' '))
+}
+
+function idOf(registration: string): number {
+  return Number(registration.slice(registration.indexOf(' ') + 1))
+}
+
 /** Returns the timer of a key's time to live. Any string is a valid key, so the prefix is escaped. */
 export function timerOf(key: string): string {
   return key.startsWith(timerPrefix) ? timerPrefix + key : key
@@ -88,54 +88,13 @@ export function timerOf(key: string): string {
 
 /** Returns the key of a registration, `null` after a takeover, or `undefined` if there is no registration. */
 export function registeredKey({ state }: Context, lease: string, id: number): string | null | undefined {
-  return state.registrations.get(`${lease} ${id}`)
+  return state.registrations.get(registrationName(lease, id))
 }
 
-/** Adds the registration of a key that has no owner, and renews the lease. */
-export function addRegistration(context: Context, lease: string, id: number, key: string): void {
-  const { state, revision } = context
-  const isNew = !state.leases.has(lease)
-  state.registrations.set(`${lease} ${id}`, key)
-  state.owners.set(key, `${lease} ${id}`)
-  state.leases.set(lease, { renewedAt: 0, changedAt: revision })
-  if (isNew) tick(context)
-  renewLease(context, lease)
-}
-
-/** Returns the `changedAt` of the lease, or `null` if the lease has ended. */
-export function renewLease(context: Context, name: string): number | null {
-  const lease = context.state.leases.get(name)
-  if (lease === undefined) return null
-  lease.renewedAt = leaderTime(context)
-  context.setTimer(timerPrefix + name, { afterMs: ttlOf(name) })
-  return lease.changedAt
-}
-
-/** Takes a key from its registration, if it has one. The takeover is remembered until the lease ends. */
-export function takeOver({ state, revision }: Context, key: string): void {
-  const row = state.owners.get(key)
-  if (row === undefined) return
-  state.owners.delete(key)
-  state.registrations.set(row, null)
-  const lease = state.leases.get(row.slice(0, row.indexOf(' '))) as Lease
-  lease.changedAt = revision
-}
-
-/** Removes a registration if it exists, and deletes its key unless the key was taken over. */
-export function removeRegistration(context: Context, lease: string, id: number, erase: Erase): void {
-  const { state, clearTimer } = context
-  const key = registeredKey(context, lease, id)
-  if (key === undefined) return
-  if (key !== null) erase(key)
-  state.registrations.delete(`${lease} ${id}`)
-  ;(state.leases.get(lease) as Lease).changedAt = context.revision
-  if (firstId(state, lease) !== undefined) return
-
-  state.leases.delete(lease)
-  clearTimer(timerPrefix + lease)
-  if (state.leases.size > 0) return
-  state.tick = null
-  clearTimer(tickTimer)
+/** Returns whether the owner of a key belongs to a revoked lease. */
+export function hasRevokedOwner({ owners, leases }: DeepReadonly<LeaseState>, key: string): boolean {
+  const owner = owners.get(key)
+  return owner !== undefined && leases.get(leaseOf(owner))?.isRevoked === true
 }
 
 export function listRegistrations(
@@ -143,32 +102,113 @@ export function listRegistrations(
   lease: string,
   afterId?: number,
 ): RegistrationPage {
-  const prefix = `${lease} `
-  const range = { prefix, after: `${prefix}${afterId ?? ''}`, limit: registrationsPerPage }
-  return Array.from(registrations.entries(range), ([row, key]) => [
-    Number(row.slice(prefix.length)),
-    key !== null,
-  ])
+  const [prefix, after] = [registrationName(lease), registrationName(lease, afterId)]
+  const rows = registrations.entries({ prefix, after, limit: registrationsPerPage })
+  return Array.from(rows, ([registration, key]) => [idOf(registration), key !== null])
 }
 
-/** Handles any timer of a map. */
-export function onMapTimer(context: Context, timer: string, expire: Erase): void {
-  if (!timer.startsWith(timerPrefix)) return expire(timer)
-  const name = timer.slice(timerPrefix.length)
-  if (name.startsWith(timerPrefix)) return expire(name)
+/** Adds the registration of a key that has no owner, and renews the lease. */
+export function addRegistration(context: Context, lease: string, id: number, key: string): void {
+  const { state, revision } = context
+  state.registrations.set(registrationName(lease, id), key)
+  state.owners.set(key, registrationName(lease, id))
+  ensureLease(context, lease).changedAt = revision
+  renewLease(context, lease)
+}
 
+/** Returns the `changedAt` of the lease, or `null` if there is no such lease. */
+export function renewLease(context: Context, name: string): number | null {
+  const lease = context.state.leases.get(name)
+  if (lease === undefined) return null
+  lease.renewedAt = leaderTime(context)
+  context.setTimer(timerPrefix + name, { afterMs: lease.isRevoked === true ? 0 : ttlOf(name) })
+  return lease.changedAt
+}
+
+/**
+ * Makes the keys of a lease count as deleted, and has the timer of the lease remove them. The lease itself is
+ * kept for another `ttlMs`, so that registrations which are still in flight end in the same way.
+ */
+export function revokeLease(context: Context, name: string): void {
+  ensureLease(context, name).isRevoked = true
+  renewLease(context, name)
+}
+
+/** Takes a key from its owner, if it has one. */
+export function takeOver({ state, revision }: Context, key: string): void {
+  const owner = state.owners.get(key)
+  if (owner === undefined) return
+  state.owners.delete(key)
+  state.registrations.set(owner, null)
+  const lease = state.leases.get(leaseOf(owner)) as Lease
+  lease.changedAt = revision
+}
+
+/** Removes a registration if it exists. Calls `erase` with its key, unless the key was taken over. */
+export function removeRegistration(
+  context: Context,
+  name: string,
+  id: number,
+  erase: (key: string) => void,
+): void {
   const { state } = context
-  if (timer === tickTimer) return tick(context)
+  const key = registeredKey(context, name, id)
+  if (key === undefined) return
+  if (key !== null) erase(key)
+  state.registrations.delete(registrationName(name, id))
   const lease = state.leases.get(name) as Lease
-  const remainingMs = lease.renewedAt + ttlOf(name) - leaderTime(context)
-  context.setTimer(timer, { afterMs: Math.max(0, remainingMs) })
-  // Each call removes one registration, so that no lease is too large for an effect.
-  if (remainingMs <= 0) removeRegistration(context, name, firstId(state, name) as number, expire)
+  lease.changedAt = context.revision
+  if (lease.isRevoked !== true && firstId(state, name) === undefined) deleteLease(context, name)
+}
+
+/** Handles any timer of a map: that of a key, that of a lease, or the tick. */
+export function onMapTimer(
+  context: Context,
+  timer: string,
+  erase: (key: string, why: Removal) => void,
+): void {
+  if (!timer.startsWith(timerPrefix)) return erase(timer, 'expire')
+  if (timer === tickTimer) return tick(context)
+  const name = timer.slice(timerPrefix.length)
+  const isEscapedKey = name.startsWith(timerPrefix)
+  if (isEscapedKey) return erase(name, 'expire')
+
+  const { renewedAt, isRevoked = false } = context.state.leases.get(name) as Lease
+  const remainingMs = renewedAt + ttlOf(name) - leaderTime(context)
+  const id = firstId(context.state, name)
+  if (id !== undefined && (isRevoked || remainingMs <= 0)) {
+    // Each call removes one registration. The leader packs as many calls into an effect as fit.
+    context.setTimer(timer, { afterMs: 0 })
+    removeRegistration(context, name, id, (key) => erase(key, isRevoked ? 'delete' : 'expire'))
+  } else if (remainingMs > 0) {
+    context.setTimer(timer, { afterMs: remainingMs })
+  } else {
+    deleteLease(context, name)
+  }
+}
+
+/** Returns the row of a lease, which is created if it is missing. */
+function ensureLease(context: Context, name: string): Lease {
+  const { leases } = context.state
+  if (!leases.has(name)) {
+    leases.set(name, { renewedAt: 0, changedAt: context.revision })
+    // The new lease may be the first one, or need more frequent ticks than the others.
+    tick(context)
+  }
+  return leases.get(name) as Lease
+}
+
+function deleteLease({ state, clearTimer }: Context, name: string): void {
+  state.leases.delete(name)
+  clearTimer(timerPrefix + name)
+  if (state.leases.size > 0) return
+  state.tick = null
+  clearTimer(tickTimer)
 }
 
 function firstId({ registrations }: LeaseState, lease: string): number | undefined {
-  const [row] = registrations.keys({ prefix: `${lease} ` })
-  return row === undefined ? undefined : Number(row.slice(lease.length + 1))
+  const [first] = registrations.keys({ prefix: registrationName(lease) })
+  return first === undefined ? undefined : idOf(first)
 }
 
 function shortestTtl({ leases }: LeaseState): number {
@@ -176,20 +216,13 @@ function shortestTtl({ leases }: LeaseState): number {
   return ttlOf(name)
 }
 
-function leaderTime({ state, term, elapsed }: Context): number {
-  const last = state.tick
-  if (last === null) return 0
-  if (last.term !== term) return last.leaderTime
-  const maxMs = last.intervalMs + maxLateShare * shortestTtl(state)
-  return last.leaderTime + Math.min(elapsed - last.elapsed, maxMs)
+function leaderTime(context: Context): number {
+  return leaderTimeAt(context.state.tick, context, shortestTtl(context.state))
 }
 
 /** Records the leader time, and schedules the next tick. */
 function tick(context: Context): void {
-  const { state, term, elapsed } = context
-  const last = state.tick
-  const grownMs = last?.term === term ? intervalGrowth * last.intervalMs : firstIntervalMs
-  const intervalMs = Math.ceil(Math.min(grownMs, shortestTtl(state) / ticksPerLease))
-  state.tick = { term, elapsed, leaderTime: leaderTime(context), intervalMs }
-  context.setTimer(tickTimer, { afterMs: intervalMs })
+  const { state } = context
+  state.tick = nextTick(state.tick, context, shortestTtl(state))
+  context.setTimer(tickTimer, { afterMs: state.tick.intervalMs })
 }

@@ -1,4 +1,4 @@
-/** Checks the arguments of a map's commands and queries. */
+/** Checks the arguments of a map's commands and queries. A **problem** is the message for an invalid one. */
 
 import type { SchemaResult, StandardSchema } from '../api/schema.ts'
 import { assertSelector } from '../data/table.ts'
@@ -23,6 +23,7 @@ const anyValue = { expected: 'any value', accepts: () => true }
 
 export function mapSchemas(): ReadonlyMap<string, readonly StandardSchema[]> {
   const setOptions = optionsSchema<SetOptions>({ ttlMs: positiveInteger })
+  // Other writes take `{ ttlMs }` as their last argument, which `update` must not ignore silently.
   const noOptions = schema('no options; set `ttlMs` in each update', (value) => typeof value !== 'object')
   const leaseName = schema<string>('the name of a lease', isLeaseName)
   const registrationId = schema<number>(positiveInteger.expected, positiveInteger.accepts)
@@ -37,6 +38,7 @@ export function mapSchemas(): ReadonlyMap<string, readonly StandardSchema[]> {
       increment: [text, optional(schema<number>('a finite number', Number.isFinite))],
       register: [text, valueSchema(validateValue), leaseName, registrationId, flag],
       renew: [leaseName],
+      revoke: [leaseName],
       unregister: [leaseName, registrationId],
       registrations: [leaseName, optional(registrationId)],
       get: [text],
@@ -63,6 +65,10 @@ export function isDeletion(update: object): boolean {
   return 'delete' in update && update.delete === true
 }
 
+function isWrite(update: object): boolean {
+  return 'value' in update || isDeletion(update)
+}
+
 function valueSchema(findProblem: (value: unknown) => string | null): StandardSchema {
   const validate = (value: unknown): SchemaResult<unknown> => {
     const message = findProblem(value)
@@ -82,10 +88,14 @@ function updatesSchema(): StandardSchema<readonly MapUpdate<unknown>[]> {
     if (updates.length > maxUpdates)
       return { issues: [{ message: `expected at most ${maxUpdates} updates, got ${updates.length}` }] }
 
-    const writes = new Map<string, 'set' | 'delete'>()
+    const writes = new Map<string, object>()
     for (const [i, update] of updates.entries()) {
-      const message = validateUpdate(update) ?? validateExpected(update.expected) ?? addWrite(writes, update)
+      const message =
+        validateUpdate(update) ??
+        validateExpected(update.expected) ??
+        findConflict(writes.get(update.key), update)
       if (message !== null) return { issues: [{ message, path: [i] }] }
+      if (isWrite(update)) writes.set(update.key, update)
     }
     return { value: updates }
   }
@@ -96,13 +106,9 @@ function updatesSchema(): StandardSchema<readonly MapUpdate<unknown>[]> {
  * Returns a problem if the update conflicts with an earlier write of its key, or `null`. All conditions see
  * the old values, so a transfer from an account to itself would create money.
  */
-function addWrite(writes: Map<string, 'set' | 'delete'>, update: MapUpdate<unknown>): string | null {
-  if (!('value' in update) && !isDeletion(update)) return null
-  const [earlier, type] = [writes.get(update.key), isDeletion(update) ? 'delete' : 'set'] as const
-  writes.set(update.key, type)
-  return earlier === 'set' || (earlier === 'delete' && type === 'set')
-    ? 'expected a key that no earlier update of this call writes'
-    : null
+function findConflict(earlier: object | undefined, update: object): string | null {
+  if (earlier === undefined || !isWrite(update) || (isDeletion(earlier) && isDeletion(update))) return null
+  return 'expected a key that no earlier update of this call writes'
 }
 
 /**

@@ -1,12 +1,18 @@
-/** The replicated part of a map: reads and writes its keys, with their revisions, events and timers. */
+/**
+ * Reads and writes the keys of a map for the handlers in map.ts, with their revisions, events and timers.
+ *
+ * A key is **defunct** if its time to live has ended or its lease is revoked, but no timer has removed it
+ * yet. Commands and queries treat such a key as missing. map-values.ts defines stored and packed values.
+ */
 
 import type { Encoded } from '../../common/encoded.ts'
 import { CommandRejectedError } from '../../common/errors.ts'
 import type { CommandContext } from '../api/definition.ts'
+import type { DeepReadonly } from '../api/handler-types.ts'
 import { splitMapRow, toMapRow } from '../data/map-row.ts'
 import type { BufferedTable, ReadonlyTable, Table } from '../data/table.ts'
 import { sharedRow } from '../watch/history.ts'
-import { type LeaseState, takeOver, timerOf } from './map-leases.ts'
+import { hasRevokedOwner, type LeaseState, type Removal, takeOver, timerOf } from './map-leases.ts'
 import type { MapChange, MapEntry, MapPage, MapRange } from './map-types.ts'
 import { fromStored, toStored } from './map-values.ts'
 
@@ -20,27 +26,29 @@ interface MapState<Value> extends LeaseState {
 
 type MapContext<Value> = CommandContext<MapState<Value>, MapChange<Value>>
 
+/** The context of a command or a query. */
+type ReadContext = { readonly state: DeepReadonly<LeaseState> & { readonly values: ReadonlyTable<unknown> } }
+
 function storedEntry(values: ReadonlyTable<unknown>, key: string): MapEntry<Encoded> | undefined {
   const row = (values as BufferedTable).getEncoded(key)
   return row === undefined ? undefined : splitMapRow(row)
 }
 
-export function getEntry(
-  context: { state: { values: ReadonlyTable<unknown> } },
-  key: string,
-): MapEntry<unknown> | undefined {
-  const entry = isExpired(context, key) ? undefined : storedEntry(context.state.values, key)
+export function getEntry(context: ReadContext, key: string): MapEntry<unknown> | undefined {
+  const entry = dueRemoval(context, key) === null ? storedEntry(context.state.values, key) : undefined
   return entry && { value: fromStored(entry.value), revision: entry.revision }
 }
 
-/** Leaves the key's time to live as it is. */
+/** Sets the value of a key, and leaves its time to live as it is. */
 export function writeValue<Value>(context: MapContext<Value>, key: string, value: Value): void {
   const row = toMapRow(context.revision, toStored(value))
   ;(context.state.values as BufferedTable<Value>).setEncoded(key, row)
+  // The event refers to the row, so that the value is neither sent nor kept twice.
   context.emit({ type: 'set', key, [sharedRow]: row } as never)
   takeOver(context, key)
 }
 
+/** Sets the value of a key, and replaces its time to live. */
 export function write<Value>(context: MapContext<Value>, key: string, value: Value, ttlMs?: number): void {
   writeValue(context, key, value)
   if (ttlMs === undefined) context.clearTimer(timerOf(key))
@@ -48,43 +56,42 @@ export function write<Value>(context: MapContext<Value>, key: string, value: Val
 }
 
 /** Returns whether the key existed. */
-export function remove<Value>(context: MapContext<Value>, key: string): boolean {
-  if (!context.state.values.has(key)) return false
-  const type = isExpired(context, key) ? 'expire' : 'delete'
-  erase(context, key, type)
-  return type === 'delete'
+export function deleteKey<Value>(context: MapContext<Value>, key: string): boolean {
+  if (purgeAndRead(context, key) === undefined) return false
+  erase(context, key, 'delete')
+  return true
 }
 
-export function read<Value>(context: MapContext<Value>, key: string): MapEntry<Encoded> | undefined {
-  if (isExpired(context, key)) remove(context, key)
+/** Removes the key if it is defunct, so that watchers see the removal before the command's own change. */
+export function purgeAndRead<Value>(context: MapContext<Value>, key: string): MapEntry<Encoded> | undefined {
+  const removal = dueRemoval(context, key)
+  if (removal !== null) erase(context, key, removal)
   return storedEntry(context.state.values, key)
 }
 
-export function erase<Value>(context: MapContext<Value>, key: string, type: 'delete' | 'expire'): void {
+/** Removes a key that is stored. */
+export function erase<Value>(context: MapContext<Value>, key: string, type: Removal): void {
   context.state.values.delete(key)
   context.emit({ type, key })
   context.clearTimer(timerOf(key))
   takeOver(context, key)
 }
 
-/**
- * After an outage, the first calls run before the timers have fired. The library adds `isOverdue` to the
- * contexts of a map.
- */
-export function isExpired(context: object, key: string): boolean {
-  return (context as { isOverdue(key: string): boolean }).isOverdue(timerOf(key))
+/** Returns the removal that a defunct key awaits, or `null` for any other key. */
+function dueRemoval(context: ReadContext, key: string): Removal | null {
+  // The library adds `isOverdue` to the contexts of a map. After an outage, calls run before the timers fire.
+  const { isOverdue } = context as ReadContext & { isOverdue: (timer: string) => boolean }
+  if (isOverdue(timerOf(key))) return 'expire'
+  return hasRevokedOwner(context.state, key) ? 'delete' : null
 }
 
-export function readPage<Value>(
-  values: ReadonlyTable<Value>,
-  range: MapRange,
-  isHidden: (key: string) => boolean,
-): Omit<MapPage<Value>, 'position'> {
+export function readPage(context: ReadContext, range: MapRange): Omit<MapPage<unknown>, 'position'> {
+  const { values } = context.state
   const { limit, ...bounds } = range
-  const entries: [string, Value][] = []
+  const entries: [string, unknown][] = []
   let bytes = 0
   for (const key of values.keys(bounds)) {
-    if (isHidden(key)) continue
+    if (dueRemoval(context, key) !== null) continue
     if (entries.length === limit || entries.length === maxPageEntries || bytes >= maxPageBytes) {
       if (limit !== undefined) return { entries, more: true }
       // A caller that expects all entries would take a page for the whole range.
@@ -94,14 +101,14 @@ export function readPage<Value>(
       throw new CommandRejectedError('range-too-large', { message: `${summary}. ${fix}` })
     }
     const { value } = storedEntry(values, key) as MapEntry<Encoded>
-    entries.push([key, fromStored(value) as Value])
+    entries.push([key, fromStored(value)])
     bytes += key.length + value.length
   }
   return { entries, more: false }
 }
 
 /** @throws CommandRejectedError unless `value` is a number, and the sum is exact */
-export function add(value: unknown, by: number): number {
+export function exactSum(value: unknown, by: number): number {
   if (typeof value !== 'number') {
     const message = 'Cannot increment a key whose value is not a number'
     throw new CommandRejectedError('not-a-number', { message })

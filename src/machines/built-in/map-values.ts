@@ -1,7 +1,10 @@
 /**
- * The values in the calls and results of a map. The caller encodes a large value, and only a reader or a
- * comparison decodes it again. In between, the value is packed: a byte array stands for the value that it
- * encodes. A small value travels as itself, unless it is a byte array.
+ * Converts, checks and compares the values of a map. A large value is encoded once, by the caller, and only a
+ * reader or a comparison decodes it again. A value therefore has two further forms:
+ *
+ * - **Packed**, in calls and results. A large value is a byte array with its encoding. A small value is
+ *   itself, except that a byte array is always encoded, so that the two cases cannot be confused.
+ * - **Stored**, in a row. This is always the encoding, as text or as bytes.
  */
 
 import { isBytes, isObject } from '../../base/validate.ts'

@@ -1,4 +1,9 @@
-/** The process's part of `register`: it renews the leases, and restores the keys that have expired. */
+/**
+ * The process's part of a map's `register`: it renews the leases, restores the keys that have expired, and
+ * revokes the leases at a stop. map-leases.ts is the replicated part, and defines these terms.
+ *
+ * A **claim** is the command that adds a registration to the cluster. A **release** removes it.
+ */
 
 import { detached } from '../../common/async-context.ts'
 import { settlesWithin } from '../../common/async.ts'
@@ -46,14 +51,18 @@ export interface LeaseCalls {
     id: number,
     ifMissing: boolean,
   ) => Promise<boolean>
-  /** Returns a number that changes with the lease's registrations, or `null` if the lease has ended. */
+  /** Returns a number that changes with the lease's registrations, or `null` if the lease has expired. */
   readonly renew: (lease: string) => Promise<number | null>
+  /** Deletes the keys of the lease, including those whose claim is applied after this command. */
+  readonly revoke: (lease: string) => Promise<void>
+  /** Removes a registration, and deletes its key unless the key was taken over. */
   readonly unregister: (lease: string, id: number) => Promise<void>
   readonly registrations: (lease: string, afterId?: number) => Promise<RegistrationPage>
 }
 
 type Calls = LeaseCalls & { with(options: MachineCallOptions): LeaseCalls }
 
+/** A registration that has not ended. */
 interface Entry {
   readonly id: number
   readonly key: string
@@ -93,9 +102,10 @@ class SharedLease {
   readonly #renewal: Renewal
   readonly #entries = new Map<number, Entry>()
   #nextId = 1
-  /** The result of the renewal that the latest complete `#reconcile` has followed. */
+  /** The result of `renew` before the latest complete `#reconcile`. While it is the same, nothing differs. */
   #reconciledAt: number | null = null
   #isReconciling = false
+  #revocation: Promise<void> | undefined
 
   constructor(calls: Calls, context: ClientContext, ttlMs: number, onEnd: () => void) {
     this.#calls = calls
@@ -105,19 +115,13 @@ class SharedLease {
     const lease = { name: 'the registered keys', ttlMs, sentAt: context.clock.now(), isExclusive: false }
     this.#renewal = new Renewal(context, lease, (signal) => this.#renew(signal))
 
-    const unsubscribe = context.beforeStop(() => {
-      const reason = stoppingError(context)
-      return Promise.all(Array.from(this.#entries.values(), (entry) => this.#end(entry, reason)))
-    })
+    const unsubscribe = context.beforeStop(() => this.#revoke())
     const { signal } = this.#renewal
     signal.addEventListener('abort', () => {
       onEnd()
       unsubscribe()
       // Entries remain only if the process can no longer make calls, so their keys are left to expire.
-      for (const entry of this.#entries.values()) {
-        this.#entries.delete(entry.id)
-        entry.controller.abort((signal.reason as Error).cause)
-      }
+      this.#abortAll((signal.reason as Error).cause)
     })
   }
 
@@ -126,7 +130,7 @@ class SharedLease {
     const entry = { id: this.#nextId++, key, value, controller, claimed: Promise.resolve() }
     this.#entries.set(entry.id, entry)
     try {
-      await this.#claim(entry, false)
+      await this.#claim(entry, { ifMissing: false })
     } catch (error) {
       // If the claim was applied after all, `#reconcile` or the end of the lease removes the key.
       this.#forget(entry)
@@ -139,7 +143,7 @@ class SharedLease {
     return { signal: controller.signal, unregister, [Symbol.asyncDispose]: unregister }
   }
 
-  async #claim(entry: Entry, ifMissing: boolean): Promise<void> {
+  async #claim(entry: Entry, { ifMissing }: { ifMissing: boolean }): Promise<void> {
     const { key, value, id } = entry
     if (!this.#entries.has(id)) return
     const isHeld = this.#calls.register(key, value, this.#name, id, ifMissing)
@@ -147,23 +151,39 @@ class SharedLease {
     if (!(await isHeld)) void this.#end(entry, takenOverError())
   }
 
-  /** Ends a registration, and removes it from the cluster. A graceful stop waits for the removal. */
+  /** Ends a registration, and removes it from the cluster. */
   async #end(entry: Entry, reason?: unknown): Promise<void> {
-    if (!this.#forget(entry)) return
+    if (!this.#entries.has(entry.id)) return
+    this.#forget(entry)
     const context = this.#context
     const release = (): Promise<void> => this.#calls.unregister(this.#name, entry.id)
     const released = entry.claimed.then(() => retryUntilStop(context, 'unregister()', release))
-    const unsubscribe = context.beforeStop(() => released)
+    // A stop may have no time for all pending releases, so it revokes the lease instead.
+    const unsubscribe = context.beforeStop(() => this.#revoke())
     entry.controller.abort(reason)
     await released
     unsubscribe()
   }
 
-  /** Returns false if the registration had already ended. */
-  #forget({ id }: Entry): boolean {
-    const wasActive = this.#entries.delete(id)
+  /** Ends all registrations with one command, whose high priority lets it pass queued claims and releases. */
+  #revoke(): Promise<void> {
+    if (this.#revocation !== undefined) return this.#revocation
+    const revoke = (): Promise<void> => this.#calls.with({ priority: 'high' }).revoke(this.#name)
+    this.#revocation = retryUntilStop(this.#context, 'the deletion of the registered keys', revoke)
+    this.#abortAll(stoppingError(this.#context))
+    return this.#revocation
+  }
+
+  #abortAll(reason: unknown): void {
+    for (const entry of this.#entries.values()) {
+      this.#forget(entry)
+      entry.controller.abort(reason)
+    }
+  }
+
+  #forget({ id }: Entry): void {
+    this.#entries.delete(id)
     if (this.#entries.size === 0) this.#renewal.end()
-    return wasActive
   }
 
   async #renew(signal: AbortSignal): Promise<true> {
@@ -183,11 +203,13 @@ class SharedLease {
   }
 
   /**
-   * Compares the cluster's registrations of this lease with those of this process, and removes differences.
+   * Compares the cluster's registrations of this lease with those of this process. Releases those that only
+   * the cluster has, ends those that were taken over, and restores those that the cluster lacks.
    */
   async #reconcile(signal: AbortSignal): Promise<void> {
     const calls = this.#calls.with({ signal })
     const missing = new Map(this.#entries)
+    // A registration whose claim is in flight would seem to have expired.
     await Promise.all(Array.from(missing.values(), ({ claimed }) => claimed))
 
     let page: RegistrationPage = []
@@ -205,7 +227,9 @@ class SharedLease {
 
     const expired = [...missing.values()]
     while (expired.length > 0)
-      await Promise.all(expired.splice(0, maxConcurrentRestores).map((entry) => this.#claim(entry, true)))
+      await Promise.all(
+        expired.splice(0, maxConcurrentRestores).map((entry) => this.#claim(entry, { ifMissing: true })),
+      )
   }
 }
 

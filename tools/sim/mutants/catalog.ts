@@ -432,7 +432,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     id: 'N921',
     invariant: 'Registration',
     description: 'a process deletes its key after a takeover',
-    find: 'state.registrations.set(row, null)',
+    find: 'state.registrations.set(owner, null)',
     replace: '',
     faults: ['transfer'],
     machine: 'machines',

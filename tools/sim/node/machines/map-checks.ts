@@ -16,6 +16,7 @@ export const mapCoverage: readonly string[] = [
   'registered key expired',
   'registered key restored',
   'registered key taken over',
+  'registered key deleted by a stop',
   'key with a time to live incremented',
   'overdue key omitted by a query',
 ]
@@ -53,6 +54,7 @@ export class MapChecks {
   readonly #keys = new Map<string, Key>()
   /** The value of `#leaderTime` at the latest renewal of each lease. */
   readonly #renewals = new Map<unknown, number>()
+  readonly #revokedLeases = new Set<unknown>()
   /** The sum of the times between the first and the last command of each term. */
   #leaderTime = 0
   #previous: ApplyContext | undefined
@@ -121,6 +123,7 @@ export class MapChecks {
     if (this.#previous?.term === entry.term) this.#leaderTime += entry.elapsed - this.#previous.elapsed
     this.#previous = entry
     if (call[0] === 'values' && call[1] === 'renew') this.#renewals.set(call[2], this.#leaderTime)
+    if (call[0] === 'values' && call[1] === 'revoke') this.#revokedLeases.add(call[2])
 
     for (const [key, event] of events.get('values') ?? []) {
       const { type } = event as MapChange<number>
@@ -147,6 +150,8 @@ export class MapChecks {
       const { value = 0, deadline = Infinity } = old ?? {}
       const sum = value + (args[0] as number)
       if (result !== sum) world.violated('Increment', `an increment returned ${String(result)}, not ${sum}`)
+      if (this.#revokedLeases.has(old?.owner?.lease))
+        world.violated('Registration', 'an increment found a key whose process had stopped')
       if (elapsed >= deadline) world.violated('Increment', 'an incremented key outlasted its time to live')
       if ((old?.omittedAt ?? Infinity) < this.#evaluatedAt)
         world.violated('Linearizability', 'an increment found a key that an earlier query had omitted')
@@ -172,6 +177,12 @@ export class MapChecks {
     const { owner, deadline } = this.#keys.get(key) ?? {}
     if (method === 'unregister' && (owner?.lease !== lease || owner?.id !== id))
       world.violated('Registration', `a process deleted ${key} after a takeover`)
+    // A timer removes the keys of a revoked lease, unless a command finds one of them first.
+    if (type === 'delete' && [undefined, 'increment', 'register'].includes(method)) {
+      if (!this.#revokedLeases.has(owner?.lease))
+        world.violated('Registration', `a stop deleted ${key}, which the process did not hold`)
+      world.cover('registered key deleted by a stop')
+    }
     if (type !== 'expire') return
 
     if (owner === undefined) {

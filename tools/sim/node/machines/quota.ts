@@ -27,7 +27,7 @@ export function observeQuota(world: World, draft: Draft): Draft {
       } catch (error) {
         if (error instanceof RefusedError && error.reason === 'quota-exceeded') {
           const [machine, method] = call as MachineCall
-          if (method === undefined || machine === 'locks' || machine === 'jobs' || method === 'renew')
+          if (machine === 'locks' || machine === 'jobs' || [undefined, 'renew', 'revoke'].includes(method))
             world.violated('UnexpectedError', `an exempt command was refused: ${error.message}`, error)
           world.cover('command refused at the quota')
         }
