@@ -39,6 +39,8 @@ export function runUpgradeStep(draft: DraftState, instance: Instance, entry: App
   // leader may have run faulty code, since a corrected migration keeps the name of the faulty one.
   if (staged !== null && (due === null || progressOf(staged)?.term !== entry.term))
     return record('discard', [])
+
+  // The records of the version and of the declaration are brought up to date before a migration runs.
   const reached = instance.versionToRecord(store)
   if (reached !== null) return record('discard', versionWrites(reached))
   const declaration = instance.declarationWrites(store)

@@ -8,7 +8,7 @@ import { describeValue } from '../../base/errors.ts'
 import { encodeRow, parseValue } from '../../common/codecs.ts'
 import type { Encoded } from '../../common/encoded.ts'
 import { withoutFix } from '../../common/errors.ts'
-import type { RowConverters, StepContext, VersionedMigration } from '../api/migration.ts'
+import type { AnyMigration, RowConverters, StepContext, VersionedMigration } from '../api/migration.ts'
 import { refusePromise } from '../api/synchronous.ts'
 import type { Store, Write } from '../data/store.ts'
 import { clearTimer, setTimer, type TimerEntry } from '../data/timers.ts'
@@ -37,6 +37,9 @@ export interface StepLimits {
 const maxSteps = 1000
 const maxAccesses = 1_000_000
 
+/** What the application's code has done in one step. `cursor` is `undefined` if the migration is complete. */
+type Conversion = Omit<Step, 'isDone'> & { readonly cursor: unknown }
+
 /**
  * Runs the next step of a migration.
  * @throws whatever the migration throws
@@ -48,73 +51,68 @@ export function runStep(
   entry: TimerEntry & { readonly term: number },
   limits: StepLimits,
 ): Step {
-  const cursor = progressOf(store)?.cursor
-  const label = `${name}.migrations[${version}]`
-  const usedFields = new Set('rows' in migration ? Object.keys(migration.rows) : [])
-  let writes: Write[] = []
-  let nextCursor: unknown
+  const { writes, usedFields, cursor } =
+    'rows' in migration
+      ? convertRows(store, migration.rows, limits)
+      : callStepFunction(`${name}.migrations[${version}].step()`, store, migration, entry, limits)
 
-  if ('rows' in migration) {
-    nextCursor = convertRows(store, migration.rows, cursor as RowCursor | undefined, limits, writes)
-  } else {
-    const onField = (field: string): void => void usedFields.add(field)
-    const transaction = new Transaction(store, { onAccess: limits.onAccess, onField })
-    try {
-      const context = stepContext(transaction, entry)
-      nextCursor = refusePromise(migration.step(context, cursor as string | undefined), `${label}.step()`)
-      writes = transaction.writes()
-      writes.push(...deletionWrites(writes, version))
-    } finally {
-      transaction.close()
-    }
-    // A repeated cursor would make the machine unavailable forever, and a returned state would be ignored.
-    if (nextCursor !== undefined && (typeof nextCursor !== 'string' || nextCursor === cursor)) {
-      throw new TypeError(
-        `${label}.step() must change \`state\` in place, and return nothing or a new cursor, but it returned ${describeValue(nextCursor)}`,
-      )
-    }
-  }
-
-  const isDone = nextCursor === undefined
-  const progress = isDone
-    ? undefined
-    : { version, name: migration.name, term: entry.term, cursor: nextCursor }
-  writes.push(metaWrite('progress', progress))
+  const isDone = cursor === undefined
+  const progress = isDone ? undefined : { version, name: migration.name, term: entry.term, cursor }
+  writes.push(...deletionWrites(writes, version), metaWrite('progress', progress))
   if (isDone) writes.push(metaWrite(`migration/${version}`, migration.name), ...versionWrites(version))
   return { writes, usedFields, isDone }
 }
 
-/**
- * Returns the first argument of a `step` function. Its `setTimer` needs no `onTimer`, because a later release
- * may drop that handler but must keep the migration.
- */
-function stepContext(transaction: Transaction, entry: TimerEntry): StepContext {
-  // The table is opened now, so that the table closes with the transaction and a late call throws.
+/** Runs one step of a migration that has a `step` function. */
+function callStepFunction(
+  label: string,
+  store: Store,
+  migration: Extract<AnyMigration, { step: unknown }>,
+  entry: TimerEntry,
+  { onAccess }: StepLimits,
+): Conversion {
+  const previousCursor = progressOf(store)?.cursor as string | undefined
+  const usedFields = new Set<string>()
+  const transaction = new Transaction(store, { onAccess, onField: (field) => void usedFields.add(field) })
+  // The table is opened now, so that it closes with the transaction and a late `setTimer` throws.
   transaction.table('timers')
-  return {
+  const context: StepContext = {
     state: transaction.state,
+    // This needs no `onTimer`, because a later release may drop that handler but must keep the migration.
     setTimer: (key, when) => setTimer(transaction, key, when, entry),
     clearTimer: (key) => clearTimer(transaction, key),
   }
+
+  try {
+    const cursor = refusePromise(migration.step(context, previousCursor), label)
+    const writes = transaction.writes()
+    // A repeated cursor would make the machine unavailable forever, and a returned state would be ignored.
+    const isValid = cursor === undefined || (typeof cursor === 'string' && cursor !== previousCursor)
+    if (isValid) return { writes, usedFields, cursor }
+    throw new TypeError(
+      `${label} must change \`state\` in place, and return nothing or a new cursor, but it returned ${describeValue(cursor)}`,
+    )
+  } finally {
+    transaction.close()
+  }
 }
 
+/** The next row to convert. */
 type RowCursor = readonly [field: string, key: string]
 
-/** Adds converted rows to `writes`, and returns the position of the next row if there is one. */
-function convertRows(
-  store: Store,
-  converters: RowConverters,
-  [firstField, firstKey]: RowCursor | undefined = ['', ''],
-  { isFull }: StepLimits,
-  writes: Write[],
-): RowCursor | undefined {
+/** Runs one step of a migration that has a function for the rows of each table. */
+function convertRows(store: Store, converters: RowConverters, { isFull }: StepLimits): Conversion {
+  const [firstField, firstKey] = (progressOf(store)?.cursor as RowCursor | undefined) ?? ['', '']
+  const usedFields = new Set(Object.keys(converters))
+  const writes: Write[] = []
   let characters = 0
   for (const [field, convert] of Object.entries(converters).sort(([a], [b]) => (a < b ? -1 : 1))) {
     if (!isTable(store, field)) throw new TypeError(`the state has no table ${field}`)
     if (field < firstField) continue
     const table = `state.${field}`
     for (const [key, text] of store.rows(table).entries(field === firstField ? firstKey : '')) {
-      if (writes.length > 0 && isFull(characters + key.length + text.length)) return [field, key]
+      if (writes.length > 0 && isFull(characters + key.length + text.length))
+        return { writes, usedFields, cursor: [field, key] }
       let converted: Encoded
       try {
         converted = encodeRow(callRowFunction(convert, parseValue(text), key))
@@ -126,7 +124,7 @@ function convertRows(
       characters += table.length + key.length + converted.length
     }
   }
-  return undefined
+  return { writes, usedFields, cursor: undefined }
 }
 
 /**
