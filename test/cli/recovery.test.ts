@@ -80,3 +80,29 @@ test('the offline commands say when to delete a lock that they cannot check', as
   rmSync(lock)
   expect((await quorate('recover', directory, '--yes')).code).toBe(0)
 })
+
+test.each(['restore', 'recover'])(
+  'status is degraded after %s, until the voters are back',
+  async (command) => {
+    const [a, b, c] = [await Member.create('a'), await Member.create('b'), await Member.create('c')]
+    const members = { a: a.address, b: b.address, c: c.address }
+    const old = await Promise.all([a, b, c].map((member) => member.open({ members })))
+    await old[0]?.propose(7)
+    const file = join(temporaryDirectory(), 'app.backup')
+    expect((await quorate('backup', file, '--endpoints', a.address)).code).toBe(0)
+    await Promise.all(old.map((node) => node.stop({ transfer: false })))
+    for (const { directory } of command === 'restore' ? [a, b, c] : [b, c])
+      rmSync(directory, { recursive: true })
+    const args = command === 'restore' ? [file, a.directory, '--name', 'a'] : [a.directory]
+    expect((await quorate(command, ...args, '--yes')).code).toBe(0)
+    const status = () => quorate('status', '--endpoints', a.address)
+
+    const survivor = await a.open({ members })
+    await until(() => survivor.health() === 'ready', 'the survivor to be ready')
+    const { code, out } = await status()
+    expect([code, out]).toEqual([1, expect.stringMatching(/^DEGRADED[^]*only 1 of its 3 voters/)])
+
+    await Promise.all([b, c].map((member) => member.open({ join: [a.address] })))
+    await expect.poll(async () => (await status()).out, { timeout: 30_000 }).toMatch(/^HEALTHY.* of 1 voter/)
+  },
+)
