@@ -178,7 +178,7 @@ export function createParts(config: NodeConfig, identity: Identity): Parts {
       versions,
       succession,
       proposals,
-      formation,
+      formation.hellos,
     ],
   }
 }

@@ -174,10 +174,6 @@ export class Formation {
     tasks.wake()
   }
 
-  onTimer(): void {
-    this.hellos.onTimer()
-  }
-
   // Diagnostics.
 
   /** Reports a mismatch between an initial member's `members` option and this node's `members` option. */

@@ -52,7 +52,7 @@ export class MessageFilter {
    * Judges a message and acts on the verdict, which may shut this node out. Returns whether the core may see
    * the message.
    */
-  accepts(message: TransportMessage): boolean {
+  screen(message: TransportMessage): boolean {
     const { incarnations, formation } = this.#parts
     const verdict = this.#judge(message)
     if (verdict === 'sender-in-doubt') formation.hellos.greet(message.from)
