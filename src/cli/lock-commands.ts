@@ -1,6 +1,11 @@
 /** The commands for the built-in locks. */
 
-import { type LockInfo, type LockSnapshot, readLocks, requestsToRelease } from '../machines/built-in/locks.ts'
+import {
+  type LockInfo,
+  type LockSnapshot,
+  readLocks,
+  requestsToRelease,
+} from '../machines/built-in/lock-client.ts'
 import type { Commands } from './command.ts'
 import { CommandError, usageError } from './errors.ts'
 import { findMachine, findMachines, machineOptions, type RemoteMachine } from './remote-machine.ts'

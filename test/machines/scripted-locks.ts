@@ -4,7 +4,8 @@ import { RefusedError } from 'quorate-raft/cluster'
 import { stopBudget } from '../../src/common/stop-budget.ts'
 import { StopHooks } from '../../src/common/stop-hooks.ts'
 import { AbortedRequests } from '../../src/machines/built-in/aborted-requests.ts'
-import { acquire, type HeldLock, type LeaseOptions } from '../../src/machines/built-in/lease.ts'
+import type { HeldLock } from '../../src/machines/built-in/lease.ts'
+import { acquire, type RequestOptions } from '../../src/machines/built-in/lock-request.ts'
 import { RequestOrder } from '../../src/machines/built-in/request-order.ts'
 import { VirtualTime } from '../../tools/sim/common/env/virtual-clock.ts'
 
@@ -35,7 +36,7 @@ export class ScriptedLocks {
     return this.#eventListeners.size + this.#stopListeners.size + this.#stopHookCount
   }
 
-  request(options: Partial<LeaseOptions> = {}): Request {
+  request(options: Partial<RequestOptions> = {}): Request {
     const request: Request = {}
     const end = (outcome: unknown) => Object.assign(request, { outcome, endedAt: this.#now })
     const defaults = { mode: 'exclusive', ttlMs: 1000, wait: true, signal: undefined } as const
@@ -49,7 +50,7 @@ export class ScriptedLocks {
   }
 
   /** Requests the lock, and runs until the table has granted it with the token 7. */
-  async hold(options: Partial<LeaseOptions> = {}): Promise<HeldLock> {
+  async hold(options: Partial<RequestOptions> = {}): Promise<HeldLock> {
     this.onClaim = () => this.respond(7)
     const request = this.request(options)
     await this.run(20)
@@ -102,7 +103,7 @@ export class ScriptedLocks {
   }
 
   #parts(): Parameters<typeof acquire>[0] {
-    const table = {
+    const machine = {
       with: ({ priority }: { priority: string }) => ({
         claim: (_: string, id: string) => this.onClaim(this.#record('claim', id, priority)),
         release: (_: string, id: string) => this.onRelease(this.#record('release', id, priority)),
@@ -141,6 +142,6 @@ export class ScriptedLocks {
       },
     }
 
-    return { table, events, aborted: this.#aborted, context } as never
+    return { machine, events, aborted: this.#aborted, context } as never
   }
 }

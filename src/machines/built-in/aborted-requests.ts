@@ -1,16 +1,19 @@
 /**
- * The aborted lock requests of one process that may still be in the queue of their lock.
+ * Tracks the aborted lock requests of one process that may still be in the queue of their lock.
  *
- * An aborted request rejects at once, but is released only after its claim has settled. A later request that
- * waits for its turn is merely delayed by that. A request with `ifAvailable` would find the lock taken
- * although nobody uses the lock, and therefore waits for these requests first.
+ * An aborted request rejects at once, but lock-request.ts releases it only after its claim has settled. That
+ * merely delays a later request that waits for its turn. A later request with `ifAvailable`, however, would
+ * find the lock taken although nobody uses it, and therefore first waits for the aborted requests.
  */
+
 export class AbortedRequests {
+  /** By lock name, one promise for all its aborted requests. */
   readonly #settled = new Map<string, Promise<void>>()
 
   /** @param released - resolves once the claim and the first attempt to release the request have settled */
   add(name: string, released: Promise<void>): void {
     const earlier = this.#settled.get(name)
+    // The new promise includes the earlier one, and replaces it.
     const settled = released.then(() => earlier)
     this.#settled.set(name, settled)
 

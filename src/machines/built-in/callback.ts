@@ -1,4 +1,7 @@
-/** The application's function that runs under a lease: the callback of a lock or an election, or a job. */
+/**
+ * Checks and calls the application's function that runs under a lease: the callback of a lock or an election,
+ * or a job.
+ */
 
 import { argumentError } from '../../base/errors.ts'
 import { copyFence } from '../api/fence.ts'
@@ -32,9 +35,11 @@ function isGenerator(value: unknown): boolean {
 }
 
 /**
- * Calls `callback` with `fields` and `signal`. A callback that has taken its signal, and returns after the
- * abort, may have given up, so its return is no success. Any other callback cannot have noticed the abort.
- * @param fields - a fence, which the callback's argument then is too
+ * Calls `callback` with an object that has `fields` and `signal`, and returns its result.
+ *
+ * A callback that has read the property `signal`, and returns after the abort, may have given up, so its
+ * return is no success. Any other callback cannot have noticed the abort.
+ * @param fields - must be a fence (api/fence.ts). The callback's argument becomes the same fence
  * @param isAborted - tells whether the signal counts as aborted once the callback has returned
  * @throws the reason of `signal` if the callback may have given up
  */
@@ -44,16 +49,16 @@ export async function runCallback<Fields extends object>(
   signal: AbortSignal,
   isAborted: () => boolean = () => signal.aborted,
 ): Promise<unknown> {
-  let hasTakenSignal = false as boolean
+  let hasReadSignal = false as boolean
   const argument = {
     ...fields,
     get signal() {
-      hasTakenSignal = true
+      hasReadSignal = true
       return signal
     },
   }
 
   const result = await refuseGenerator(callback(copyFence(argument, fields)))
-  if (hasTakenSignal && isAborted()) throw signal.reason
+  if (hasReadSignal && isAborted()) throw signal.reason
   return result
 }

@@ -1,8 +1,8 @@
-/** What the application and its operators see of a job. */
+/** What the application and its operators see of a job. The scheduler's queries compute it from the row. */
 
 import type { JobMetrics } from '../../cluster/api/metrics.ts'
 import type { DeepReadonly } from '../api/handler-types.ts'
-import type { Job, SlotRecord } from './job-table.ts'
+import type { Job, SlotRecord } from './job-row.ts'
 
 /** A job, as {@link SchedulerClient.list} returns it. Times are in milliseconds since the epoch. */
 export interface JobInfo extends Omit<JobMetrics, 'machine'> {
@@ -27,18 +27,25 @@ export interface JobInfo extends Omit<JobMetrics, 'machine'> {
   readonly history: readonly SlotRecord[]
 }
 
-/** A takeover with the default lease is over well within this time. */
+/**
+ * A job is overdue if an attempt has been due for this long. With the default lease, another process takes
+ * over from a dead one much sooner.
+ */
 export const overdueMs = 30_000
 
 export function jobMetrics(name: string, job: DeepReadonly<Job>, now: number): Omit<JobMetrics, 'machine'> {
-  const { schedule, triggeredAt, pending, lease, completed, failed } = job
-  const last = job.history.findLast(({ outcome }) => outcome !== 'skipped')
-  const error = last?.reason ?? null
-  const retryAt = lease === null ? pending?.retryAt.timestamp : null
-  const dueAt = Math.min(schedule.next ?? Infinity, triggeredAt ?? Infinity, retryAt ?? Infinity)
-  const isOverdue = now - Math.max(dueAt, job.resumedAt ?? -Infinity) > overdueMs
-  const problem = error === null ? (isOverdue ? 'overdue' : null) : 'failed'
-  return { name, completed, failed, problem: job.isPaused ? null : problem, error }
+  const { completed, failed, history, isPaused } = job
+  // Of the slots that have run, only a failed one has a reason, which is its error.
+  const error = history.findLast(({ outcome }) => outcome !== 'skipped')?.reason ?? null
+  const problem = error !== null ? 'failed' : isOverdue(job, now) ? 'overdue' : null
+  return { name, completed, failed, problem: isPaused ? null : problem, error }
+}
+
+function isOverdue(job: DeepReadonly<Job>, now: number): boolean {
+  const retryAt = job.lease === null ? job.pending?.retryAt.timestamp : null
+  const dueAt = Math.min(job.schedule.next ?? Infinity, job.triggeredAt ?? Infinity, retryAt ?? Infinity)
+  // The time in a pause does not count.
+  return now - Math.max(dueAt, job.resumedAt ?? -Infinity) > overdueMs
 }
 
 export function jobInfo(name: string, job: DeepReadonly<Job>, now: number): JobInfo {

@@ -14,7 +14,10 @@ export function isJobName(value: unknown): boolean {
   return typeof value === 'string' && value.length > 0 && value.length <= 256
 }
 
-/** The result hides the schemas from the compiler, so that the arguments keep the types of the commands. */
+/**
+ * Returns the schemas of each command's arguments. They are typed as an empty list, so that `defineMachine`
+ * takes the types of the arguments from the commands and not from the schemas.
+ */
 export function jobSchemas(): Record<keyof JobCommands, []> {
   // The limit is the range of a `Date`.
   const isTime: Check = (value) => typeof value === 'number' && Math.abs(value) <= 8.64e15
@@ -28,19 +31,20 @@ export function jobSchemas(): Record<keyof JobCommands, []> {
   const grant = shape({ slot: isTime, attempt: isCount, token: isCount })
   const outcome = oneOf('completed', 'failed', 'interrupted', 'not-started')
   return {
-    register: afterName(schedule, isTime, isBoolean),
-    contest: afterName(schedule, isTime),
-    advance: afterName(step, isTime, orNull(claim)),
-    renew: afterName(isCount),
-    finish: afterName(grant, outcome, isText),
-    pause: afterName(),
-    resume: afterName(),
-    trigger: afterName(),
-    remove: afterName(),
+    register: nameAnd(schedule, isTime, isBoolean),
+    contest: nameAnd(schedule, isTime),
+    advance: nameAnd(step, isTime, orNull(claim)),
+    renew: nameAnd(isCount),
+    finish: nameAnd(grant, outcome, isText),
+    pause: nameAnd(),
+    resume: nameAnd(),
+    trigger: nameAnd(),
+    remove: nameAnd(),
   }
 }
 
-function afterName(...checks: Check[]): [] {
+/** Returns the schemas for the name of a job, followed by one argument for each check. */
+function nameAnd(...checks: Check[]): [] {
   const schemas: StandardSchema[] = [
     schema('the name of a job', isJobName),
     ...checks.map((check) => schema("a value from the scheduler's client", check)),
@@ -48,6 +52,7 @@ function afterName(...checks: Check[]): [] {
   return schemas as []
 }
 
+/** Accepts an object with exactly these fields. */
 function shape(fields: Readonly<Record<string, Check>>): Check {
   const entries = Object.entries(fields)
   return (value) =>

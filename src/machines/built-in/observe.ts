@@ -1,8 +1,7 @@
-/** Streams the leaders of an election, by reading the present leader and then watching the changes. */
+/** Implements `Election.observe`: reads the present leader of an election, and then watches the changes. */
 
-import type { ClientContext, MachineCallOptions } from '../api/client.ts'
-import type { Watched, WatchOptions } from '../api/watch.ts'
-import { type Leader, type LeaderChange, leaderKey, type LockEvent } from './lock-table.ts'
+import type { ClientContext } from '../api/client.ts'
+import { type Leader, type LeaderChange, leaderKey, type LockMachine } from './lock-table.ts'
 import { restartingStream } from './restarting-stream.ts'
 import { abortSignal, boolean, checkOptions } from './schemas.ts'
 import { retry } from './waiting.ts'
@@ -17,15 +16,8 @@ export interface ObserveOptions {
   readonly failIfStale?: boolean | undefined
 }
 
-interface Source {
-  with(options: MachineCallOptions): {
-    leader(name: string): Promise<{ readonly leader: Leader | null; readonly position: string }>
-  }
-  watch(options?: WatchOptions): AsyncIterableIterator<Watched<LockEvent>>
-}
-
 export function observe(
-  table: Source,
+  machine: LockMachine,
   context: ClientContext,
   election: { readonly name: string; readonly signal: AbortSignal | undefined },
   options: ObserveOptions = {},
@@ -33,27 +25,26 @@ export function observe(
   checkOptions(options, { signal: abortSignal, failIfStale: boolean })
   const { name } = election
   const { failIfStale = false } = options
-  /** The token of the latest item, or `null` if that item was `null`. */
-  let known: number | null | undefined
+  /** The token of the leader last reported: `null` for no leader, and `undefined` before the first item. */
+  let reportedToken: number | null | undefined
 
   async function* readLeaders(signal: AbortSignal): AsyncGenerator<Leader | null, void> {
-    const read = (): ReturnType<ReturnType<Source['with']>['leader']> => table.with({ signal }).leader(name)
-    const { leader, position: after } = await (failIfStale
-      ? read()
-      : retry(context, 'observe()', signal, read))
-    yield* ifChanged(leader)
-    for await (const { event } of table.watch({ after, key: leaderKey(name), signal, failIfStale }))
-      yield* ifChanged((event as LeaderChange).leader)
+    const read = (): ReturnType<LockMachine['leader']> => machine.with({ signal }).leader(name)
+    const reading = failIfStale ? read() : retry(context, 'observe()', signal, read)
+    const { leader, position: after } = await reading
+    yield* reportIfChanged(leader)
+    for await (const { event } of machine.watch({ after, key: leaderKey(name), signal, failIfStale }))
+      yield* reportIfChanged((event as LeaderChange).leader)
   }
 
   /** A stream that has restarted may read the leader that it has already reported. */
-  function* ifChanged(leader: Leader | null): Generator<Leader | null, void> {
+  function* reportIfChanged(leader: Leader | null): Generator<Leader | null, void> {
     const token = leader?.token ?? null
-    if (token === known) return
-    known = token
+    if (token === reportedToken) return
+    reportedToken = token
     yield leader
   }
 
   const signals = [election.signal, options.signal]
-  return restartingStream(table, context, { signals, failIfStale }, readLeaders)
+  return restartingStream(machine, context, { signals, failIfStale }, readLeaders)
 }

@@ -1,20 +1,25 @@
-/** Renews the lease of a lock, a job's run or registered keys, and notices when the lease may have ended. */
+/**
+ * The holder's side of a lease, for a lock, an attempt of a job or registered keys. A `Renewal` renews the
+ * lease, and aborts its signal when the lease may have ended. {@link checkOnRead} keeps that signal, and the
+ * signals that depend on it, correct after a pause of the process.
+ */
 
 import type { ClientContext } from '../api/client.ts'
 import { LockLostError } from '../api/errors.ts'
-import { checkOnRead, retry, sleep } from './waiting.ts'
+import { retry, sleep } from './waiting.ts'
 
 /** The share of a lease that its holder relies on. The rest allows for a leader whose clock runs faster. */
 const trustedShare = 0.9
 export const renewalsPerLease = 4
 
-interface Lease {
+interface LeaseOptions {
   readonly name: string
   readonly ttlMs: number
   /** The monotonic time at which the command that granted the lease was sent. */
   readonly sentAt: number
   /**
-   * With false, no other holder can receive the lease, so the renewals continue through any outage or split.
+   * Whether the lease can pass to another holder, so that this holder must give it up in time. If not, the
+   * renewals continue through any outage or split.
    * @defaultValue true
    */
   readonly isExclusive?: boolean
@@ -30,14 +35,15 @@ export class Renewal {
    */
   readonly signal: AbortSignal
   readonly #context: ClientContext
-  readonly #lease: Lease
+  readonly #lease: LeaseOptions
   readonly #controller = new AbortController()
   /** Ends the wait for the next renewal. */
   #wake = new AbortController()
+  /** The monotonic time at which the holder gives up the lease. */
   #expiresAt = Infinity
   #cancelTimer = (): void => {}
 
-  constructor(context: ClientContext, lease: Lease, renew: Renew) {
+  constructor(context: ClientContext, lease: LeaseOptions, renew: Renew) {
     this.signal = this.#controller.signal
     this.#context = context
     this.#lease = lease
@@ -70,9 +76,11 @@ export class Renewal {
   }
 
   /**
-   * Renews the lease until the signal is aborted. The holder counts the lease from before it sent the
-   * command. The cluster counts the lease from the time at which the leader appended the command, which is
-   * later. If the holder counted from the response, a slow response would let the holder outlast its lease.
+   * Renews the lease until the signal is aborted.
+   *
+   * The holder counts the lease from `sentAt`, just before it sent the latest renewal. The cluster counts
+   * from the time at which the leader appended that renewal, which is later. If the holder counted from the
+   * response, a slow response would let the holder outlast its lease.
    */
   async #run(renew: Renew): Promise<void> {
     const context = this.#context
@@ -85,16 +93,14 @@ export class Renewal {
       return renew(signal)
     }
 
-    let isHeld = true
-    while (isHeld) {
-      if (signal.aborted) return
+    while (!signal.aborted) {
       if (isExclusive) this.#expireAt(sentAt + trustedShare * ttlMs)
 
       await sleep(context, sentAt + ttlMs / renewalsPerLease - clock.now(), this.#wake.signal)
       this.#wake = new AbortController()
-      isHeld = await retry(context, `the renewal of ${name}`, signal, send)
+      const isHeld = await retry(context, `the renewal of ${name}`, signal, send)
+      if (!isHeld) this.#lose('the cluster has ended its lease')
     }
-    this.#lose('the cluster has ended its lease')
   }
 
   #expireAt(time: number): void {
@@ -110,5 +116,39 @@ export class Renewal {
 
   #lose(problem: string, cause?: unknown): void {
     this.#controller.abort(new LockLostError(this.#lease.name, problem, cause))
+  }
+}
+
+/**
+ * Calls `check` whenever the state of a signal that is not yet aborted is read, so that `check` can abort the
+ * signal first.
+ *
+ * A timer alone is not enough. After a pause of the process, overdue timers fire in the order of their
+ * deadlines. A holder that slept for a second would therefore continue, and find its signal intact, before
+ * the timer of its expired lease has fired.
+ */
+export function checkOnRead(signal: AbortSignal, check: () => unknown): void {
+  const read = (name: string): unknown => Reflect.get(AbortSignal.prototype, name, signal)
+
+  // On Deno, `abort()` reads `signal.aborted` before it aborts the signal. A `check` that calls `abort()`
+  // would therefore be called again, until the stack overflows.
+  let isChecking = false
+  const checkUnlessReentered = (): void => {
+    if (isChecking) return
+    isChecking = true
+    try {
+      check()
+    } finally {
+      isChecking = false
+    }
+  }
+
+  for (const name of ['aborted', 'reason', 'throwIfAborted']) {
+    Object.defineProperty(signal, name, {
+      get() {
+        if (read('aborted') === false) checkUnlessReentered()
+        return read(name)
+      },
+    })
   }
 }

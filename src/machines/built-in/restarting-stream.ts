@@ -1,5 +1,5 @@
 /**
- * The life cycle of a stream that reads a state and then watches its changes, as `follow` and `observe` do.
+ * Restarts and ends a stream that reads a state and then watches its changes, for follow.ts and observe.ts.
  */
 
 import { onAbort } from '../../common/async.ts'
@@ -10,6 +10,7 @@ import { PositionError } from '../api/errors.ts'
 interface StreamOptions {
   /** Each of these signals ends the stream. */
   readonly signals: readonly (AbortSignal | undefined)[]
+  /** Whether the stream throws instead of waiting for a member that has the machine. */
   readonly failIfStale: boolean
 }
 
@@ -49,15 +50,16 @@ export function restartingStream<Item>(
       for (const unsubscribe of subscriptions) unsubscribe()
     }
 
-    // The member no longer serves requests, so a new watcher has no item. It throws if the cause is an error,
-    // such as a removal, and ends otherwise.
+    // If the caller has not ended the stream, the member no longer serves requests. The stream must then end
+    // as a watcher does, so it asks a new one: that watcher throws if the cause is an error, such as a
+    // removal, and ends without an item otherwise.
     if (!isEndedByCaller()) await machine.watch().next()
   }
 
   const items = stream()
   return {
     next: () => items.next(),
-    // A generator's own `return` would wait for a pending `next`.
+    // A generator's own `return` waits for a pending `next`, so the abort must end that wait first.
     return() {
       isReturned = true
       abort()

@@ -1,4 +1,7 @@
-/** Validation for the built-in machines, which cannot depend on a schema library. */
+/**
+ * Validation for the built-in machines, which cannot depend on a schema library. A **schema** checks one
+ * argument of a command or a query. A **rule** checks one property of an object of options.
+ */
 
 import { OptionsError, redacted } from '../../base/errors.ts'
 import { runSchema, type StandardSchema } from '../api/schema.ts'

@@ -1,14 +1,15 @@
 /**
- * Counts the requests with a `limit` that may hold a lock together. Such requests are admitted in the order
- * of the queue, as long as their number is within the limit of every one of them. The count is stored, so
- * that the cost of a command does not grow with the limit.
+ * Counts the requests with a `limit` that may hold a lock together, for lock-table.ts. Such a request is
+ * **admitted** once there is room for it, and is then granted at its next claim. Requests are admitted in the
+ * order of the queue, as long as their number is within the limit of every one of them. The count is stored,
+ * so that the cost of a command does not grow with the limit.
  */
 
 /** The admitted requests of one lock, which are the start of its queue. */
 export interface Semaphore {
   /** The key in the queue up to which all requests are admitted. */
   last: string
-  /** The number of admitted requests with each limit. No number is 0. */
+  /** The number of admitted requests, by their limit. A limit without requests has no entry. */
   readonly counts: Record<number, number>
 }
 

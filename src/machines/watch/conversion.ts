@@ -23,6 +23,7 @@ export function convertEvent(machine: EventVersions, item: Watched<unknown>): Wa
   for (const [next, { events }] of machine.migrations) {
     if (next <= version) continue
     if (events === undefined) {
+      // The definition still supports this version, so its watchers understand the event as it is.
       if (version >= machine.minVersion) break
       throw new RefusedError(
         'incompatible-data',

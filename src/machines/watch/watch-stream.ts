@@ -1,9 +1,12 @@
+/** What the watchers of members (watchers.ts) and of clients (client/remote-watcher.ts) have in common. */
+
 import { type Deferred, deferred } from '../../common/async.ts'
 import { errorOfCall } from '../api/errors.ts'
 
 /**
- * How the watchers of members and of clients wait and end. The stream is not a generator, because a generator
- * would start only at the first `next`, and its `return` would not interrupt a pending `next`.
+ * A subclass implements `next`: it awaits `changed` until it has an item, and returns `finalResult` once the
+ * stream has ended. The stream is not a generator, because a generator would start only at the first `next`,
+ * and its `return` would not interrupt a pending `next`.
  */
 export abstract class WatchStream<Item> implements AsyncIterableIterator<Item> {
   readonly #machine: string
