@@ -1,4 +1,10 @@
-/** One connection of a client. It waits until its member is ready, and ends once the member no longer is. */
+/**
+ * One connection of a client to a member. It matches responses to requests, and passes on what the member
+ * pushes: its status, and the events and progress of watchers.
+ *
+ * The connection has *opened* once the member has answered `open`, which the member does when it is ready.
+ * The connection ends once the member no longer is. Its current owner sets the `on...` callbacks.
+ */
 
 import { InvariantError } from '../base/errors.ts'
 import { type Deferred, deferred } from '../common/async.ts'
@@ -26,7 +32,9 @@ export interface ClientTransport {
   dial(address: string, listener: ChannelListener, expected?: MemberSource['expected']): Channel
 }
 
+/** The header of a member's message. */
 interface Header {
+  /** The kind of a pushed message. A response has `id` and `outcome` instead. */
   readonly type?: string
   readonly id: number
   readonly outcome: Outcome
@@ -59,6 +67,7 @@ export class MemberConnection {
   onInvariantError: (error: InvariantError) => void = () => {}
   /** Called for each status of a member that is not ready, before the connection has opened. */
   onWaiting: ((problem: Error) => void) | null = null
+  /** Called when the member has become split. */
   onSplit: () => void = () => {}
   /** Called for each status of a member that is ready. */
   onReady: () => void = () => {}
@@ -81,6 +90,7 @@ export class MemberConnection {
     }
     this.#channel = transport.dial(address, listener, source?.expected)
     this.send({ type: 'open' }, '', (outcome, value) => {
+      // `#receive` catches the error, and ends the connection with it.
       if (outcome === 'error') throw decodeError(value)
       this.#lastReadyAt = clock.now()
       this.#setStatus(value)
@@ -106,6 +116,7 @@ export class MemberConnection {
     this.#responders.delete(id)
   }
 
+  /** Lets the member send more events. `length` is that of the batches since the last acknowledgment. */
   acknowledge(length: number): void {
     this.#channel.send(encodeMessage({ type: 'acknowledge', id: 0 }, String(length)))
   }
@@ -145,11 +156,16 @@ export class MemberConnection {
     this.statusAt = this.#clock.now()
     const { name, health } = this.status
     const problem = (): Error => new RefusedError('unreachable', `The health of ${name} is ${health}`)
-    if (this.#lastReadyAt === null) return health === 'ready' ? undefined : this.onWaiting?.(problem())
+    if (this.#lastReadyAt === null) {
+      if (health !== 'ready') this.onWaiting?.(problem())
+      return
+    }
+
     if (health === 'split' && !wasSplit) this.onSplit()
+    const isInElectionGrace = health === 'electing' && this.statusAt - this.#lastReadyAt < electionGraceMs
     // The client stays with a split member and passes on its refusals, because the others are split too.
     if (health === 'ready' || health === 'split') this.#lastReadyAt = this.statusAt
-    else if (health !== 'electing' || this.statusAt - this.#lastReadyAt >= electionGraceMs) throw problem()
+    else if (!isInElectionGrace) throw problem()
     if (health === 'ready' && this.error === null) this.onReady()
   }
 }

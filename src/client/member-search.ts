@@ -83,7 +83,6 @@ export class MemberSearch {
   readonly #connections = new Set<MemberConnection>()
   /** Each function ends one wait early, so that no timer keeps the process running after the search. */
   readonly #waits = new Set<() => void>()
-  #destination: string | undefined
   #isOver = false
 
   constructor(options: SearchOptions, previous: MemberConnection | null, endpoints: readonly string[]) {
@@ -93,16 +92,18 @@ export class MemberSearch {
     this.problem = previous?.error ?? null
   }
 
-  /** @param destination - the candidate to dial first */
+  /**
+   * Starts to dial each candidate, and looks for new candidates in rounds until the search is over.
+   * @param destination - the candidate to dial first, if the client is moving to it
+   */
   async run(delayMs: number, destination?: string): Promise<void> {
-    this.#destination = destination
     if (delayMs > 0) await this.#wait(delayMs)
     const resolved = deferred()
     void this.#resolveRepeatedly(resolved.resolve)
     // A name server that does not respond must not keep the client from the addresses that it knows.
     await (this.#previous === null ? resolved.promise : this.#wait(staggerMs, resolved.promise))
     for (let round = 1; !this.#isOver; round++) {
-      for (const address of this.#candidatesInDialOrder()) {
+      for (const address of this.#candidatesInDialOrder(destination)) {
         if (this.#findings.has(address)) continue
         const failed = deferred()
         void this.#dialRepeatedly(address, failed.resolve)
@@ -151,11 +152,11 @@ export class MemberSearch {
    * Within one origin, the order is random, so that clients spread over the members. The previous address has
    * just failed, so it comes last within its origin.
    */
-  #candidatesInDialOrder(): string[] {
+  #candidatesInDialOrder(destination: string | undefined): string[] {
     return [...new Set(this.#candidates)]
       .map((address) => ({
         address,
-        priority: address === this.#destination ? -1 : priorities[this.#originOf(address)],
+        priority: address === destination ? -1 : priorities[this.#originOf(address)],
         tieBreaker: address === this.#previous?.address ? Infinity : this.#options.random(),
       }))
       .sort((a, b) => a.priority - b.priority || a.tieBreaker - b.tieBreaker)
@@ -255,12 +256,15 @@ export class MemberSearch {
     return Math.min((isUrgent ? urgentRedialMs : electionRedialMs) * 2 ** retries, maxRedialMs)
   }
 
-  /** Only one address is dialed again soon, or else slow handshakes would cause ever more handshakes. */
+  /**
+   * Returns whether an address is dialed again soon: the only endpoint, or the address that has worked
+   * before. If all addresses were, slow handshakes would cause ever more handshakes.
+   */
   #isPreferred(address: string): boolean {
     return this.endpoints.length === 1 || address === this.#previous?.address
   }
 
-  /** A new client accepts any cluster. */
+  /** Returns whether the member belongs to the cluster of the previous member. A new client accepts any. */
   #isOwnCluster({ status }: MemberConnection): boolean {
     return status !== null && status.clusterId === (this.#previous?.status ?? status).clusterId
   }
@@ -298,6 +302,9 @@ export class MemberSearch {
     this.#record(address, 'other-cluster', refusal)
   }
 
+  /**
+   * Records a finding, updates `problem`, and ends the search if the findings show that it cannot succeed.
+   */
   #record(address: string, finding: Finding, error: Error): void {
     // An attempt can outlive its `#dialRepeatedly`. A new entry would make `run` skip the address.
     if (this.#findings.has(address)) this.#findings.set(address, finding)

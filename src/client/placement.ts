@@ -4,7 +4,8 @@
  * sequential writes.
  *
  * A move is a failover at a moment when no command is in flight. It therefore keeps the guarantees of a
- * failover, and leaves no command in doubt.
+ * failover, and leaves no command in doubt. Before it, the client probes: it opens a second connection to the
+ * destination, which it closes again when it leaves.
  */
 
 import { RefusedError } from '../common/errors.ts'
@@ -22,7 +23,7 @@ const maxScore = 60
 export const maxExtraClients = 32
 /** About this many clients of a member probe per status, so that handshakes cannot occupy the leader. */
 const probesPerStatus = 4
-/** The limit for the probe and the commands in flight. New commands wait only for the latter. */
+/** A move is given up unless the probe has succeeded and the commands in flight have ended by this time. */
 const moveTimeoutMs = 2000
 /** The time between two probes. It also bounds the cost of a destination that refuses or is unreachable. */
 const pauseMs = 30_000
@@ -55,21 +56,22 @@ export class Placement {
     return this.#move?.isConfirmed === true && this.#move.probe.error === null
   }
 
-  count({ type, priority, consistency }: Request): void {
+  recordCall({ type, priority, consistency }: Request): void {
     // The renewals of leases have high priority. No caller waits for them.
     if (type === 'command' && priority !== 'high') this.#score = Math.min(this.#score + 1, maxScore)
     else if (consistency === 'local') this.#score = Math.max(this.#score - 1, 0)
   }
 
-  /** Called for each status of the client's member, which is twice per second. */
+  /** Starts a probe if the client should move. Called for each status of its member, so twice per second. */
   review({ leaderAddress, clients, clusterId }: MemberStatus, canMove: boolean): void {
     const { transport, clock, random } = this.#options
     const now = clock.now()
     this.#score = Math.max(this.#score - 0.5, 0)
-    if (this.#move !== null && now >= this.#move.deadline) this.cancel()
+    if (this.#move !== null && now >= this.#move.deadline) this.#endMove()
 
     const isWriter = this.#score >= writerScore
-    const destination = isWriter ? leaderAddress : this.#score === 0 ? this.#home : null
+    const homeIfIdle = this.#score === 0 ? this.#home : null
+    const destination = isWriter ? leaderAddress : homeIfIdle
     if (typeof destination !== 'string' || !canMove || this.#move !== null) return
     if (now < this.#pausedUntil || random() * clients > probesPerStatus) return
 
@@ -90,18 +92,18 @@ export class Placement {
   leave(from: string): string {
     const { probe, isReturn } = this.#move as Move
     this.#home = isReturn ? null : (this.#home ?? from)
-    this.cancel()
+    this.#endMove()
     return probe.address
   }
 
   /** After a failover, the client has no reason to return, and may move to the new leader at once. */
   reset(): void {
-    this.cancel()
+    this.#endMove()
     this.#home = null
     this.#pausedUntil = -Infinity
   }
 
-  cancel(): void {
+  #endMove(): void {
     this.#move?.probe.end(new RefusedError('aborted', 'The probe has ended'))
     this.#move = null
   }

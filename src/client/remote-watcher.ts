@@ -1,6 +1,9 @@
 /**
- * A watcher of a client. While its queue is full, it leaves the subscription, so that it delays no other
- * watcher.
+ * The stream that a client's `watch` returns. It determines where to start, subscribes (`subscription.ts`),
+ * and queues the events until the application reads them.
+ *
+ * A watcher with a full queue is paused: it leaves the subscription, so that it delays no other watcher. It
+ * subscribes again once the application has emptied the queue.
  */
 
 import { onAbort } from '../common/async.ts'
@@ -12,16 +15,19 @@ import { WatchStream } from '../machines/watch/watch-stream.ts'
 import { checkWatchOptions } from '../machines/watch/watchers.ts'
 import type { Calls } from './calls.ts'
 import { eventWindow, type PushedEvent } from './protocol.ts'
-import type { Subscriber, Subscription } from './subscription.ts'
+import type { Start, Subscriber, Subscription } from './subscription.ts'
 
+/** How often a waiting watcher with `failIfStale` checks whether the client has lost its member. */
 const stalenessCheckMs = 500
 /** A whole `eventWindow` may arrive before even a fast consumer runs. */
 const maxQueuedCharacters = 2 * eventWindow
 
+/** The parts of the client that its watchers use. */
 export interface RemoteSource {
   readonly clock: Clock
   readonly calls: Calls
   readonly subscription: Subscription
+  /** Returns the present moment, as far as the client knows it. */
   callTime(): CallTime
   /** Returns the error for `failIfStale`, or `null`. */
   staleness(): Error | null
@@ -76,16 +82,19 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
       abort()
     } else if (withoutBarrier in options) {
       // The built-in machines replace such a watcher unnoticed if it fails, so it needs no pin.
-      subscription.add(this.#subscriber, after)
+      this.#subscribe(after === undefined ? 'applied-state' : { after })
     } else {
       subscription.pin(this.ended)
-      // The member catches up before it responds with its position. That barrier is needed even with `after`,
-      // which may come from a member that is ahead of the client's member. By then the member may have
-      // applied what another process has written after the call, so `since` extends the stream backward.
+      // The member's position may be after events that other processes cause from now on. Without `after`,
+      // `since` therefore extends the stream backward to this moment.
       const since = after === undefined ? source.callTime() : undefined
+      // The member catches up before it responds with its position. That is needed even with `after`, which
+      // may come from a member that is ahead of the client's member.
       calls
         .call({ type: 'position', ...versions }, [machine], { signal: this.ended, timeoutMs: Infinity })
-        .then((present) => this.#subscribe(after === undefined ? (present as string) : after, since))
+        .then((present) =>
+          this.#subscribe({ after: after === undefined ? (present as string) : after, since }),
+        )
         .catch((error: unknown) => this.end(error))
     }
   }
@@ -98,7 +107,7 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
         const [event, isLast] = item
         const [position, data, version, row] = event
         this.#queuedCharacters -= lengthOf(event)
-        if (this.#isPaused && this.#queue.length === 0) this.#subscribe(position)
+        if (this.#isPaused && this.#queue.length === 0) this.#subscribe({ after: position })
         try {
           const revision = revisionAt(position)
           const watched = { event: eventOf({ data, row }), position, revision, isLast, version }
@@ -111,9 +120,9 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
     return this.finalResult()
   }
 
-  #subscribe(after: string, since?: CallTime): void {
+  #subscribe(start: Start): void {
     this.#isPaused = false
-    if (!this.ended.aborted) this.#source.subscription.add(this.#subscriber, after, since)
+    if (!this.ended.aborted) this.#source.subscription.add(this.#subscriber, start)
   }
 
   #enqueue(event: PushedEvent, isLast: boolean): void {
@@ -125,6 +134,7 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
     this.notify()
   }
 
+  /** Waits for a change while the queue is empty, or ends the stream if the watcher has failed. */
   async #wait(): Promise<void> {
     const error = this.#failure ?? (this.#failsIfStale ? this.#source.staleness() : null)
     if (error !== null) return this.end(error)

@@ -1,4 +1,7 @@
-/** Numbers a client's commands in a session (thesis §6.3), which it opens on demand and replaces. */
+/**
+ * Gives each command of `calls.ts` a sequence number in a session, by which the cluster recognizes a retry
+ * (thesis §6.3). The first command opens the session. A session that has expired or been idle is replaced.
+ */
 
 import type { CallOptions } from '../cluster/api/options.ts'
 import type { Clock } from '../common/clock.ts'
@@ -17,7 +20,7 @@ interface Session {
   usedAt: number
 }
 
-/** A command's place in its session. */
+/** A command's session and sequence number, which every attempt of the command uses. */
 export interface Place {
   readonly session: Session
   readonly sequence: number
@@ -37,6 +40,7 @@ export class Sessions {
   readonly #onOpeningEnded: (refusal: RefusedError | null) => void
   #current: Session | 'opening' | null = null
 
+  /** @param onOpeningEnded - is called when `admit` may succeed again, with the cluster's refusal if any */
   constructor(clock: Clock, caller: Caller, onOpeningEnded: (refusal: RefusedError | null) => void) {
     this.#clock = clock
     this.#caller = caller
@@ -44,9 +48,10 @@ export class Sessions {
   }
 
   /**
-   * Gives a command the next sequence number. Returns `null` while a session is being opened, or if the
-   * number would be more than `window` ahead, in which case the cluster would discard a result that a retry
-   * needs.
+   * Gives a command the next sequence number. Returns `null` if the command must wait, either for a new
+   * session, which this method starts to open, or for earlier commands.
+   * @param window - the most by which the number may exceed that of the last acknowledged command. Beyond it,
+   * the cluster would discard a result that a retry needs
    */
   admit(window: number): Place | null {
     const session = this.#current
@@ -67,6 +72,7 @@ export class Sessions {
     session.pending.delete(sequence)
   }
 
+  /** Records that the command was applied, which keeps its session open. */
   succeeded({ session, sentAt }: Place): void {
     session.usedAt = Math.max(session.usedAt, sentAt)
   }

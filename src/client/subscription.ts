@@ -1,6 +1,9 @@
 /**
- * The stream of events that the watchers of a client share. After a failover, each watcher continues from its
- * position.
+ * The stream of events that the watchers of a client share. Each `RemoteWatcher` adds itself as a subscriber,
+ * which sends a `watch` request to the member. This file tracks how far each subscriber has got, so that it
+ * can repeat the request from there after a failover.
+ *
+ * A position identifies an event in the history of a machine, and is the same on every member.
  */
 
 import { detach, type Encoded, fromReference } from '../common/encoded.ts'
@@ -19,31 +22,47 @@ export interface Subscriber {
   readonly machine: string
   readonly request: Request
   readonly selection: { readonly key: string | undefined; readonly prefix: string | undefined }
-  /** @param isLast - whether the event is the last one of its command that the subscriber has selected */
+  /** @param isLast - false if the same command has emitted a further event for this subscriber */
   onEvent(event: PushedEvent, isLast: boolean): void
   onError(error: Error): void
 }
 
+/** A subscriber receives the events after the position `after`. */
+interface Position {
+  readonly after: string
+  /** Extends the stream backward from `after`, to the application's call of `watch`. */
+  readonly since?: CallTime | undefined
+}
+
+/**
+ * With `applied-state`, the subscriber starts after whatever the member has applied when it gets the request.
+ */
+export type Start = Position | 'applied-state'
+
 interface Registration {
-  /** The id of the latest `watch` request, or 0 if none has been sent for lack of a connection. */
-  id: number
-  /** The subscriber has received all its events up to this position. */
-  after: string | undefined
-  /** While this is set, the subscriber also awaits the events between its call and `after`. */
-  since: CallTime | undefined
+  readonly subscriber: Subscriber
+  /** The id of the latest `watch` request, or `null` if the client had no connection to send one. */
+  readonly requestId: number | null
+  /**
+   * Where the next request starts. It is `unknown` from a request for the `applied-state` until the member
+   * has sent an event or its progress.
+   */
+  start: Start | 'unknown'
 }
 
 export class Subscription {
   readonly #registrations = new Map<Subscriber, Registration>()
-  readonly #byId = new Map<number, Subscriber>()
+  /** The registrations whose requests were sent on the current connection. */
+  readonly #byRequestId = new Map<number, Registration>()
   #connection: MemberConnection | null = null
+  /** The length of the batches since the last acknowledgment. See `eventWindow`. */
   #unacknowledgedLength = 0
   /** The number of watchers that keep the client from moving. */
   #pins = 0
 
   /** Whether the client may leave a healthy member (`placement.ts`). */
   get canMove(): boolean {
-    return this.#pins === 0 && [...this.#registrations.values()].every(({ after }) => after !== undefined)
+    return this.#pins === 0 && [...this.#registrations.values()].every(({ start }) => isPosition(start))
   }
 
   /**
@@ -55,41 +74,50 @@ export class Subscription {
     ended.addEventListener('abort', () => this.#pins--)
   }
 
-  /** @param after - with `undefined`, the subscriber starts from the applied state of the member */
-  add(subscriber: Subscriber, after: string | undefined, since?: CallTime): void {
+  add(subscriber: Subscriber, start: Start): void {
     const { request, machine, selection } = subscriber
-    const value = JSON.stringify([machine, { ...selection, after }])
+    const position = isPosition(start) ? start : undefined
+    const value = JSON.stringify([machine, { ...selection, after: position?.after }])
     // A `watch` request gets a response only if it fails.
-    const id = this.#connection?.send({ ...request, since }, value, (_, error) => {
+    const onResponse = (_: unknown, error: Encoded): void => {
       this.delete(subscriber)
       subscriber.onError(decodeError(error))
-    })
-    this.#registrations.set(subscriber, { id: id ?? 0, after, since })
-    if (id !== undefined) this.#byId.set(id, subscriber)
+    }
+    const requestId =
+      this.#connection?.send({ ...request, since: position?.since }, value, onResponse) ?? null
+
+    const registration: Registration = { subscriber, requestId, start }
+    this.#registrations.set(subscriber, registration)
+    if (requestId === null) return
+    this.#byRequestId.set(requestId, registration)
+    if (start === 'applied-state') registration.start = 'unknown'
   }
 
   delete(subscriber: Subscriber): void {
-    const registration = this.#registrations.get(subscriber)
-    if (registration === undefined) return
+    const requestId = this.#registrations.get(subscriber)?.requestId ?? null
     this.#registrations.delete(subscriber)
-    this.#byId.delete(registration.id)
-    this.#connection?.cancel(registration.id)
-    this.#connection?.forget(registration.id)
+    if (requestId === null) return
+    this.#byRequestId.delete(requestId)
+    this.#connection?.cancel(requestId)
+    this.#connection?.forget(requestId)
   }
 
+  /**
+   * Repeats the requests of all subscribers on a new connection. `null` means that the connection has ended.
+   */
   setConnection(connection: MemberConnection | null): void {
     this.#connection = connection
-    this.#byId.clear()
+    this.#byRequestId.clear()
     this.#unacknowledgedLength = 0
     if (connection === null) return
     connection.onEvents = (batch) => this.#deliver(batch)
     connection.onProgress = (text) => this.#advancePositions(JSON.parse(text) as Progress)
-    for (const [subscriber, { id, after, since }] of this.#registrations) {
+    for (const { subscriber, start } of this.#registrations.values()) {
       // A new start from the applied state would silently skip the events since the first start.
-      if (id !== 0 && after === undefined) {
+      if (start === 'unknown') {
         this.#registrations.delete(subscriber)
         subscriber.onError(new Error('The connection has ended before the watcher had a position'))
-      } else this.add(subscriber, after, since)
+      } else this.add(subscriber, start)
     }
   }
 
@@ -98,32 +126,35 @@ export class Subscription {
     const { events: sent, deliveries } = JSON.parse(text) as EventBatch
     const events = sent.map(([position, data, version, row]): PushedEvent => {
       const event = fromReference(data, attachments)
-      return row === undefined
-        ? [position, event, version]
-        : [position, event, version, fromReference(row, attachments)]
+      return [position, event, version, row === undefined ? undefined : fromReference(row, attachments)]
     })
-    for (const [id, index, continues] of deliveries) {
-      const subscriber = this.#byId.get(id)
-      if (subscriber === undefined) continue
-      const registration = this.#registrations.get(subscriber) as Registration
+
+    for (const [requestId, index, continues] of deliveries) {
+      const registration = this.#byRequestId.get(requestId)
+      if (registration === undefined) continue
       const event = events[index] as PushedEvent
-      registration.after = event[0]
-      registration.since = undefined
-      subscriber.onEvent(event, continues !== true)
+      registration.start = { after: event[0] }
+      registration.subscriber.onEvent(event, continues !== true)
     }
+
     this.#unacknowledgedLength += batch.length
     if (this.#unacknowledgedLength < eventWindow / 4) return
     this.#connection?.acknowledge(this.#unacknowledgedLength)
     this.#unacknowledgedLength = 0
   }
 
+  /** The position of a subscriber that gets no events would otherwise drop out of the history. */
   #advancePositions(progress: Progress): void {
     const positions = new Map(progress.positions)
     const behind = new Set(progress.behind)
-    for (const [{ machine }, registration] of this.#registrations) {
-      if (registration.id > progress.lastId || behind.has(registration.id)) continue
-      registration.after = positions.get(machine)
-      registration.since = undefined
+    for (const [requestId, registration] of this.#byRequestId) {
+      // The member has not received this request yet, or has yet to send some of its events.
+      if (requestId > progress.lastId || behind.has(requestId)) continue
+      registration.start = { after: positions.get(registration.subscriber.machine) as string }
     }
   }
+}
+
+function isPosition(start: Registration['start']): start is Position {
+  return typeof start === 'object'
 }

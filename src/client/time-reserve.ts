@@ -1,7 +1,7 @@
 /**
- * The time that a queued call must have left to be sent (docs/internals/architecture.md). Under a lasting
- * overload, the oldest call of a queue is always about to time out. Without a reserve, every command would be
- * applied after its caller has given up.
+ * Estimates the reserve: the time that a queued call must have left for `calls.ts` to send it. Under a
+ * lasting overload, the oldest call of a queue is always about to time out. Without a reserve, every command
+ * would be applied after its caller has given up.
  */
 
 import type { RequestContext } from '../common/waiters.ts'
@@ -19,9 +19,9 @@ export class TimeReserve {
   }
 
   /**
-   * A response time counts only up to the reserve with which its call was sent, so the reserve at most
-   * doubles per round trip. One long pause, such as an election, would otherwise refuse the rest of a burst
-   * that has plenty of time.
+   * Records a response time. It counts only up to the reserve with which its call was sent, so the reserve
+   * at most doubles per round trip. One long pause, such as an election, would otherwise refuse the rest of a
+   * burst that has plenty of time.
    * @param inFlight - the number of calls in progress, including this one
    */
   record(responseMs: number, reservedMs: number, inFlight: number): void {

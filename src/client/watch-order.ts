@@ -22,9 +22,11 @@ export class WatchOrder<Call extends { readonly request: Request; readonly machi
   add(call: Call): void {
     const { request, machine } = call
     const calls = this.#calls.get(machine)
-    if (request.type === 'position') this.#calls.set(machine, (calls ?? new Set<Call>()).add(call))
-    else if (calls !== undefined && request.consistency !== 'local') return void calls.add(call)
-    this.#onReady(call)
+    const isPosition = request.type === 'position'
+    // A local query may be stale in any case, so it need not wait.
+    const isHeld = calls !== undefined && !isPosition && request.consistency !== 'local'
+    if (isPosition || isHeld) this.#calls.set(machine, (calls ?? new Set<Call>()).add(call))
+    if (!isHeld) this.#onReady(call)
   }
 
   /** Forgets a call that has ended, and releases the calls that no longer follow a pending position. */

@@ -38,6 +38,6 @@ export function adoptMembership(options: Config<'id'>, parts: Parts): void {
   }
   if (!removed.has(options.id)) return
   if (lifecycle.hasCore) lifecycle.markRemoved()
-  // The application cannot listen for `removed` until the node has started.
+  // Without a core, the node is still starting, and the application cannot listen for `removed` yet.
   else void tasks.nextPass().then(() => lifecycle.markRemoved())
 }

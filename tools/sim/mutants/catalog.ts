@@ -414,7 +414,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     id: 'C03',
     invariant: 'GapFreeWatch',
     description: "a client's watcher continues from before the events that it has received",
-    find: 'registration.after = event[0]\n',
+    find: 'registration.start = { after: event[0] }\n',
     replace: '',
     faults: ['partition', 'pause'],
     machine: 'machines',

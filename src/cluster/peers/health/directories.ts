@@ -1,7 +1,10 @@
 /**
- * Tracks the members whose data directory is gone. Their writes to open files still succeed, so the core
- * commits entries that a restart would lose. The core's quorum is unchanged, because the operator needs
- * elections, reads and membership changes to save the data.
+ * Tracks the members whose data directory is gone, and refuses new commands unless a majority of the voters
+ * still has its directories.
+ *
+ * Writes to open files still succeed without the directory, so the core would commit entries that a restart
+ * loses. Such members still count toward the core's quorum, because the operator needs elections, reads and
+ * membership changes to save the data.
  */
 
 import { RefusedError } from '../../../common/errors.ts'

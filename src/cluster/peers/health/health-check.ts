@@ -1,4 +1,7 @@
-/** Decides whether this node can serve requests, and reports each change. */
+/**
+ * Determines this node's `Health`, which says whether it can serve requests. Each change is emitted as an
+ * event, and the other members learn the health from this node's reports.
+ */
 
 import { type Health, isStale } from '../../../common/health.ts'
 import { memberIds } from '../../../core/conf-state.ts'
@@ -9,7 +12,6 @@ import type { CoreHandle } from '../../runtime/core-handle.ts'
 import type { Lifecycle } from '../../runtime/lifecycle.ts'
 import type { WriteQueue } from '../../runtime/write-queue.ts'
 import type { Applier } from '../../state/applier.ts'
-import type { MemberReport } from '../rpc/member-report.ts'
 import type { Liveness } from './liveness.ts'
 import type { Reports } from './reports.ts'
 import type { Suspension } from './suspension.ts'
@@ -53,7 +55,7 @@ export class HealthCheck {
   #reported: Health = 'starting'
   /** The health that the log last showed: one of the `problems`, or `ready`. */
   #logged: Health = 'ready'
-  /** The time at which the health last ceased to be stale. */
+  /** The time at which the health last changed from a value for which `isStale` holds. */
   #staleAt = -Infinity
   /** The time at which this node last refused a request with `overloaded`. */
   #refusedAt = -Infinity
@@ -78,7 +80,13 @@ export class HealthCheck {
       'isOverloaded',
       () => options.clock.now() - this.#refusedAt < overloadTimeouts * options.electionTimeoutMs,
     )
-    reports.onReceived((peer, report, sentAt) => this.#received(peer, report, sentAt !== null))
+    reports.onReceived((peer, { health, applied }, sentAt) => {
+      const isResponse = sentAt !== null
+      if (isResponse && peer === this.#contact.leader) this.#contact.at = options.clock.now()
+      // After a rollback of the quorum, a member that does not follow the leader has entries that this node
+      // will never get.
+      if (health === 'ready') this.#recordAppliedByPeer(applied)
+    })
     parts.suspension.listeners.add(() => this.#report())
     lifecycle.onShutOut(() => this.#report())
     lifecycle.onStopped(() => this.#report())
@@ -113,9 +121,9 @@ export class HealthCheck {
   }
 
   /**
-   * Whether the state closely follows the leader's state. A member that was cut off is `ready` as soon as it
-   * has a leader again, although its backlog may be large. Only after five election timeouts would the member
-   * be `lagging`.
+   * Whether the state closely follows the leader's state. `ready` alone does not show that: a member that was
+   * cut off is `ready` as soon as it has a leader again, although its backlog may be large. This therefore
+   * also waits for the five election timeouts after which that member would be `lagging`.
    */
   get isCurrent(): boolean {
     const { clock, electionTimeoutMs } = this.#options
@@ -137,13 +145,10 @@ export class HealthCheck {
     this.#report()
   }
 
-  #received(peer: NodeId, { applied, health }: MemberReport, isResponse: boolean): void {
+  /** Updates `#ahead` with an index that another member has applied. */
+  #recordAppliedByPeer(applied: LogIndex): void {
     const { clock, electionTimeoutMs } = this.#options
     const now = clock.now()
-    if (isResponse && peer === this.#contact.leader) this.#contact.at = now
-    // After a rollback of the quorum, a member that does not follow the leader has entries that this node
-    // will never get.
-    if (health !== 'ready') return
     const ahead = this.#ahead.filter(({ index }) => index > this.#parts.applier.index)
     // One index that is older than the limit is enough for `lagging`. Keep only the latest such index, which
     // this node applies last.

@@ -1,6 +1,10 @@
 /**
  * Keeps cloned and rolled-back storages out of the cluster (ADR 0020).
  *
+ * A *process* of a member is one of its incarnations, and is identified by a random token. A *copy* is a
+ * process on a cloned or rolled-back storage. `identity/incarnation.ts` defines progress and lineage, and
+ * `identity/hello.ts` the hello.
+ *
  * Raft assumes that a member remembers its vote and its entries (figure 2). Two processes with one id could
  * vote for two leaders of one term, or complete a quorum on each side of a partition. A process on an old
  * copy could help to elect a leader that lacks committed entries.
@@ -81,6 +85,7 @@ export class Incarnations {
   readonly #parts: Parts
   readonly #commitAtStart: LogIndex
   readonly #accepted = new Map<NodeId, Accepted>()
+  /** Whether `#accepted` has changed since it was last stored. */
   #hasUnsaved = false
   /** The value of `writes.dataWrites` that the stored progress accounts for. */
   #countedWrites = 0
@@ -90,7 +95,7 @@ export class Incarnations {
   #isAccepted = false
   /** The token of the latest copy because of which this process has raised its progress. */
   #lastRival: number | null = null
-  /** The earliest time for the next periodic write. */
+  /** The earliest time for the next periodic write, or `Infinity` during a write. */
   #saveAt = 0
 
   constructor(options: Options, token: number, parts: Parts) {
@@ -104,6 +109,7 @@ export class Incarnations {
     reports.provide('incarnation', () => identity.incarnation as Incarnation)
     reports.onReceived((peer, { incarnation }, sentAt) => {
       this.#record(peer, incarnation)
+      // A peer responds only to the process that it accepts.
       this.#isAccepted ||= sentAt !== null
     })
   }
@@ -120,8 +126,8 @@ export class Incarnations {
   }
 
   /**
-   * The leader with which this process works. The copy of a sole voter also leads, but no peer has accepted
-   * it.
+   * The active leader, or `null` until a peer has accepted this process. The copy of a sole voter elects
+   * itself, and must not prevail as a member with a leader.
    */
   get leader(): NodeId | null {
     return this.#isAccepted ? this.#parts.liveness.activeLeader : null
@@ -183,9 +189,11 @@ export class Incarnations {
   }
 
   /**
-   * Decides about the sender of a hello.
+   * Decides whether the sender of a hello is the member's accepted process, and accepts it if it is a
+   * successor.
    * @param isResponse - whether the hello answers a hello that this node has sent to the member
-   * @returns `challenger` for the first hello of a possible successor. The caller must then greet the member
+   * @returns `challenger` for the first hello of a possible successor. The caller must then send a hello to
+   * the member
    */
   observe(peer: NodeId, lineage: Lineage, isResponse: boolean): 'accepted' | 'challenger' | 'ignored' {
     const [incarnation, ...ancestors] = lineage
@@ -242,8 +250,14 @@ export class Incarnations {
     const rival = seen === undefined || includes(identity.lineage, seen) ? null : seen
     if (rival !== null && prevails(rival, own)) return this.#shutOutInFavorOf(rival, peer)
 
+    // The copy of an idle member looks like a restart of that member, and would be accepted whenever this
+    // process is unreachable for a moment. With a higher progress, this process has something that the copy
+    // lacks. Only an accepted process raises its progress, and not twice in a row for the same copy.
     const copyToken = rival?.token ?? report.challenger
-    if (copyToken !== null && this.#shouldRaiseProgress(copyToken)) await this.#raiseProgress(copyToken)
+    const isNewCopy = copyToken !== null && copyToken !== this.#token && copyToken !== this.#lastRival
+    if (!isNewCopy || !this.#isAccepted) return
+    this.#lastRival = copyToken
+    await this.#saveWithProgress()
   }
 
   /**
@@ -282,21 +296,6 @@ export class Incarnations {
     )
   }
 
-  /** Only an accepted process raises its progress, and not twice in a row because of the same copy. */
-  #shouldRaiseProgress(copyToken: number): boolean {
-    return this.#isAccepted && copyToken !== this.#token && copyToken !== this.#lastRival
-  }
-
-  /**
-   * Durably raises the progress of this process. The copy of an idle member looks like a restart of that
-   * member, and would be accepted whenever this process is unreachable for a moment. After this step, the
-   * copy lacks something that the peers have seen.
-   */
-  #raiseProgress(copyToken: number): Promise<void> {
-    this.#lastRival = copyToken
-    return this.#save(true)
-  }
-
   /** Durably takes this node out of the cluster. A failure to store the evidence is fatal. */
   async shutOut(evidence: string): Promise<void> {
     const { lifecycle, tasks, identity } = this.#parts
@@ -321,7 +320,8 @@ export class Incarnations {
     // An old copy also writes before anyone has accepted it, and must not outrank the original because of
     // those writes.
     const hasProgressed = this.#isAccepted && writes.dataWrites > this.#countedWrites
-    if (hasProgressed || this.#hasUnsaved) void tasks.spawn(this.#save(hasProgressed))
+    if (hasProgressed) void tasks.spawn(this.#saveWithProgress())
+    else if (this.#hasUnsaved) void tasks.spawn(this.#save({ announces: false }))
   }
 
   /**
@@ -347,13 +347,16 @@ export class Incarnations {
     this.#hasUnsaved = true
   }
 
-  async #save(raisesProgress: boolean): Promise<void> {
+  /** Stores a higher progress for this process, and then lets the peers see it. */
+  #saveWithProgress(): Promise<void> {
+    this.#countedWrites = this.#parts.writes.dataWrites
+    this.#progress++
+    return this.#save({ announces: true })
+  }
+
+  async #save({ announces }: { readonly announces: boolean }): Promise<void> {
     const { clock, electionTimeoutMs } = this.#options
-    const { writes, identity, reports } = this.#parts
-    if (raisesProgress) {
-      this.#countedWrites = writes.dataWrites
-      this.#progress++
-    }
+    const { identity, reports } = this.#parts
     this.#hasUnsaved = false
     this.#saveAt = Infinity
     await identity.setIncarnations({
@@ -361,7 +364,7 @@ export class Incarnations {
       incarnation: { ...(identity.incarnation as Incarnation), progress: this.#progress },
     })
     this.#saveAt = clock.now() + electionTimeoutMs
-    if (raisesProgress) reports.refresh()
+    if (announces) reports.refresh()
   }
 
   #enterShutOut(evidence: string): void {

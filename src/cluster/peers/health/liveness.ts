@@ -1,5 +1,5 @@
 /**
- * Decides whether a peer is alive. There are three kinds of evidence:
+ * Decides whether a peer is alive. There are three kinds of evidence, and this file has a section for each:
  *
  * - A peer is *active* while its Raft messages reach this node. Followers exchange no Raft messages with each
  *   other, so the term describes only a leader and its followers.
@@ -79,8 +79,8 @@ export class Liveness {
   }
 
   /**
-   * The leader, unless this node has not heard from it recently. In the core, a learner never times out its
-   * leader.
+   * The leader, unless this node has not heard from it recently. The core's `leader` is not enough, because a
+   * learner never times out its leader.
    */
   get activeLeader(): NodeId | null {
     const { leader } = this.#parts.core
@@ -94,7 +94,8 @@ export class Liveness {
   }
 
   /**
-   * Without `checkQuorum`, a leader that has been cut off keeps its role until it hears from its successor.
+   * Whether this node leads, but has long not heard from a majority. Without `checkQuorum`, a leader that has
+   * been cut off keeps its role until it hears from its successor.
    */
   get leadsWithoutQuorum(): boolean {
     const { id: self, clock, electionTimeoutMs } = this.#options
@@ -122,8 +123,8 @@ export class Liveness {
   }
 
   /**
-   * On the leader, returns a function that tells whether a member is still running, regardless of its
-   * messages so far.
+   * On the leader, starts a check of whether a member is still running. Only its messages from now on count.
+   * The caller polls the returned function, which decides within two election timeouts.
    */
   watch(member: NodeId): () => 'running' | 'down' | 'undecided' {
     const { id: self, clock, electionTimeoutMs } = this.#options
@@ -154,6 +155,7 @@ export class Liveness {
     return !this.isAlive(id) || reports.hasStopped(id) || reports.silenceMs(id) > maxSilenceMs
   }
 
+  /** Returns the member's latest report, or `null` if that is older than two election timeouts. */
   recentReport(id: NodeId): MemberReport | null {
     const { reports } = this.#parts
     return reports.silenceMs(id) < this.#activeMs ? reports.latest(id) : null
@@ -179,11 +181,15 @@ export class Liveness {
     )
   }
 
+  /** Forgets for how long the member has or has not been serving. */
   restartObservation(id: NodeId): void {
     this.#observed.delete(id)
   }
 
-  /** @param report - the report that shows that the member is running, or `null` */
+  /**
+   * Classifies a member. It is `suspect` while it does not serve, but is not dead yet.
+   * @param report - the report that shows that the member is running, or `null`
+   */
   stateOf(id: NodeId, isVoter: boolean, report: MemberReport | null): 'serving' | 'suspect' | 'dead' {
     if (this.#canServe(id, report)) return 'serving'
     if (this.isDead(id)) return 'dead'
@@ -191,6 +197,7 @@ export class Liveness {
     return isVoter && report?.health === 'starting' && this.isActive(id) ? 'serving' : 'suspect'
   }
 
+  /** Returns whether a member has served for long enough to take the vote of a working member. */
   isStable(id: NodeId): boolean {
     const { autopilot, electionTimeoutMs } = this.#options
     const stableMs = Math.min(autopilot?.voterTimeoutMs ?? 0, stableTimeouts * electionTimeoutMs)
@@ -198,8 +205,8 @@ export class Liveness {
   }
 
   /**
-   * The silence may have begun under another leader, but this leader must have had the time to hear from
-   * the member.
+   * Returns whether a member has sent no report for `ms`, and is not active. The silence may have begun under
+   * another leader, but this leader must have had the time to hear from the member.
    */
   isSilent(id: NodeId, ms: number): boolean {
     const isConfirmed = this.#hasBeen(id, 'failing', this.#activeMs)
@@ -219,6 +226,7 @@ export class Liveness {
     return report.health === 'ready' || (report.health === 'starting' && report.isAwaitingVote)
   }
 
+  /** Returns whether this leader has observed the member in that state for at least `ms`. */
   #hasBeen(id: NodeId, state: 'serving' | 'failing', ms: number): boolean {
     const observed = this.#observed.get(id)
     return observed?.canServe === (state === 'serving') && this.#options.clock.now() - observed.since >= ms

@@ -1,8 +1,9 @@
 /**
  * Reports elections, membership changes, lost peers and a blocked event loop, and counts leader changes.
  *
- * `log` suppresses a message that it has written within the last minute. A change of state therefore counts as
- * reported only once `log` has returned true. Otherwise the log could end with a state that no longer holds.
+ * `log` suppresses a message that it has written within the last minute. A change of state therefore counts
+ * as reported only once `log` has returned true. Otherwise the log could end with a state that no longer
+ * holds.
  */
 
 import { memberIds } from '../../../core/conf-state.ts'

@@ -43,10 +43,13 @@ export class Split {
   }
 
   /**
-   * Returns whether another cluster may be a cluster that this cluster replaces. The data of the two clusters
-   * need not be related: a backup may have been restored over an empty cluster that was created by accident.
-   * A single listed address that the other cluster has recorded is no evidence of a replacement, because an
-   * unrelated cluster can be given the address of a member that is down.
+   * Returns whether `theirs`, with these `members`, may be the old cluster that `ours` replaces. That is so
+   * if they have the same origin, or if `theirs` has recorded several of the addresses in this node's
+   * options.
+   *
+   * The origins alone are not enough, because a backup may have been restored over an empty cluster that was
+   * created by accident. A single shared address is no evidence, because an unrelated cluster can be given
+   * the address of a member that is down.
    *
    * Addresses that all belong to members of this cluster are no evidence either, because no old member is
    * left to return at them. A cluster from the same manifests in another namespace records the same host
@@ -70,8 +73,8 @@ export class Split {
   }
 
   /**
-   * The member that has reported the split may be gone for good, and would then never report the end of
-   * the split.
+   * Checks whether a split has ended. The member that has reported the split may be gone for good, and would
+   * then never report the end.
    */
   onTimer(): void {
     if (this.#parts.suspension.has('split') || this.#isLoggedAsSplit) this.#update()

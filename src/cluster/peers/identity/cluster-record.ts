@@ -1,6 +1,6 @@
 /**
- * Cluster identity, which keeps separate histories from merging
- * (ADR 0015).
+ * The record that identifies a cluster, and the comparison of two such records. Every member stores the
+ * record in its metadata. It keeps separate histories from merging (ADR 0015).
  *
  * Each storage gets a random id when it is first used. A cluster is identified by the storage ids of its
  * initial members, and starts once all of them are known. Two clusters with the same initial members but
@@ -73,6 +73,7 @@ export function initialMemberOf({ initialMembers }: Cluster, node: NodeId): Init
   return initialMembers.find(({ id }) => id === node)
 }
 
+/** Returns the short form of the identity, which accompanies every message and request. */
 export function fingerprintOf(cluster: Cluster): number {
   return digest(cluster.id, cluster.initialMembers)
 }
@@ -91,8 +92,8 @@ export function describeDifference(ours: Cluster, theirs: Cluster): string | nul
   const haveSameNames = haveSameMembers(ours.initialMembers, theirs.initialMembers)
   const replaced = ours.initialMembers.find(({ id, storageId }) => {
     const other = initialMemberOf(theirs, id)
-    // Equal names may have different ids, for example if a member was recovered, replaced and recovered
-    // again.
+    // If the names are equal but the ids are not, this member was replaced by a node of the same name. That
+    // happens, for example, if a member was recovered, replaced and recovered again.
     return other === undefined ? haveSameNames : other.storageId !== storageId
   })
   if (replaced !== undefined) return `the storage of node ${replaced.id} was wiped or recovered`
@@ -109,26 +110,19 @@ export function formatInitialMembers(initialMembers: readonly InitialMember[]): 
 }
 
 export function isCluster(value: unknown): boolean {
-  const {
-    id,
-    initialMembers,
-    initialState,
-    version = 1,
-    formatLevel = 1,
-    voterCount,
-  } = (value ?? {}) as Cluster
+  const cluster = (value ?? {}) as Cluster
+  const { createdAt, version = 1, formatLevel = 1 } = cluster
   return (
-    isId(id) &&
-    isUint((value as Cluster).createdAt ?? 0) &&
-    isUint(version) &&
-    isUint(formatLevel) &&
-    isVoterCount(voterCount) &&
-    (initialState === null || typeof initialState === 'string') &&
-    isInitialMembers(initialMembers) &&
-    initialMembers.every(({ storageId }) => isId(storageId))
+    isId(cluster.id) &&
+    [createdAt ?? 0, version, formatLevel].every(isUint) &&
+    isVoterCount(cluster.voterCount) &&
+    (cluster.initialState === null || typeof cluster.initialState === 'string') &&
+    isInitialMembers(cluster.initialMembers) &&
+    cluster.initialMembers.every(({ storageId }) => isId(storageId))
   )
 }
 
+/** Validates a list of initial members, whose ids must ascend. */
 export function isInitialMembers(value: unknown): boolean {
   if (!Array.isArray(value) || value.length === 0) return false
   let previous = 0
@@ -141,6 +135,7 @@ export function isInitialMembers(value: unknown): boolean {
   })
 }
 
+/** Validates the random id of a storage or a cluster. */
 export function isId(value: unknown): boolean {
   return isUint(value) && value < idRange
 }

@@ -33,28 +33,17 @@ export interface Hello {
 /** Validates a hello from the network. */
 export function isHello(value: unknown): value is Hello {
   if (!isObject(value)) return false
-  const {
-    storageId,
-    cluster,
-    bootstrap,
-    initialState,
-    version,
-    formatLevel,
-    voterCount,
-    incarnations,
-    recipient,
-  } = value as Record<keyof Hello, unknown>
-  if (!isId(storageId) || !isUint(version) || !isObject(recipient)) return false
-  const known = recipient as Record<keyof Hello['recipient'], unknown>
+  const hello = value as Record<keyof Hello, unknown>
+  const recipient = (hello.recipient ?? {}) as Record<keyof Hello['recipient'], unknown>
   return (
-    isIncarnationReport(incarnations) &&
-    isUint(formatLevel) &&
-    isUint(voterCount) &&
-    (cluster === null || isCluster(cluster)) &&
-    (bootstrap === null || isInitialMembers(bootstrap)) &&
-    (initialState === null || typeof initialState === 'string') &&
-    (known.storageId === null || isId(known.storageId)) &&
-    typeof known.isRemoved === 'boolean' &&
-    typeof known.hasRun === 'boolean'
+    isId(hello.storageId) &&
+    [hello.version, hello.formatLevel, hello.voterCount].every(isUint) &&
+    isIncarnationReport(hello.incarnations) &&
+    (hello.cluster === null || isCluster(hello.cluster)) &&
+    (hello.bootstrap === null || isInitialMembers(hello.bootstrap)) &&
+    (hello.initialState === null || typeof hello.initialState === 'string') &&
+    (recipient.storageId === null || isId(recipient.storageId)) &&
+    typeof recipient.isRemoved === 'boolean' &&
+    typeof recipient.hasRun === 'boolean'
   )
 }

@@ -1,13 +1,12 @@
 /**
  * Owns the id and the metadata of a running node, and writes each change of the metadata before the change
- * takes effect.
+ * takes effect. `metadata.ts` describes the fields that the getters return.
  */
 
 import { invariant, OptionsError } from '../../../base/errors.ts'
 import { randomId } from '../../../common/clock.ts'
 import { wipedError } from '../../../common/errors.ts'
 import type { NodeId } from '../../../core/types.ts'
-import type { AsyncStorage } from '../../../storage/storage.ts'
 import { allowedBy, type ClusterVersion } from '../../api/cluster-version.ts'
 import type { InitialMember } from '../../api/members.ts'
 import type { ResolvedNodeOptions } from '../../api/resolve-options.ts'
@@ -30,7 +29,7 @@ type Options = Pick<
 
 export class Identity {
   readonly #options: Options
-  readonly #storage: AsyncStorage
+  /** Differs from `#metadata.node` only while `changeId` is writing. */
   #id: NodeId
   #metadata: Metadata
   #fingerprint: number | null
@@ -39,7 +38,6 @@ export class Identity {
 
   private constructor(options: Options, metadata: Metadata) {
     this.#options = options
-    this.#storage = options.storage
     this.#id = metadata.node
     this.#metadata = metadata
     this.#fingerprint = metadata.cluster && fingerprintOf(metadata.cluster)
@@ -200,7 +198,8 @@ export class Identity {
    */
   get membersToBootstrap(): readonly InitialMember[] | null {
     const voters = this.cluster?.initialMembers ?? null
-    return voters?.some((voter) => voter.id === this.#id) === true && isEmpty(this.#storage) ? voters : null
+    const isInitialMember = voters?.some(({ id }) => id === this.#id) === true
+    return isInitialMember && isEmpty(this.#options.storage) ? voters : null
   }
 
   /**
@@ -223,6 +222,7 @@ export class Identity {
     return allowedBy(this.#options)
   }
 
+  /** Records that a peer knew an earlier storage of this node, so that this storage never starts again. */
   markWiped(reportedBy: NodeId): Promise<void> {
     return this.#write(() => ({ wipeReportedBy: reportedBy }))
   }
@@ -235,13 +235,14 @@ export class Identity {
   /**
    * Writes a change before using it. A peer that sees the change relies on this node to remember the change
    * after a crash.
+   * @param change - is called after the earlier writes. It returns the new fields, or `null` to write nothing
    */
   #write(change: () => Partial<Metadata> | null): Promise<void> {
     const write = async (): Promise<void> => {
       const changed = change()
       if (changed === null) return
       const metadata = { ...this.#metadata, ...changed }
-      await writeMetadata(this.#storage, metadata)
+      await writeMetadata(this.#options.storage, metadata)
       this.#metadata = metadata
       this.#fingerprint = metadata.cluster && fingerprintOf(metadata.cluster)
     }

@@ -1,5 +1,7 @@
 /**
- * One run of a member, and the relations between two runs (ADR 0020).
+ * An incarnation is one run of a member, from a start of its storage to the stop. This file defines how two
+ * incarnations compare, so that `health/incarnations.ts` can tell a restart from a copy of the storage
+ * (ADR 0020).
  */
 
 import { isNodeId, isUint } from '../../../base/validate.ts'
@@ -8,7 +10,8 @@ import type { NodeId } from '../../../core/types.ts'
 
 export interface Incarnation {
   /**
-   * Counts the election timeouts in which the member has written to its log, over all starts of its storage.
+   * A measure of how much data the storage has. It counts the election timeouts in which the member has
+   * written to its log, over all starts of the storage.
    */
   readonly progress: number
   /** Counts the starts of the storage. */
@@ -19,7 +22,7 @@ export interface Incarnation {
   readonly token: number
 }
 
-/** The accepted incarnation of each member. */
+/** For each member, the one incarnation whose messages a node accepts. */
 export type IncarnationList = readonly (readonly [id: NodeId, incarnation: Incarnation])[]
 
 /**
@@ -43,14 +46,15 @@ export interface IncarnationReport {
 }
 
 /**
- * Returns whether a storage has everything that was seen of an incarnation.
+ * Returns whether the storage with this lineage has all the data that a peer has `seen` of an incarnation.
+ * Otherwise the storage is a copy.
  *
- * An incarnation and its progress are durable before any peer sees them, so the result is true for the whole
- * past of a storage, and a delayed message cannot make the storage look like a copy. Once the result is
- * false, no write or restart of the storage makes the result true, for as long as the lineage reaches back to
- * that generation.
+ * An incarnation and its progress are durable before any peer sees them. A storage therefore includes its
+ * whole past, and a delayed message cannot make it look like a copy. Conversely, no write or restart lets a
+ * copy pass, for as long as its lineage reaches back to the generation of `seen`.
  */
 export function includes(lineage: Lineage, seen: Incarnation): boolean {
+  // The incarnation of the same generation, or the oldest one if the lineage no longer reaches back that far.
   const own = lineage.findLast(({ generation }) => generation >= seen.generation)
   if (own === undefined || own.progress < seen.progress) return false
   return own.generation > seen.generation || own.token === seen.token

@@ -17,6 +17,7 @@ import type { Incarnation, IncarnationList, Lineage } from './incarnation.ts'
 
 /** The part of the metadata that `incarnations.ts` maintains. */
 export interface StoredIncarnations {
+  /** The latest run of this storage. */
   readonly incarnation?: Incarnation | undefined
   /** The incarnations before `incarnation`. */
   readonly ancestors?: Lineage | undefined
@@ -29,9 +30,11 @@ export interface StoredIncarnations {
 export interface Metadata extends StoredIncarnations {
   readonly node: NodeId
   readonly name: string | null
+  /** A random id, by which peers notice that the storage was replaced. See `cluster-record.ts`. */
   readonly storageId: number
   /** Binds an on-disk state machine to this storage. Unlike `storageId`, it survives a recovery. */
   readonly stateId: number
+  /** `null` until the node has bootstrapped or joined a cluster. */
   readonly cluster: Cluster | null
   /**
    * Whether an on-disk state machine is being overwritten with a snapshot, so that its contents may be
@@ -55,6 +58,8 @@ export interface Metadata extends StoredIncarnations {
 
 /**
  * Gives a stopped node's storage the identity of a new cluster, of which the node is the only initial member.
+ * A restore and a recovery call this.
+ * @param owner - the node's id and name, and the rest of its earlier metadata if it has any
  */
 export async function renewIdentity(
   storage: AsyncStorage,
@@ -73,7 +78,7 @@ export async function renewIdentity(
     initialState: null,
     version: owner.cluster?.version,
     formatLevel: owner.cluster?.formatLevel,
-    // The log has the count that is in effect.
+    // This value is not used, because the membership in the log has the number of voters.
     voterCount: defaultVoterCount,
   }
   // What the old cluster has seen of its members does not concern the new cluster.
@@ -90,6 +95,8 @@ export function creationTime(clock: Clock): number {
 }
 
 /**
+ * Returns the metadata, or `null` if the storage has none.
+ * @param owner - the id or the name that the storage must have. An omitted one is not checked
  * @throws OptionsError if the storage belongs to another node
  * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if the storage has a later format level. A start, a repair and
  * a recovery all read the metadata first, so none of them discards data that this release cannot read

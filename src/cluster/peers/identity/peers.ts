@@ -1,4 +1,4 @@
-/** This node's local view of its peers: their names and addresses. */
+/** Knows the names of this node's peers, and keeps the transport's addresses in line with the membership. */
 
 import { describeCause } from '../../../base/errors.ts'
 import { isMember, memberIds } from '../../../core/conf-state.ts'

@@ -1,4 +1,7 @@
-/** The revoked names that this node enforces. They are replicated with the membership, and are permanent. */
+/**
+ * Collects the names whose certificates an operator has revoked, and passes them to the transport, which
+ * refuses their connections. The names are replicated with the membership, and a revocation is permanent.
+ */
 
 import { isMember } from '../../../core/conf-state.ts'
 import type { Config } from '../../runtime/config.ts'
@@ -44,6 +47,7 @@ export class Revocations {
   add(names: Iterable<string>): void {
     const { id } = this.#options
     const { confState, removed, evicted } = this.#parts.applier.membership
+    // A membership that mentions this node is at least as recent as the node's addition.
     this.#areKnown ||= isMember(confState, id) || removed.has(id) || evicted.has(id)
     const all = [...new Set([...this.#names, ...names])]
     if (all.length === this.#names.length) return
@@ -52,6 +56,8 @@ export class Revocations {
   }
 
   /**
+   * Loads the names at the start.
+   *
    * A node restarts from its snapshot, and listens before it has applied the later entries again. A name that
    * one of those entries revokes could connect until then, so the entries are read ahead. The stored commit
    * index covers each change that was applied.
@@ -63,13 +69,13 @@ export class Revocations {
     const end = (storage.hardState()?.commit ?? 0) + 1
     for (let next = index + 1; next < end;) {
       const page = storage.entries(next, end, this.#options.limits.maxCommittedBytesPerReady)
+      // A string is the reason why the entries are not available.
       if (typeof page === 'string') return
       for (const entry of page) {
         if (entry.type === 'EntryNormal') continue
         this.add(revokedBy(entry))
-        const { change } = entry
-        this.#areKnown ||=
-          change !== null && 'changes' in change && change.changes.some(({ nodeId }) => nodeId === id)
+        const changes = entry.change !== null && 'changes' in entry.change ? entry.change.changes : []
+        this.#areKnown ||= changes.some(({ nodeId }) => nodeId === id)
       }
       next += page.length
     }

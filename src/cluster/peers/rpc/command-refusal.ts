@@ -1,5 +1,7 @@
 /**
- * The errors of the commands that a leader has not appended, in the form that the leader's response carries.
+ * Encodes and decodes the errors of the commands that a leader has refused to append. A proposer submits a
+ * batch of operations, and the leader's response identifies the refused ones by their positions in that
+ * batch.
  */
 
 import { argumentError, UsageError } from '../../../base/errors.ts'
@@ -55,9 +57,11 @@ export class Refusals {
       return
     }
     const message = withoutFix(error).slice(0, maxRefusalLength)
+    // Commands with the same message share one refusal.
     const [, , positions] = this.encoded.find(([, known]) => known === message) ?? []
     if (positions !== undefined) return void positions.push(position)
     this.characters += message.length
+    // The empty array stands for the `issues`, which precede `retryAfterMs`.
     if (error instanceof RefusedError && error.retryAfterMs !== null)
       this.encoded.push([error.reason, message, [position], error.code, [], error.retryAfterMs])
     else this.encoded.push([error.reason, message, [position], error.code])
@@ -77,9 +81,8 @@ export function errorOfRefusal(refusal: CommandRefusal, leader: string): Error {
 }
 
 export function isRefusal(item: unknown): boolean {
-  const [reason, message, positions, , issues = [], retryAfterMs = 0] = Array.isArray(item)
-    ? (item as unknown[])
-    : []
+  if (!Array.isArray(item)) return false
+  const [reason, message, positions, , issues = [], retryAfterMs = 0] = item as unknown[]
   const hasError = typeof reason === 'string' && typeof message === 'string' && Array.isArray(issues)
   return hasError && isUint(retryAfterMs) && Array.isArray(positions) && positions.every(isUint)
 }

@@ -1,6 +1,12 @@
 /**
  * The receiver's record of requests, which lets a sender recover from a lost message without a second
- * execution.
+ * execution. `rpc-client.ts` is the sender's side.
+ *
+ * The cache has one record for each process of a peer, and evicts old records. A request that must not be
+ * executed twice is valid for one term. The leader of that term *pins* the sender's record: it does not evict
+ * the record before a later term, and therefore knows whether it has executed the request. No other process
+ * ever executes the request, because a node that restarts must win a new term before it leads again. The
+ * cache therefore need not be durable.
  */
 
 import { decodeText } from '../../../codec/bytes.ts'
@@ -24,27 +30,18 @@ export type Deduplication =
    */
   | { readonly kind: 'not-leader' }
 
-/** The requests of one process of a peer. */
+/** The record of one process of a peer. */
 interface Sender {
-  /**
-   * By sequence number: the response, the promise of a request in progress, or `null` for a cancelled
-   * request.
-   */
-  readonly requests: Map<number, Uint8Array | Promise<Uint8Array> | null>
+  /** By sequence number: the response, or its promise while the request is in progress. */
+  readonly requests: Map<number, Uint8Array | Promise<Uint8Array> | 'cancelled'>
   /**
    * Requests with lower sequence numbers may have been forgotten, so they are neither executed nor cancelled.
    */
   floor: number
   /** The latest term for which the record was pinned. */
-  term: Term | null
+  pinnedTerm: Term | null
 }
 
-/**
- * A request that must not be executed twice is valid for one term. The leader of that term pins the sender's
- * record until a later term, and therefore knows whether it has executed the request. No other process ever
- * executes the request, because a node that restarts must win a new term before it leads again. The cache
- * therefore need not be durable.
- */
 export class ResponseCache {
   readonly #options: Config<'limits'>
   readonly #senders = new Map<string, Sender>()
@@ -69,7 +66,7 @@ export class ResponseCache {
     const [, sequence] = id
     const { requests, floor } = this.#prepareSender(peer, id, deduplication)
     const known = requests.get(sequence)
-    if (known === null)
+    if (known === 'cancelled')
       throw new RefusedError('unreachable', 'The request has arrived after its cancellation')
     if (known !== undefined) return known
     if (sequence < floor) throw new Error('The request has arrived too late')
@@ -93,46 +90,50 @@ export class ResponseCache {
     const sender = this.#prepareSender(peer, id, deduplication)
     const request = sender.requests.get(sequence)
     if (request instanceof Promise) return 'pending'
-    if (request === null) return 'cancelled'
+    if (request === 'cancelled') return 'cancelled'
     if (request !== undefined) return { response: decodeText(request) }
     // Only a pinned record proves that the request was not executed. Other records may have been evicted.
     const isRecordComplete =
-      deduplication.kind === 'leader' && sender.term === deduplication.term && sequence >= sender.floor
+      deduplication.kind === 'leader' && sender.pinnedTerm === deduplication.term && sequence >= sender.floor
     if (!isRecordComplete && deduplication.kind !== 'idempotent') return 'unknown'
-    sender.requests.set(sequence, null)
+    sender.requests.set(sequence, 'cancelled')
     return 'cancelled'
   }
 
   /** Returns the record of a process, after pinning it on a leader and making room for one more request. */
-  #prepareSender(peer: NodeId, [process, , oldest]: RequestId, deduplication: Deduplication): Sender {
-    const { maxCachedSenders, maxCachedResponses } = this.#options.limits
+  #prepareSender(peer: NodeId, [process, , oldestPending]: RequestId, deduplication: Deduplication): Sender {
     const key = `${peer} ${process}`
     const sender = this.#senders.get(key) ?? this.#addSender(key)
-    if (deduplication.kind === 'leader' && sender.term !== deduplication.term) {
-      const { term } = deduplication
-      if (this.#pinned.term !== term) this.#pinned = { term, count: 0 }
-      this.#pinned.count++
-      // The limit ensures that `#addSender` finds records that it may evict.
-      if (this.#pinned.count <= maxCachedSenders / 2) sender.term = term
-    }
-    const { requests } = sender
-    sender.floor = Math.max(sender.floor, oldest)
+    if (deduplication.kind === 'leader') this.#pin(sender, deduplication.term)
+
     // Forget the requests that the process no longer awaits and, if the record is full, the oldest responses.
+    const { requests } = sender
+    sender.floor = Math.max(sender.floor, oldestPending)
     for (const [sequence, request] of requests) {
-      if (sequence >= oldest && requests.size <= maxCachedResponses) break
-      if (sequence >= oldest && request instanceof Promise) continue
+      const isAwaited = sequence >= oldestPending
+      if (isAwaited && requests.size <= this.#options.limits.maxCachedResponses) break
+      if (isAwaited && request instanceof Promise) continue
       requests.delete(sequence)
       sender.floor = Math.max(sender.floor, sequence + 1)
     }
     return sender
   }
 
+  #pin(sender: Sender, term: Term): void {
+    if (sender.pinnedTerm === term) return
+    if (this.#pinned.term !== term) this.#pinned = { term, count: 0 }
+    this.#pinned.count++
+    // The limit ensures that `#addSender` finds records that it may evict.
+    if (this.#pinned.count <= this.#options.limits.maxCachedSenders / 2) sender.pinnedTerm = term
+  }
+
+  /** Adds a record, after evicting the oldest records that are not pinned if the cache is full. */
   #addSender(key: string): Sender {
-    for (const [other, { term }] of this.#senders) {
+    for (const [other, { pinnedTerm }] of this.#senders) {
       if (this.#senders.size < this.#options.limits.maxCachedSenders) break
-      if (term !== this.#pinned.term) this.#senders.delete(other)
+      if (pinnedTerm !== this.#pinned.term) this.#senders.delete(other)
     }
-    const sender: Sender = { requests: new Map(), floor: 0, term: null }
+    const sender: Sender = { requests: new Map(), floor: 0, pinnedTerm: null }
     this.#senders.set(key, sender)
     return sender
   }

@@ -1,6 +1,6 @@
 /**
- * Sends requests, and recovers from the loss of a request or its response
- * (ADR 0021).
+ * Sends this node's requests to its peers, and recovers from the loss of a request or its response (ADR
+ * 0021). `response-cache.ts` is the peer's side.
  *
  * If the transport reports a failure or the response is late, the client polls the peer with a small request.
  * The peer repeats its response, reports that it is still working, or cancels the request. Only a cancelled
@@ -55,11 +55,13 @@ interface Parts {
   readonly peers: Pick<Peers, 'nameOf'>
 }
 
+/** One call of `RpcClient.request`. It has one or more attempts. */
 interface Call {
   readonly peer: NodeId
   readonly request: RpcRequest
   readonly payloads: readonly Uint8Array[]
   readonly timeoutMs: number
+  /** Is postponed in the two cases that `RpcClient.request` describes. */
   deadline: number
 }
 
@@ -106,7 +108,9 @@ interface Exchange {
 
 /** Ends one wait for a response. */
 const stillWaiting = new Error('The request has no response yet')
-/** The bandwidth that `ClusterTransport.isInTransit` requires of a transport without that method. */
+/**
+ * The lowest bandwidth that is assumed of a link, per election timeout. See `ClusterTransport.isInTransit`.
+ */
 const minBytesPerTimeout = 256 * 1024
 /** A transport refuses requests for a moment while it reconnects. */
 const maxRetriesWhileUnreachable = 2
@@ -156,24 +160,17 @@ export class RpcClient {
     let retries = isForLeader || isUrgent(request) ? 0 : maxRetriesWhileUnreachable
     for (let resends = 0; ; resends++) {
       const outcome = await this.#attempt(call, resends)
-      if (outcome === 'cancelled' && isForLeader) {
-        throw new LostRequestError(
-          'unreachable',
-          `The request to node ${this.#parts.peers.nameOf(peer)} was lost`,
-        )
-      }
       if (outcome === 'cancelled') {
+        const name = this.#parts.peers.nameOf(peer)
+        if (isForLeader) throw new LostRequestError('unreachable', `The request to node ${name} was lost`)
         const delayMs = this.resendDelayMs(resends)
         if (delayMs > 0) await this.#wait(call, [], delayMs)
-        if (clock.now() >= call.deadline)
-          throw this.#unknown(peer, `timed out after ${Math.round(timeoutMs)} ms`)
-        continue
-      }
-      if (!(outcome instanceof RefusedError))
-        return this.#decode<Request['type']>(peer, request.type, outcome)
-      if (retries === 0) throw outcome
-      retries--
-      await this.#wait(call, [], heartbeatIntervalMs)
+        this.#throwIfTimedOut(call, clock.now())
+      } else if (outcome instanceof RefusedError) {
+        if (retries === 0) throw outcome
+        retries--
+        await this.#wait(call, [], heartbeatIntervalMs)
+      } else return this.#decode<Request['type']>(peer, request.type, outcome)
     }
   }
 
@@ -244,7 +241,7 @@ export class RpcClient {
     // end of the next wait.
     const isSendingPayloads = isInTransit && !attempt.hasPolled && call.payloads.length > 0
     if (isSendingPayloads) call.deadline = now + this.#delay.after(attempt.doublings) + timeoutMs
-    if (now >= call.deadline) throw this.#unknown(peer, `timed out after ${Math.round(timeoutMs)} ms`)
+    this.#throwIfTimedOut(call, now)
 
     // A poll that overtook a large request would cancel the request, and the request's data would be
     // sent twice.
@@ -345,8 +342,8 @@ export class RpcClient {
   }
 
   /**
-   * Returns the first exchange that settles within `ms` and before the deadline, with its result. Throws if
-   * this node stops.
+   * Returns the first exchange that settles within `ms` and before the deadline, with its result, or else
+   * `[null, null]`. Without exchanges, this only sleeps. Throws if this node stops.
    */
   #wait(
     { peer, deadline }: Call,
@@ -385,6 +382,10 @@ export class RpcClient {
     } catch (error) {
       return new OutcomeUnknownError(withoutFix(error), error)
     }
+  }
+
+  #throwIfTimedOut({ peer, deadline, timeoutMs }: Call, now: number): void {
+    if (now >= deadline) throw this.#unknown(peer, `timed out after ${Math.round(timeoutMs)} ms`)
   }
 
   #unknown(peer: NodeId, message: string): Error {

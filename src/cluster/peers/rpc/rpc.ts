@@ -56,7 +56,10 @@ export interface ProposeRequest {
 export interface ProposeResponse {
   /** The index of the first entry, if there is one. */
   readonly index: LogIndex
-  /** The number of operations in each entry. */
+  /**
+   * The number of operations in each entry. Without these, a proposer that has restored a snapshot could not
+   * tell which of its commands the snapshot includes, and would repeat an applied command.
+   */
   readonly entrySizes: readonly number[]
   readonly refusals: readonly EncodedRefusal[]
   /** The average time for which the leader has run each command. */

@@ -1,9 +1,10 @@
 /**
- * The wall time on which a majority of the voters' clocks agree. This file also reports a large step of the
- * agreed time, and a wrong clock on this node.
+ * Determines the agreed time: the wall time on which a majority of the voters' clocks agree. `timekeeper.ts`
+ * takes its timestamps from it. This file also logs a large step of that time, and a wrong clock on this
+ * node.
  *
- * Each member's report carries its wall time. That time is stored as an offset from this node's monotonic
- * clock, so the sample remains valid if this node's wall clock jumps before the next exchange.
+ * Each member's report carries its wall time. All wall times are stored as offsets from this node's monotonic
+ * clock, so they remain valid if this node's wall clock jumps before the next exchange.
  */
 
 import { majoritySize } from '../../../core/quorum/majority.ts'
@@ -49,12 +50,13 @@ export class AgreedClock {
   readonly #parts: Parts
   readonly #samples = new Map<NodeId, Sample>()
   /** The offset of the latest agreed time from the monotonic clock. */
-  #agreed: number | null = null
-  /** The number of clocks that `#agreed` needed. */
-  #quorum = 0
+  #agreedOffset: number | null = null
+  /** The number of clocks that `#agreedOffset` needed. */
+  #agreedQuorum = 0
+  /** The node is replaying its log until it has applied this index. */
   readonly #lastIndexAtStart: LogIndex
-  /** How far this node's clock is ahead of the agreed time, or `null` if there is no agreement now. */
-  #offsetMs: number | null = null
+  /** How far this node's wall clock is ahead of the agreed time, or `null` if there is no agreement now. */
+  #ownErrorMs: number | null = null
   #condition: Condition = 'right'
   #loggedCondition: Condition = 'right'
   /** The inputs of the latest comparison and the time at which it expires. `null` forces a comparison. */
@@ -75,18 +77,18 @@ export class AgreedClock {
     this.#lastIndexAtStart = options.storage.lastIndex()
     reports.provide('wallTime', () => clock.wallTime())
     reports.provide('clockOffsetMs', () => {
-      this.now()
-      return this.#offsetMs
+      this.#compareIfOutdated(clock.now(), clock.wallTime())
+      return this.#ownErrorMs
     })
     reports.onReceived((peer, { wallTime }, sentAt) => {
-      // A request may have been in transit for any length of time.
+      // Only a response has a known round trip. A peer's request may have been in transit for any time.
       if (sentAt === null || sentAt < this.#resetAt) return
       const now = clock.now()
       const expiresAt = now + sampleLifetimeTimeouts * electionTimeoutMs
       // A wall time is rounded down to a millisecond.
       this.#samples.set(peer, { low: wallTime - now, high: wallTime + 1 - sentAt, expiresAt })
       this.#compared = null
-      this.now()
+      this.#compareIfOutdated(now, clock.wallTime())
     })
   }
 
@@ -116,22 +118,14 @@ export class AgreedClock {
   /**
    * Returns the agreed time in milliseconds since the epoch, which continues from the latest agreement by
    * monotonic time. Returns `null` if there has been no agreement since the start or the last reset.
+   * The agreement is a cache, which this method brings up to date first.
    */
   now(): number | null {
-    const { clock, heartbeatIntervalMs } = this.#options
-    const { voters } = this.#parts.applier.membership.confState
-    const now = clock.now()
-    const wallTime = clock.wallTime()
-    const own = wallTime - now
-    // This runs for each batch of proposals, so the clocks are compared again only if something has changed.
-    // A change of `own` by up to 2 ms is ignored, because the wall time is rounded to a millisecond.
-    const last = this.#compared
-    if (last === null || now >= last.until || voters !== last.voters || Math.abs(own - last.own) > 2) {
-      this.#compared = { voters, own, until: now + heartbeatIntervalMs }
-      this.#compare(voters, own, now)
-    }
-    if (this.#agreed === null) return null
-    return this.#offsetMs === 0 ? wallTime : now + this.#agreed
+    const now = this.#options.clock.now()
+    const wallTime = this.#options.clock.wallTime()
+    this.#compareIfOutdated(now, wallTime)
+    if (this.#agreedOffset === null) return null
+    return this.#ownErrorMs === 0 ? wallTime : now + this.#agreedOffset
   }
 
   /**
@@ -147,7 +141,7 @@ export class AgreedClock {
     if (now === null || timestamp - now <= maxClockErrorMs) return
     this.#resetAt = this.#options.clock.now()
     this.#samples.clear()
-    this.#agreed = null
+    this.#agreedOffset = null
     this.#compared = null
     this.#firstAskedAt = null
   }
@@ -160,6 +154,19 @@ export class AgreedClock {
     const now = this.now()
     // An old timestamp only shows that there was no command.
     if (now !== null && now < timestamp && !this.#hasLoggedStep) this.#logStep(timestamp, now)
+  }
+
+  /**
+   * This runs for each batch of proposals, so the clocks are compared again only if something has changed.
+   */
+  #compareIfOutdated(now: number, wallTime: number): void {
+    const { voters } = this.#parts.applier.membership.confState
+    const own = wallTime - now
+    const last = this.#compared
+    // A change of `own` by up to 2 ms is ignored, because the wall time is rounded to a millisecond.
+    if (last !== null && now < last.until && voters === last.voters && Math.abs(own - last.own) <= 2) return
+    this.#compared = { voters, own, until: now + this.#options.heartbeatIntervalMs }
+    this.#compare(voters, own, now)
   }
 
   /** Updates the agreed time and this node's condition. `own` is the offset of this node's wall clock. */
@@ -179,24 +186,23 @@ export class AgreedClock {
     const isReplaying = quorum === 1 && applier.index < this.#lastIndexAtStart
     if (isReplaying) this.#compared = null
     const agreed = isReplaying ? null : findAgreement(samples, quorum, own)
-    if (agreed !== null && this.#agreed !== null) this.#logStep(now + this.#agreed, now + agreed)
+    if (agreed !== null && this.#agreedOffset !== null) this.#logStep(now + this.#agreedOffset, now + agreed)
     // Without an agreement now, the previous agreement remains in effect unless the quorum has grown.
-    if (agreed !== null || quorum > this.#quorum) {
-      this.#agreed = agreed
-      this.#quorum = quorum
+    if (agreed !== null || quorum > this.#agreedQuorum) {
+      this.#agreedOffset = agreed
+      this.#agreedQuorum = quorum
     }
 
-    this.#offsetMs = agreed === null ? null : Math.round(own - agreed)
-    if (this.#offsetMs !== null) {
-      // The lower limit keeps a clock that is near the bound from being reported again and again.
+    this.#ownErrorMs = agreed === null ? null : Math.round(own - agreed)
+    if (this.#ownErrorMs !== null) {
+      // A wrong clock must come well within the limit, or a clock near the limit would be reported
+      // repeatedly.
       const limit = this.#condition === 'wrong' ? maxClockErrorMs / 2 : maxClockErrorMs
-      this.#setCondition(Math.abs(this.#offsetMs) > limit ? 'wrong' : 'right')
-    } else if (
+      this.#setCondition(Math.abs(this.#ownErrorMs) > limit ? 'wrong' : 'right')
+    } else if (samples.length >= quorum && samples.some((sample) => isFarFrom(sample, own))) {
       // Missing and slow responses also prevent an agreement, but say nothing about the clocks.
-      samples.length >= quorum &&
-      samples.some(({ low, high }) => Math.max(low - own, own - high) > maxClockErrorMs)
-    )
       this.#setCondition('disputed')
+    }
   }
 
   #logStep(from: number, to: number): void {
@@ -216,13 +222,13 @@ export class AgreedClock {
       this.#loggedCondition = condition
     if (condition === this.#condition) return
     this.#condition = condition
-    this.#parts.events.enqueue('clockChanged', { agrees: condition === 'right', offsetMs: this.#offsetMs })
+    this.#parts.events.enqueue('clockChanged', { agrees: condition === 'right', offsetMs: this.#ownErrorMs })
   }
 
   /** Returns false if the message was suppressed as a repetition. */
   #logCondition(condition: Condition): boolean {
     const { log } = this.#options
-    const offsetMs = this.#offsetMs
+    const offsetMs = this.#ownErrorMs
     const fields = { clockOffsetMs: offsetMs }
     if (condition === 'right')
       return log('info', 'the clock of this host agrees with the voters again', fields)
@@ -234,10 +240,14 @@ export class AgreedClock {
   }
 }
 
+/** Returns whether the sampled clock certainly differs from `offset` by more than the limit. */
+function isFarFrom({ low, high }: Omit<Sample, 'expiresAt'>, offset: number): boolean {
+  return Math.max(low - offset, offset - high) > maxClockErrorMs
+}
+
 /**
- * Returns an offset that is within the bound of a quorum of the samples, or `null` if there is no such
- * agreement. A quorum includes a correct clock unless most clocks are wrong, so the result is also within the
- * bound of the true time.
+ * Returns an offset that is within `maxClockErrorMs` of a quorum of the samples, or `null` if there is none.
+ * A quorum includes a correct clock unless most clocks are wrong, so the result is as close to the true time.
  */
 function findAgreement(
   samples: readonly Omit<Sample, 'expiresAt'>[],

@@ -1,10 +1,10 @@
 /**
- * Determines the time that a leader writes into its entries (ADR 0018).
+ * Determines the cluster time, with which a leader stamps its entries (ADR 0018). That time has two parts:
  *
- * Elapsed time continues from the last applied command by this node's monotonic clock. That command was
- * stamped before this node applied it, so elapsed time can fall behind real time, but never runs ahead of
- * real time. The timestamp follows the agreed wall time, also backward. Without an agreed wall time, the
- * timestamp continues from the last command as elapsed time does.
+ * - `elapsed` continues from the last applied command by this node's monotonic clock. That command was
+ *   stamped before this node applied it, so `elapsed` can fall behind real time, but never runs ahead of it.
+ * - `timestamp` follows the agreed wall time (`agreed-clock.ts`), also backward. Without an agreed wall time,
+ *   it continues from the last command as `elapsed` does.
  */
 
 import type { ClusterTime } from '../../../common/state-machine.ts'
@@ -20,47 +20,43 @@ interface Parts {
   readonly reports: Pick<Reports, 'provide' | 'onReceived'>
 }
 
+/** The cluster time at the monotonic time `at`. It is not rounded, so that frequent stamps lose no time. */
+interface Reading extends ClusterTime {
+  readonly at: number
+}
+
 export class Timekeeper {
   readonly #options: Config<'clock'>
   readonly #parts: Parts
-  /** The time that was last taken from the applier. */
-  #applied: AppliedTime
-  /**
-   * The cluster time at the monotonic time `at`. The time is not rounded, so that frequent stamps lose
-   * no time.
-   */
-  #base: ClusterTime & { readonly at: number }
+  /** The reading that this node has last stamped or learned from a peer, and the applier's time back then. */
+  #own: { readonly reading: Reading; readonly applied: AppliedTime }
   /** The last term in which this node stamped entries. */
   #stampedTerm: Term = -1
-  /** The last term in which this node, as the leader, compared the agreed time with the last command. */
-  #comparedTerm: Term = -1
+  /** The last term for which `prepare` was called. */
+  #preparedTerm: Term = -1
 
   constructor(options: Config<'clock'>, parts: Parts) {
     this.#options = options
     this.#parts = parts
-    this.#applied = parts.applier.time
-    this.#base = this.#applied
+    this.#own = { reading: parts.applier.time, applied: parts.applier.time }
     parts.reports.provide('elapsed', () => this.elapsed())
     parts.reports.onReceived((_, { applied, elapsed }) => this.learn(applied, elapsed))
   }
 
-  /**
-   * Whether this node may stamp entries. The value is `false` for a short time while
-   * {@link Timekeeper.prepare} awaits clocks.
-   */
+  /** Whether this node may stamp entries. It may not while it briefly waits for the clocks of the voters. */
   get isReady(): boolean {
     return this.#parts.agreedClock.isReady
   }
 
   /**
-   * Asks for the clocks of the other voters in two cases: this node has just started, or its agreed time is
-   * too far before the last command of an earlier term. This node must be the leader of `term`, and must have
-   * applied an entry of that term.
+   * Works toward {@link Timekeeper.isReady}, by asking the voters for their clocks if there is no agreed
+   * time. The leader of `term` calls this before it stamps, once it has applied an entry of that term.
    */
   prepare(term: Term): void {
     const { agreedClock } = this.#parts
-    if (term !== this.#comparedTerm) agreedClock.resetIfBefore(this.#refreshBase().timestamp)
-    this.#comparedTerm = term
+    // A new leader distrusts an agreed time that would set the cluster's time back.
+    if (term !== this.#preparedTerm) agreedClock.resetIfBefore(this.#base.timestamp)
+    this.#preparedTerm = term
     agreedClock.requestAgreement()
   }
 
@@ -72,7 +68,7 @@ export class Timekeeper {
 
   /** Returns the `elapsed` of {@link Timekeeper.now}. */
   elapsed(): number {
-    const { elapsed, at } = this.#refreshBase()
+    const { elapsed, at } = this.#base
     return Math.floor(elapsed + this.#options.clock.now() - at)
   }
 
@@ -81,10 +77,11 @@ export class Timekeeper {
    * have applied an entry of that term.
    */
   stamp(term: Term): ClusterTime {
-    if (term !== this.#stampedTerm) this.#parts.agreedClock.checkLastCommand(this.#refreshBase().timestamp)
-    this.#base = this.#read()
+    if (term !== this.#stampedTerm) this.#parts.agreedClock.checkLastCommand(this.#base.timestamp)
+    const reading = this.#read()
+    this.#own = { reading, applied: this.#parts.applier.time }
     this.#stampedTerm = term
-    return this.#base
+    return reading
   }
 
   /**
@@ -102,12 +99,13 @@ export class Timekeeper {
     const lagMs = elapsed - this.elapsed()
     // `elapsed()` rounds down, so `lagMs` may be up to 1 ms too large. Adding all of it could put this node
     // ahead of the peer, and repeated exchanges would make elapsed time run ahead of real time.
-    if (lagMs > 1) this.#base = { ...this.#base, at: this.#base.at - (lagMs - 1) }
+    if (lagMs <= 1) return
+    this.#own = { reading: { ...this.#base, at: this.#base.at - (lagMs - 1) }, applied: applier.time }
   }
 
-  #read(): ClusterTime & { readonly at: number } {
+  #read(): Reading {
     const { clock } = this.#options
-    const base = this.#refreshBase()
+    const base = this.#base
     const agreed = this.#parts.agreedClock.now()
     const at = clock.now()
     const passedMs = at - base.at
@@ -116,12 +114,14 @@ export class Timekeeper {
     return { timestamp, elapsed: base.elapsed + passedMs, at }
   }
 
-  /** Returns `#base`, after moving it to the time of a newly applied command that another process stamped. */
-  #refreshBase(): ClusterTime & { readonly at: number } {
+  /**
+   * The reading from which the time continues: this node's own, unless it has since applied a command that
+   * another leader stamped. A leader that continued from its own applied commands would lose their commit
+   * latency each time.
+   */
+  get #base(): Reading {
     const { time } = this.#parts.applier
-    // A leader that continued from its own entries would lose their commit latency each time.
-    if (time !== this.#applied && time.term !== this.#stampedTerm) this.#base = time
-    this.#applied = time
-    return this.#base
+    const isSuperseded = time !== this.#own.applied && time.term !== this.#stampedTerm
+    return isSuperseded ? time : this.#own.reading
   }
 }
