@@ -38,8 +38,6 @@ import { encodeHeader, readHeader } from './snapshot-format.ts'
 import { SystemState } from './system-state.ts'
 import { type StoredVersion, VersionChanges } from './version-changes.ts'
 
-export type { AppliedBatch }
-
 /** The time of the last applied command. */
 export interface AppliedTime extends ClusterTime {
   /** The term of the last entry in the batch or snapshot that set this time. */

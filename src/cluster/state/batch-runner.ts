@@ -60,7 +60,7 @@ export class BatchRunner {
   /** When the latest batch started. */
   startedAt = 0
   /** When a long batch last yielded to the event loop, which shows that the batch was making progress. */
-  yieldedAt = -Infinity
+  yieldedAt: number = -Infinity
   readonly #options: BatchRunnerOptions
   readonly #incarnation: number
   readonly #versions: VersionChanges

@@ -62,7 +62,11 @@ export class SessionTable {
   #nextExpiry = 0
 
   /** @param changes - receives every change, unless it is `null` */
-  constructor(records: readonly StateRecord[], changes: RecordChanges | null, limits = defaultLimits) {
+  constructor(
+    records: readonly StateRecord[],
+    changes: RecordChanges | null,
+    limits: Limits = defaultLimits,
+  ) {
     this.#changes = changes
     this.#limits = limits
     const sessions = recordsOfType(records, 'session').map(([[id = 0], value]): SessionState => {
