@@ -4,7 +4,7 @@
  */
 
 import { UnavailableError } from '../tools/support/compile.ts'
-import { median, medianRatio, roundTo } from '../tools/support/statistics.ts'
+import { median, medianRatio, ratios, roundTo } from '../tools/support/statistics.ts'
 import { bundleAt } from './node/baseline.ts'
 import { withWorkspace } from './node/workspace.ts'
 import { atLeast, atMost, type Benchmark, logProgress, type Row, type Target } from './report.ts'
@@ -102,8 +102,17 @@ function rowOf({ name, member, client, etcd = [] }: Measurement): Row {
   return {
     Measurement: name,
     etcd: median(etcd),
-    ...(member && { Member: median(member), 'Member / etcd': medianRatio(member, etcd) }),
-    ...(client && { Client: median(client), 'Client / etcd': medianRatio(client, etcd) }),
+    ...(member && cellsOf('Member', member, etcd)),
+    ...(client && cellsOf('Client', client, etcd)),
+  }
+}
+
+function cellsOf(side: string, values: readonly number[], etcd: readonly number[]): Row {
+  const turns = ratios(values, etcd)
+  return {
+    [side]: median(values),
+    [`${side} / etcd`]: median(turns),
+    [`${side}, range`]: `${roundTo(Math.min(...turns), 2)}–${roundTo(Math.max(...turns), 2)}`,
   }
 }
 

@@ -16,9 +16,13 @@ export function spread(values: readonly number[]): number {
   return (Math.max(...values) - Math.min(...values)) / 2 / median(values)
 }
 
-/** Returns the median of the per-turn ratios. Pairing the turns cancels drift in the machine's speed. */
+/** Returns the ratio of each turn. Pairing the turns cancels drift in the machine's speed. */
+export function ratios(numerators: readonly number[], denominators: readonly number[]): number[] {
+  return numerators.map((value, turn) => value / (denominators[turn] ?? Number.NaN))
+}
+
 export function medianRatio(numerators: readonly number[], denominators: readonly number[]): number {
-  return median(numerators.map((value, turn) => value / (denominators[turn] ?? Number.NaN)))
+  return median(ratios(numerators, denominators))
 }
 
 export function roundTo(value: number, decimals: number): number {
