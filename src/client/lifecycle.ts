@@ -35,6 +35,7 @@ export class ClientLifecycle {
   readonly #link: Link
   readonly #calls: Calls
   readonly #stopped = deferred()
+  readonly stopped: Promise<void> = this.#stopped.promise
   readonly #stopListeners = new Set<() => void>()
   #phase: Phase = 'connecting'
   #failure: RefusedError | null = null
@@ -54,19 +55,14 @@ export class ClientLifecycle {
     return this.#phase === 'serving'
   }
 
-  get stopped(): Promise<void> {
-    return this.#stopped.promise
-  }
-
   /**
    * Calls `listener` once the phase is not `serving`, with the permanent failure if there is one. Returns a
    * function that removes the listener.
    */
   onStop(listener: (failure: RefusedError | null) => void): () => void {
     const notify = (): void => {
-      if (!this.#stopListeners.has(notify)) return
-      this.#stopListeners.delete(notify)
-      listener(this.#failure)
+      // The listener is called at most once, and not after its removal.
+      if (this.#stopListeners.delete(notify)) listener(this.#failure)
     }
     this.#stopListeners.add(notify)
     if (!this.isServing) void Promise.resolve().then(notify)
@@ -99,7 +95,7 @@ export class ClientLifecycle {
     if (this.#phase === 'stopped') return
 
     this.#phase = 'draining'
-    this.#notifyStopListeners()
+    for (const notify of this.#stopListeners) notify()
     const waitMs = budget('requests')
     if (waitMs > 0) {
       this.#callsFinished ??= this.#calls.finish()
@@ -117,14 +113,10 @@ export class ClientLifecycle {
 
     this.#link.stop()
     this.#calls.stop(cancellationFor(failure))
-    this.#notifyStopListeners()
+    for (const notify of this.#stopListeners) notify()
 
     if (failure === null) this.#stopped.resolve()
     else this.#stopped.reject(failure)
-  }
-
-  #notifyStopListeners(): void {
-    for (const notify of this.#stopListeners) notify()
   }
 }
 

@@ -2,8 +2,20 @@
  * One connection of a client to a member. It matches responses to requests, and passes on what the member
  * pushes: its status, and the events and progress of watchers.
  *
- * The connection has *opened* once the member has answered `open`, which the member does when it is ready.
- * The connection ends once the member no longer is. Its current owner sets the `on...` callbacks.
+ * The connection starts with an `open` request, which the member answers once it is ready. The connection has
+ * then *opened*. The `health` in each status of the member determines what happens:
+ *
+ * ```text
+ * Health      Before the connection has opened   Afterward
+ * ----------  ---------------------------------  ------------------------------------------
+ * `ready`     nothing                            `onReady`
+ * `split`     `onWaiting`                        `onSplit`, if the member was not split yet
+ * `electing`  `onWaiting`                        the connection ends after `electionGraceMs`
+ * any other   `onWaiting`                        the connection ends
+ * ```
+ *
+ * `member-search.ts` sets `onWaiting`. Once the search has chosen this connection, `link.ts` and
+ * `subscription.ts` set the other callbacks.
  */
 
 import { InvariantError } from '../base/errors.ts'
@@ -65,11 +77,8 @@ export class MemberConnection {
   onEnd: (error: Error) => void = () => {}
   /** Called if an assertion has failed while a message was being handled. */
   onInvariantError: (error: InvariantError) => void = () => {}
-  /** Called for each status of a member that is not ready, before the connection has opened. */
   onWaiting: ((problem: Error) => void) | null = null
-  /** Called when the member has become split. */
   onSplit: () => void = () => {}
-  /** Called for each status of a member that is ready. */
   onReady: () => void = () => {}
   onEvents: (batch: Encoded) => void = () => {}
   onProgress: (text: string) => void = () => {}
@@ -77,8 +86,9 @@ export class MemberConnection {
   readonly #channel: Channel
   readonly #responders = new Map<number, Responder>()
   #nextId = 1
-  /** When the member last reported `ready` or `split`. `null` until the connection has opened. */
-  #lastReadyAt: number | null = null
+  #hasOpened = false
+  /** When the member last reported `ready` or `split`, from which `electionGraceMs` counts. */
+  #usableAt = 0
 
   constructor(transport: ClientTransport, clock: Clock, address: string, source?: MemberSource) {
     this.address = address
@@ -92,7 +102,8 @@ export class MemberConnection {
     this.send({ type: 'open' }, '', (outcome, value) => {
       // `#receive` catches the error, and ends the connection with it.
       if (outcome === 'error') throw decodeError(value)
-      this.#lastReadyAt = clock.now()
+      this.#hasOpened = true
+      this.#usableAt = clock.now()
       this.#setStatus(value)
       this.opened.resolve()
     })
@@ -149,23 +160,24 @@ export class MemberConnection {
     }
   }
 
-  /** @throws RefusedError if the member cannot serve the client. `#receive` then ends the connection */
   #setStatus(text: Encoded): void {
     const wasSplit = this.status?.health === 'split'
     this.status = parseValue(text) as MemberStatus
     this.statusAt = this.#clock.now()
     const { name, health } = this.status
     const problem = (): Error => new RefusedError('unreachable', `The health of ${name} is ${health}`)
-    if (this.#lastReadyAt === null) {
-      if (health !== 'ready') this.onWaiting?.(problem())
-      return
-    }
 
-    if (health === 'split' && !wasSplit) this.onSplit()
-    const isInElectionGrace = health === 'electing' && this.statusAt - this.#lastReadyAt < electionGraceMs
-    // The client stays with a split member and passes on its refusals, because the others are split too.
-    if (health === 'ready' || health === 'split') this.#lastReadyAt = this.statusAt
-    else if (!isInElectionGrace) throw problem()
-    if (health === 'ready' && this.error === null) this.onReady()
+    if (!this.#hasOpened) {
+      if (health !== 'ready') this.onWaiting?.(problem())
+    } else if (health === 'ready') {
+      this.#usableAt = this.statusAt
+      if (this.error === null) this.onReady()
+    } else if (health === 'split') {
+      // The client stays with a split member and passes on its refusals, because the others are split too.
+      this.#usableAt = this.statusAt
+      if (!wasSplit) this.onSplit()
+    } else if (health !== 'electing' || this.statusAt - this.#usableAt >= electionGraceMs) {
+      this.end(problem())
+    }
   }
 }

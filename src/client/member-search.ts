@@ -9,7 +9,19 @@
  * 2. Member addresses: what the members use among themselves, which may not work from here.
  * 3. Sources: guesses at where a member is, for when its member address fails (see `MemberSource`).
  *
- * The last two come from the previous connection, so a new client has only endpoints.
+ * The last two come from the *previous* connection, which served the client before this search. A new client
+ * has no previous connection, and therefore only endpoints.
+ *
+ * Three kinds of loop run until the search is over:
+ *
+ * - `#resolveRepeatedly` keeps `endpoints` up to date.
+ * - `run` starts a `#dialRepeatedly` for each candidate that has none, `staggerMs` apart.
+ * - `#dialRepeatedly` makes one attempt after the other at one address.
+ *
+ * Suppose that A is down, B has no leader yet, and C drops packets. A fails at once, and is dialed again
+ * after a backoff. B responds that it is not ready, and its connection stays open. C is dialed again whenever
+ * it has been silent for a while. Once B has a leader, its connection opens, and the search ends with that
+ * one.
  */
 
 import { type Deferred, deferred, settlesWithin } from '../common/async.ts'
@@ -57,7 +69,7 @@ const quietRounds = 2
 export const minBackoffMs = 50
 const maxBackoffMs = 1000
 
-/** The wait for a first response, and its factor per attempt. `#isPreferred` explains the difference. */
+/** The wait for a first response, and its factor per attempt. `#isPreferred` chooses between the two. */
 const preferredSilence = { initialMs: 1000, growth: 1.2 }
 const otherSilence = { initialMs: 3000, growth: 2 }
 
@@ -66,6 +78,9 @@ const urgentRedialMs = 150
 /** Longer than `electionGraceMs`, even if the jitter halves it. */
 const electionRedialMs = 3 * electionGraceMs
 const maxRedialMs = 30_000
+
+/** `problem` is the latest error with the first of these findings that any candidate has. */
+const informativeFindings: readonly Finding[] = ['other-cluster', 'rejection', 'own-cluster']
 
 const priorities = { endpoint: 0, memberAddress: 1, source: 2 }
 
@@ -80,6 +95,7 @@ export class MemberSearch {
   readonly #previous: MemberConnection | null
   /** Has an entry for each address for which `#dialRepeatedly` is running. */
   readonly #findings = new Map<string, Finding>()
+  /** The connections of the attempts that have not ended. */
   readonly #connections = new Set<MemberConnection>()
   /** Each function ends one wait early, so that no timer keeps the process running after the search. */
   readonly #waits = new Set<() => void>()
@@ -105,9 +121,10 @@ export class MemberSearch {
     for (let round = 1; !this.#isOver; round++) {
       for (const address of this.#candidatesInDialOrder(destination)) {
         if (this.#findings.has(address)) continue
-        const failed = deferred()
-        void this.#dialRepeatedly(address, failed.resolve)
-        await this.#wait(staggerMs, failed.promise)
+        // If the first attempt ends early, the next candidate need not wait.
+        const attemptEnded = deferred()
+        void this.#dialRepeatedly(address, attemptEnded.resolve)
+        await this.#wait(staggerMs, attemptEnded.promise)
       }
       if (round > quietRounds && this.problem !== null)
         this.#options.log('warn', `this client is waiting for a member: ${withoutFix(this.problem)}`)
@@ -115,7 +132,7 @@ export class MemberSearch {
     }
   }
 
-  /** Closes all connections except the connection that `found` has resolved with, if any. */
+  /** Stops the loops and ends the pending attempts. Rejects `found`, unless the search has succeeded. */
   end(error: Error): void {
     this.#isOver = true
     this.found.reject(error)
@@ -123,8 +140,8 @@ export class MemberSearch {
     for (const endWait of this.#waits) endWait()
   }
 
-  /** A source is not needed if the client's cluster responds at the member's recorded address. */
   get #candidates(): string[] {
+    // A source is not needed if the client's cluster responds at the member's recorded address.
     const sources = this.#sources.filter(({ recorded }) => this.#findings.get(recorded) !== 'own-cluster')
     return [...this.endpoints, ...this.#memberAddresses, ...sources.map(({ address }) => address)]
   }
@@ -172,22 +189,28 @@ export class MemberSearch {
   }
 
   /**
+   * Dials an address for as long as it is a candidate.
+   *
    * A connection to a member that is not ready stays open. If hundreds of clients kept reconnecting instead,
    * their handshakes would keep the members from reaching each other, and the outage would never end.
    */
-  async #dialRepeatedly(address: string, onFailure: () => void): Promise<void> {
+  async #dialRepeatedly(address: string, onAttemptEnded: () => void): Promise<void> {
     // The open connections to members that are not ready, by name. Behind a balancer there may be several.
     const notReady = new Map<string, MemberConnection>()
 
     this.#findings.set(address, 'pending')
     for (let retries = 0; !this.#isOver && this.#candidates.includes(address); retries++) {
-      const attempt = this.#startAttempt(address, notReady, onFailure)
+      const attempt = this.#startAttempt(address, notReady, onAttemptEnded)
       await this.#waitBeforeRedial(attempt, retries)
     }
     this.#findings.delete(address)
   }
 
-  #startAttempt(address: string, notReady: Map<string, MemberConnection>, onFailure: () => void): Attempt {
+  #startAttempt(
+    address: string,
+    notReady: Map<string, MemberConnection>,
+    onAttemptEnded: () => void,
+  ): Attempt {
     const { transport, clock } = this.#options
     const source = this.#sources.find((one) => one.address === address)
     const connection = new MemberConnection(transport, clock, address, source)
@@ -201,7 +224,8 @@ export class MemberSearch {
       this.#record(address, this.#isOwnCluster(connection) ? 'own-cluster' : 'unreachable', problem)
       responded.resolve()
     }
-    return { connection, responded: responded.promise, ended: this.#complete(connection).then(onFailure) }
+    const ended = this.#awaitOutcome(connection).then(onAttemptEnded)
+    return { connection, responded: responded.promise, ended }
   }
 
   /**
@@ -270,24 +294,26 @@ export class MemberSearch {
   }
 
   /** Waits until the connection has opened or failed, and then ends the search or records the finding. */
-  async #complete(connection: MemberConnection): Promise<void> {
+  async #awaitOutcome(connection: MemberConnection): Promise<void> {
     this.#connections.add(connection)
     await connection.opened.promise.catch(() => {})
     this.#connections.delete(connection)
-    // The callback refers to this search, and so to the previous connection. Each connection would keep all
-    // earlier connections in memory.
+    // The callback refers to this search, and so to the previous connection. If it stayed, each connection
+    // would keep all earlier connections in memory.
     connection.onWaiting = null
     if (this.#isOver) return
 
     const { address, error, status } = connection
     const isOwn = this.#isOwnCluster(connection)
+    // A new client reports a revocation as it reports any other rejection.
     if (error?.isRevocation === true && this.#previous !== null) {
-      return this.end(
-        new RefusedError('revoked', "The client's certificate has been revoked", { cause: error }),
-      )
+      const problem = "The client's certificate has been revoked"
+      return this.end(new RefusedError('revoked', problem, { cause: error }))
     }
     if (error?.isPermanent === true) return this.#record(address, 'rejection', error)
     if (error !== null) return this.#record(address, isOwn ? 'own-cluster' : 'unreachable', error)
+
+    // The connection has opened.
     if (isOwn) {
       this.found.resolve(connection)
       return this.end(new RefusedError('aborted', 'Another member serves the client'))
@@ -309,10 +335,8 @@ export class MemberSearch {
     // An attempt can outlive its `#dialRepeatedly`. A new entry would make `run` skip the address.
     if (this.#findings.has(address)) this.#findings.set(address, finding)
     const findings = new Set(this.#candidates.map((one) => this.#findings.get(one) ?? 'pending'))
-    const mostInformative = (['other-cluster', 'rejection', 'own-cluster'] as const).find((one) =>
-      findings.has(one),
-    )
-    if (finding === (mostInformative ?? finding)) this.problem = error
+    const mostInformative = informativeFindings.find((one) => findings.has(one))
+    if (mostInformative === undefined || mostInformative === finding) this.problem = error
 
     // Another cluster may have taken over just one address. The client's cluster counts as replaced only if
     // none of its members responds.

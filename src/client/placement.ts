@@ -73,6 +73,7 @@ export class Placement {
     const homeIfIdle = this.#score === 0 ? this.#home : null
     const destination = isWriter ? leaderAddress : homeIfIdle
     if (typeof destination !== 'string' || !canMove || this.#move !== null) return
+    // Each of the member's clients probes with a probability of `probesPerStatus / clients`.
     if (now < this.#pausedUntil || random() * clients > probesPerStatus) return
 
     const probe = new MemberConnection(transport, clock, destination)

@@ -10,10 +10,12 @@ import { onAbort } from '../common/async.ts'
 import type { Clock } from '../common/clock.ts'
 import { withoutBarrier, type Watched, type WatchOptions } from '../machines/api/watch.ts'
 import { convertEvent, type EventVersions } from '../machines/watch/conversion.ts'
-import { type CallTime, eventOf, revisionAt } from '../machines/watch/history.ts'
+import { eventOf, revisionAt } from '../machines/watch/history.ts'
 import { WatchStream } from '../machines/watch/watch-stream.ts'
 import { checkWatchOptions } from '../machines/watch/watchers.ts'
 import type { Calls } from './calls.ts'
+import type { ClientLifecycle } from './lifecycle.ts'
+import type { Link } from './link.ts'
 import { eventWindow, type PushedEvent } from './protocol.ts'
 import type { Start, Subscriber, Subscription } from './subscription.ts'
 
@@ -27,14 +29,8 @@ export interface RemoteSource {
   readonly clock: Clock
   readonly calls: Calls
   readonly subscription: Subscription
-  /** Returns the present moment, as far as the client knows it. */
-  callTime(): CallTime
-  /** Returns the error for `failIfStale`, or `null`. */
-  staleness(): Error | null
-  /**
-   * Calls `listener` once the client has stopped: with `null` after `close()`, and otherwise with the error.
-   */
-  onEnd(listener: (error: Error | null) => void): () => void
+  readonly link: Pick<Link, 'callTime' | 'staleness'>
+  readonly lifecycle: Pick<ClientLifecycle, 'onStop'>
 }
 
 export class RemoteWatcher extends WatchStream<Watched<unknown>> {
@@ -51,16 +47,15 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
   constructor(source: RemoteSource, machine: string, definition: EventVersions, options: WatchOptions) {
     super(machine)
     checkWatchOptions(options)
-    const { after, key, prefix, signal, failIfStale = false } = options
-    const { calls, subscription } = source
-    const versions = { minVersion: definition.minVersion, version: definition.version }
+    const { key, prefix, signal, failIfStale = false } = options
+    const { minVersion, version } = definition
 
     this.#source = source
     this.#definition = definition
     this.#failsIfStale = failIfStale
     this.#subscriber = {
       machine,
-      request: { type: 'watch', ...versions },
+      request: { type: 'watch', minVersion, version },
       selection: { key, prefix },
       onEvent: (event, isLast) => this.#enqueue(event, isLast),
       onError: (error) => {
@@ -69,34 +64,40 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
       },
     }
 
-    const abort = (): void => this.end(null)
-    const unsubscribe = source.onEnd((error) => this.end(error))
-    const ignoreAbort = onAbort(signal, abort)
+    // After `close()`, the failure is `null`, so the stream ends without an error.
+    const ignoreStop = source.lifecycle.onStop((failure) => this.end(failure))
+    const ignoreAbort = onAbort(signal, () => this.end(null))
     this.ended.addEventListener('abort', () => {
-      subscription.delete(this.#subscriber)
-      unsubscribe()
+      source.subscription.delete(this.#subscriber)
+      ignoreStop()
       ignoreAbort()
     })
 
-    if (signal?.aborted === true) {
-      abort()
-    } else if (withoutBarrier in options) {
-      // The built-in machines replace such a watcher unnoticed if it fails, so it needs no pin.
-      this.#subscribe(after === undefined ? 'applied-state' : { after })
-    } else {
-      subscription.pin(this.ended)
-      // The member's position may be after events that other processes cause from now on. Without `after`,
-      // `since` therefore extends the stream backward to this moment.
-      const since = after === undefined ? source.callTime() : undefined
-      // The member catches up before it responds with its position. That is needed even with `after`, which
-      // may come from a member that is ahead of the client's member.
-      calls
-        .call({ type: 'position', ...versions }, [machine], { signal: this.ended, timeoutMs: Infinity })
-        .then((present) =>
-          this.#subscribe({ after: after === undefined ? (present as string) : after, since }),
-        )
-        .catch((error: unknown) => this.end(error))
-    }
+    if (signal?.aborted === true) this.end(null)
+    else this.#start(options)
+  }
+
+  /** Subscribes for the first time. An application's watcher first lets the member catch up. */
+  #start(options: WatchOptions): void {
+    const { calls, subscription, link } = this.#source
+    const { machine, request } = this.#subscriber
+    const { after } = options
+    // With this hidden option, a built-in machine starts from whatever the member has applied.
+    if (withoutBarrier in options) return this.#subscribe(after === undefined ? 'applied-state' : { after })
+
+    // A move to another member could make the watcher fail, so the client stays with its member. The built-in
+    // machines do not need that, because they replace a watcher that has failed.
+    subscription.pin(this.ended)
+
+    // Without `after`, the stream starts at the member's present position. Other processes may cause events
+    // before the member responds, so `since` extends the stream backward to this moment.
+    const since = after === undefined ? link.callTime() : undefined
+    // The member catches up before it responds. That is needed even with `after`, which may come from a
+    // member that is ahead of the client's member.
+    calls
+      .call({ ...request, type: 'position' }, [machine], { signal: this.ended, timeoutMs: Infinity })
+      .then((present) => this.#subscribe({ after: after === undefined ? (present as string) : after, since }))
+      .catch((error: unknown) => this.end(error))
   }
 
   async next(): Promise<IteratorResult<Watched<unknown>>> {
@@ -107,6 +108,7 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
         const [event, isLast] = item
         const [position, data, version, row] = event
         this.#queuedCharacters -= lengthOf(event)
+        // A paused watcher resumes after the last event that it has received.
         if (this.#isPaused && this.#queue.length === 0) this.#subscribe({ after: position })
         try {
           const revision = revisionAt(position)
@@ -127,8 +129,10 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
 
   #enqueue(event: PushedEvent, isLast: boolean): void {
     // The new event is not counted yet, because one large event is no sign of a slow consumer.
-    this.#isPaused = this.#queuedCharacters > maxQueuedCharacters
-    if (this.#isPaused) this.#source.subscription.delete(this.#subscriber)
+    if (this.#queuedCharacters > maxQueuedCharacters) {
+      this.#isPaused = true
+      this.#source.subscription.delete(this.#subscriber)
+    }
     this.#queue.push([event, isLast])
     this.#queuedCharacters += lengthOf(event)
     this.notify()
@@ -136,7 +140,7 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
 
   /** Waits for a change while the queue is empty, or ends the stream if the watcher has failed. */
   async #wait(): Promise<void> {
-    const error = this.#failure ?? (this.#failsIfStale ? this.#source.staleness() : null)
+    const error = this.#failure ?? (this.#failsIfStale ? this.#source.link.staleness() : null)
     if (error !== null) return this.end(error)
     if (!this.#failsIfStale) return this.changed()
     const cancel = this.#source.clock.setTimer(stalenessCheckMs, () => this.notify())
