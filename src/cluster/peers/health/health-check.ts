@@ -1,6 +1,11 @@
 /**
  * Determines this node's `Health`, which says whether it can serve requests. Each change is emitted as an
  * event, and the other members learn the health from this node's reports.
+ *
+ * Most values follow from the state of other parts. Two are measured here, from the reports of the peers:
+ *
+ * - `network-stalled`: the leader's heartbeats arrive, but it does not respond to this node's reports.
+ * - `lagging`: this node has still not applied an index that a peer had applied long ago.
  */
 
 import { type Health, isStale } from '../../../common/health.ts'
@@ -51,52 +56,49 @@ const problems: Readonly<Partial<Record<Health, string>>> = {
 export class HealthCheck {
   readonly #options: Options
   readonly #parts: Parts
+  /** `stallTimeouts` in milliseconds. */
+  readonly #stallMs: number
   /** The health in the latest `healthChanged` event. */
-  #reported: Health = 'starting'
+  #emitted: Health = 'starting'
   /** The health that the log last showed: one of the `problems`, or `ready`. */
   #logged: Health = 'ready'
-  /** The time at which the health last changed from a value for which `isStale` holds. */
-  #staleAt = -Infinity
+  /** The end of the last period in which the node was stale, that is, may have missed commands. */
+  #staleUntil = -Infinity
   /** The time at which this node last refused a request with `overloaded`. */
   #refusedAt = -Infinity
-  /** The leader, and the time since which it has not responded. */
-  #contact: { readonly leader: NodeId | null; at: number } = { leader: null, at: 0 }
-  /**
-   * The indexes that other members have applied and this node has not, with the time at which this node
-   * learned of each index.
-   */
-  #ahead: { readonly index: LogIndex; readonly at: number }[] = []
+  /** For `network-stalled`: the leader, unless this node leads, and since when its response is awaited. */
+  #contact: { readonly leader: NodeId | null; waitingSince: number } = { leader: null, waitingSince: 0 }
+  /** For `lagging`: the indexes that peers have applied ahead of this node, in ascending order. */
+  #ahead: { readonly index: LogIndex; readonly learnedAt: number }[] = []
 
   constructor(options: Options, parts: Parts) {
-    const { lifecycle, reports } = parts
+    const { clock, electionTimeoutMs } = options
+    const { lifecycle, reports, writes } = parts
     this.#options = options
     this.#parts = parts
+    this.#stallMs = stallTimeouts * electionTimeoutMs
+    const overloadMs = overloadTimeouts * electionTimeoutMs
+
     reports.provide('health', () => this.#withoutSuspension)
     reports.provide('lag', () => this.#lag())
-    reports.provide('diskLatencyMs', () =>
-      Math.max(parts.writes.latency.summary().p99Ms, parts.writes.age ?? 0),
-    )
-    reports.provide(
-      'isOverloaded',
-      () => options.clock.now() - this.#refusedAt < overloadTimeouts * options.electionTimeoutMs,
-    )
+    reports.provide('diskLatencyMs', () => Math.max(writes.latency.summary().p99Ms, writes.age ?? 0))
+    reports.provide('isOverloaded', () => clock.now() - this.#refusedAt < overloadMs)
     reports.onReceived((peer, { health, applied }, sentAt) => {
       const isResponse = sentAt !== null
-      if (isResponse && peer === this.#contact.leader) this.#contact.at = options.clock.now()
-      // After a rollback of the quorum, a member that does not follow the leader has entries that this node
-      // will never get.
+      if (isResponse && peer === this.#contact.leader) this.#contact.waitingSince = clock.now()
+      // Only ready peers count. If a quorum was restored from old disks, a member that does not follow the
+      // leader has applied entries that this node will never get.
       if (health === 'ready') this.#recordAppliedByPeer(applied)
     })
-    parts.suspension.listeners.add(() => this.#report())
-    lifecycle.onShutOut(() => this.#report())
-    lifecycle.onStopped(() => this.#report())
+    parts.suspension.listeners.add(() => this.#publish())
+    lifecycle.onShutOut(() => this.#publish())
+    lifecycle.onStopped(() => this.#publish())
   }
 
   get value(): Health {
     const { lifecycle, suspension } = this.#parts
-    return suspension.cause !== null && lifecycle.isServing
-      ? suspension.cause.reason
-      : this.#withoutSuspension
+    if (suspension.cause !== null && lifecycle.isServing) return suspension.cause.reason
+    return this.#withoutSuspension
   }
 
   /** The health apart from a suspension, as sent in reports. The first problem that applies is returned. */
@@ -105,19 +107,19 @@ export class HealthCheck {
     if (!lifecycle.isRunning) return 'stopped'
     if (lifecycle.shutOut !== null) return 'shut-out'
     if (lifecycle.isRemoved) return 'removed'
-    const limitMs = stallTimeouts * this.#options.electionTimeoutMs
-    if ((writes.age ?? 0) >= limitMs) return 'disk-stalled'
-    if (applier.stalledMs >= limitMs) return 'apply-stalled'
+    if ((writes.age ?? 0) >= this.#stallMs) return 'disk-stalled'
+    if (applier.stalledMs >= this.#stallMs) return 'apply-stalled'
     const leader = liveness.activeLeader
     if (leader === null && liveness.hasNoQuorum) return 'no-quorum'
     if (lifecycle.state !== 'started' || writes.snapshots.length > 0) return 'starting'
     if (leader === null) return 'electing'
     const now = this.#options.clock.now()
-    if (leader === this.#contact.leader && now - this.#contact.at >= limitMs) return 'network-stalled'
+    if (leader === this.#contact.leader && now - this.#contact.waitingSince >= this.#stallMs)
+      return 'network-stalled'
     // Lag is measured against the other members and not against the commit index. Under overload all members
     // have a backlog, and a readiness probe would otherwise take all of them out of service at once.
-    const behindSince = this.#ahead.find(({ index }) => index > applier.index)?.at ?? now
-    return now - behindSince >= limitMs ? 'lagging' : 'ready'
+    const behindSince = this.#ahead.find(({ index }) => index > applier.index)?.learnedAt ?? now
+    return now - behindSince >= this.#stallMs ? 'lagging' : 'ready'
   }
 
   /**
@@ -126,9 +128,8 @@ export class HealthCheck {
    * also waits for the five election timeouts after which that member would be `lagging`.
    */
   get isCurrent(): boolean {
-    const { clock, electionTimeoutMs } = this.#options
-    const hasRecovered = clock.now() - this.#staleAt >= stallTimeouts * electionTimeoutMs
-    return hasRecovered && !isStale(this.#reported) && this.value === 'ready'
+    const hasRecovered = this.#options.clock.now() - this.#staleUntil >= this.#stallMs
+    return hasRecovered && !isStale(this.#emitted) && this.value === 'ready'
   }
 
   /** Records that this node has refused a request with `overloaded`, for the status of the cluster. */
@@ -141,20 +142,19 @@ export class HealthCheck {
     const { activeLeader } = this.#parts.liveness
     const leader = activeLeader === id ? null : activeLeader
     // Responses to this node's reports are expected from the time at which this node learns of a leader.
-    if (leader !== this.#contact.leader) this.#contact = { leader, at: clock.now() }
-    this.#report()
+    if (leader !== this.#contact.leader) this.#contact = { leader, waitingSince: clock.now() }
+    this.#publish()
   }
 
   /** Updates `#ahead` with an index that another member has applied. */
   #recordAppliedByPeer(applied: LogIndex): void {
-    const { clock, electionTimeoutMs } = this.#options
-    const now = clock.now()
-    const ahead = this.#ahead.filter(({ index }) => index > this.#parts.applier.index)
-    // One index that is older than the limit is enough for `lagging`. Keep only the latest such index, which
-    // this node applies last.
-    while (now - (ahead[1]?.at ?? now) >= stallTimeouts * electionTimeoutMs) ahead.shift()
-    if (applied > (ahead.at(-1)?.index ?? this.#parts.applier.index)) ahead.push({ index: applied, at: now })
-    this.#ahead = ahead
+    const now = this.#options.clock.now()
+    const ownIndex = this.#parts.applier.index
+    const ahead = this.#ahead.filter(({ index }) => index > ownIndex)
+    if (applied > (ahead.at(-1)?.index ?? ownIndex)) ahead.push({ index: applied, learnedAt: now })
+    // The node is `lagging` until it has applied the last overdue index, so the earlier ones are not needed.
+    const lastOverdue = ahead.findLastIndex(({ learnedAt }) => now - learnedAt >= this.#stallMs)
+    this.#ahead = ahead.slice(Math.max(0, lastOverdue))
   }
 
   /** Returns the number of entries that some member knows to be committed, and this node has not applied. */
@@ -166,22 +166,21 @@ export class HealthCheck {
   }
 
   /** Logs the start or the end of a problem, and emits `healthChanged` if the health has changed. */
-  #report(): void {
-    const [from, to] = [this.#reported, this.value]
+  #publish(): void {
+    const [from, to] = [this.#emitted, this.value]
     if (to !== this.#logged && this.#log(to)) this.#logged = to
     if (from === to) return
-    this.#reported = to
-    if (isStale(from)) this.#staleAt = this.#options.clock.now()
+    this.#emitted = to
+    if (isStale(from)) this.#staleUntil = this.#options.clock.now()
     this.#parts.events.enqueue('healthChanged', { from, to })
   }
 
   /** Returns false if this file does not log that health, or the message was suppressed as a repetition. */
   #log(health: Health): boolean {
-    const { log, electionTimeoutMs } = this.#options
+    const { log } = this.#options
     if (health === 'ready') return log('info', 'this node is ready again', { health })
     const problem = problems[health]
     if (problem === undefined) return false
-    const limitMs = stallTimeouts * electionTimeoutMs
-    return log('warn', `this node is not ready: ${problem} for ${limitMs} ms`, { health })
+    return log('warn', `this node is not ready: ${problem} for ${this.#stallMs} ms`, { health })
   }
 }

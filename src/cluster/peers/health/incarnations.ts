@@ -1,24 +1,30 @@
 /**
  * Keeps cloned and rolled-back storages out of the cluster (ADR 0020).
  *
- * A *process* of a member is one of its incarnations, and is identified by a random token. A *copy* is a
- * process on a cloned or rolled-back storage. `identity/incarnation.ts` defines progress and lineage, and
- * `identity/hello.ts` the hello.
- *
  * Raft assumes that a member remembers its vote and its entries (figure 2). Two processes with one id could
  * vote for two leaders of one term, or complete a quorum on each side of a partition. A process on an old
- * copy could help to elect a leader that lacks committed entries.
+ * copy could help to elect a leader that lacks committed entries. Each node therefore *accepts* one process
+ * of every other member, and ignores any other process with that id.
  *
- * Each member therefore accepts one process of every other member, and ignores any other process with that
- * id. A successor is accepted only if it has all the data that was seen of the member, and answers a hello
- * that was sent to the member. While the original process runs, those hellos reach the original and not
- * the copy.
+ * - A *process* is one incarnation of a member. Its random *token* accompanies all its messages.
+ * - Its *progress* is a counter that rises as it writes to its log. Its *lineage* is the process and its
+ *   predecessors on the same storage (`identity/incarnation.ts`).
+ * - A *copy* is a process on a cloned or rolled-back storage.
+ * - A *hello* is the request or the response in which two nodes compare their identities. It carries the
+ *   sender's lineage and the processes that the sender accepts.
  *
- * Hellos list the accepted incarnations. If two lists differ, that of the leader prevails over that of a
- * follower, and that of a member with a leader over that of one without. If neither has a leader, the higher
- * incarnation prevails. A process is shut out if a prevailing list has an incarnation of its member that is
- * not in its lineage. No list replaces the accepted incarnation of a sole voter, because each copy of that
- * voter is a quorum by itself, and may have committed entries that the other lacks.
+ * Suppose that this node accepts process P of a member, and gets a hello from process Q of that member:
+ *
+ * 1. If Q's lineage lacks P, or some of the progress that this node has seen of P, then Q is ignored.
+ * 2. Otherwise Q is a *challenger*: a restart of P, or a fresh clone. This node sends a hello to the member.
+ * 3. If Q responds, Q is accepted. If P still runs, P gets the hello instead, and learns of the challenger.
+ *    P then raises its progress, so that Q fails the first test from then on.
+ *
+ * During a partition, two nodes may accept different processes of a member. Once they exchange hellos, one
+ * choice *prevails* (`#conflictRule`), and the other process is *shut out*: it no longer takes part, even
+ * after a restart.
+ *
+ * For each hello, `formation/hellos.ts` calls `observe`, and then `merge` if the sender is accepted.
  */
 
 import { ShutOutError } from '../../../common/errors.ts'
@@ -61,18 +67,15 @@ interface Parts {
 /** The accepted process of a member. */
 interface Accepted {
   incarnation: Incarnation
-  /**
-   * The predecessors of the process, if this node has accepted the process through a hello that the process
-   * itself sent.
-   */
+  /** The predecessors of the process. Empty unless this node has accepted it as a challenger. */
   readonly ancestors: Lineage
-  /** The token of the latest process that has claimed to succeed the accepted process. */
+  /** The token of the latest challenger. */
   challenger: number | null
   /** The token of the latest process that was ignored because it lacks data. */
   rolledBack?: number
 }
 
-/** Returns whether the copy that a peer accepts prevails over the copy that this node accepts. */
+/** Returns whether the process that a peer accepts prevails over the process that this node accepts. */
 type ConflictRule = (theirs: Incarnation, ours: Incarnation) => boolean
 
 /** These limits keep the metadata and hellos within their size limits. */
@@ -84,17 +87,22 @@ export class Incarnations {
   readonly #token: number
   readonly #parts: Parts
   readonly #commitAtStart: LogIndex
+
+  // The other members.
   readonly #accepted = new Map<NodeId, Accepted>()
   /** Whether `#accepted` has changed since it was last stored. */
   #hasUnsaved = false
-  /** The value of `writes.dataWrites` that the stored progress accounts for. */
-  #countedWrites = 0
-  /** The progress of this process, which may not be stored yet. */
+
+  // This process.
+  /** The progress, which may not be stored yet. */
   #progress = 0
+  /** The value of `writes.dataWrites` when the progress was last raised. */
+  #countedWrites = 0
   /** Whether a peer has accepted this process. */
   #isAccepted = false
   /** The token of the latest copy because of which this process has raised its progress. */
-  #lastRival: number | null = null
+  #lastCopyToken: number | null = null
+
   /** The earliest time for the next periodic write, or `Infinity` during a write. */
   #saveAt = 0
 
@@ -114,15 +122,16 @@ export class Incarnations {
     })
   }
 
-  /**
-   * The accepted incarnations of the other members. The voters come first, so that they are never left out.
-   */
-  get list(): IncarnationList {
-    const { voters } = this.#parts.applier.membership.confState
-    const rank = ([id]: IncarnationList[number]): number => Number(!voters.includes(id))
-    return Array.from(this.#accepted, ([id, { incarnation }]) => [id, incarnation] as const)
-      .sort((a, b) => rank(a) - rank(b))
-      .slice(0, maxListed)
+  // The accepted processes.
+
+  hasAccepted(member: NodeId): boolean {
+    return this.#accepted.has(member)
+  }
+
+  /** Returns false only if this node accepts a process of the peer, and `token` belongs to another one. */
+  accepts(peer: NodeId, token: unknown): boolean {
+    const known = this.#accepted.get(peer)
+    return known === undefined || token === undefined || token === known.incarnation.token
   }
 
   /**
@@ -149,183 +158,20 @@ export class Incarnations {
     )
   }
 
-  /** Returns this node's part of a hello for a peer. */
-  reportFor(peer: NodeId): IncarnationReport {
-    return {
-      lineage: this.#parts.identity.lineage,
-      accepted: this.list,
-      hasLeader: this.leader !== null,
-      challenger: this.#accepted.get(peer)?.challenger ?? null,
-    }
-  }
-
-  /** Shuts the node out again if the node was shut out before its restart. */
-  resumeShutOut(): void {
-    const { shutOutFor } = this.#parts.identity
-    if (shutOutFor !== null) this.#enterShutOut(shutOutFor)
-  }
-
-  /** Durably begins a new incarnation, unless the node is shut out. The node must not have sent anything. */
-  async begin(): Promise<void> {
-    const { identity } = this.#parts
-    if (identity.shutOutFor !== null) return
-    const { progress = 0, generation = 0 } = identity.incarnation ?? {}
-    const startedAt = Math.max(0, Math.floor(this.#options.clock.wallTime()))
-    const incarnation = { progress, generation: generation + 1, startedAt, token: this.#token }
-    this.#progress = progress
-    await identity.setIncarnations({ incarnation, ancestors: identity.lineage.slice(0, maxAncestors) })
-  }
-
-  hasAccepted(member: NodeId): boolean {
-    return this.#accepted.has(member)
-  }
-
   /**
-   * Returns false if a message or request with this token comes from a process other than the peer's
-   * accepted process.
+   * The accepted incarnations of the other members. The voters come first, so that they are never left out.
    */
-  accepts(peer: NodeId, token: unknown): boolean {
-    return token === undefined || token === (this.#accepted.get(peer)?.incarnation.token ?? token)
+  get #list(): IncarnationList {
+    const { voters } = this.#parts.applier.membership.confState
+    const rank = ([id]: IncarnationList[number]): number => Number(!voters.includes(id))
+    return Array.from(this.#accepted, ([id, { incarnation }]) => [id, incarnation] as const)
+      .sort((a, b) => rank(a) - rank(b))
+      .slice(0, maxListed)
   }
 
   /**
-   * Decides whether the sender of a hello is the member's accepted process, and accepts it if it is a
-   * successor.
-   * @param isResponse - whether the hello answers a hello that this node has sent to the member
-   * @returns `challenger` for the first hello of a possible successor. The caller must then send a hello to
-   * the member
-   */
-  observe(peer: NodeId, lineage: Lineage, isResponse: boolean): 'accepted' | 'challenger' | 'ignored' {
-    const [incarnation, ...ancestors] = lineage
-    const known = this.#accepted.get(peer)
-    if (incarnation === undefined || known === undefined || this.accepts(peer, incarnation.token))
-      return 'accepted'
-    if (!includes(lineage, known.incarnation)) {
-      // A delayed hello from a predecessor of the accepted process is no evidence of a copy.
-      if (!includes([known.incarnation, ...known.ancestors], incarnation)) {
-        known.rolledBack = incarnation.token
-        this.#options.log(
-          'warn',
-          `ignoring a process of node ${this.#parts.peers.nameOf(peer)} whose data was cloned or rolled back`,
-          { peer },
-        )
-      }
-      return 'ignored'
-    }
-    if (isResponse) {
-      this.#accept(peer, incarnation, ancestors.slice(0, maxAncestors))
-      return 'accepted'
-    }
-    if (known.challenger === incarnation.token) return 'ignored'
-    known.challenger = incarnation.token
-    return 'challenger'
-  }
-
-  /**
-   * Records the sender of a hello and the processes that the sender accepts, without replacing an
-   * accepted process.
-   */
-  recordReport(peer: NodeId, { lineage, accepted }: IncarnationReport): void {
-    if (lineage[0] !== undefined) this.#record(peer, lineage[0])
-    for (const [id, incarnation] of accepted) this.#record(id, incarnation)
-  }
-
-  /**
-   * Handles the hello of an accepted process of this cluster. The hello lists the processes that the peer
-   * accepts, which may differ from the processes that this node accepts, even for this member.
-   */
-  async merge(peer: NodeId, report: IncarnationReport): Promise<void> {
-    const { lifecycle, identity } = this.#parts
-    const seen = report.accepted.find(([id]) => id === this.#options.id)?.[1]
-    this.#isAccepted ||= seen?.token === this.#token
-    const prevails = this.#conflictRule(peer, report)
-
-    // The other members.
-    this.recordReport(peer, report)
-    this.#adoptPrevailingCopies(report.accepted, prevails)
-
-    // This member. A rival is a copy of this member that the peer accepts instead of this process.
-    const own = identity.incarnation
-    if (own === null || !lifecycle.isServing) return
-    const rival = seen === undefined || includes(identity.lineage, seen) ? null : seen
-    if (rival !== null && prevails(rival, own)) return this.#shutOutInFavorOf(rival, peer)
-
-    // The copy of an idle member looks like a restart of that member, and would be accepted whenever this
-    // process is unreachable for a moment. With a higher progress, this process has something that the copy
-    // lacks. Only an accepted process raises its progress, and not twice in a row for the same copy.
-    const copyToken = rival?.token ?? report.challenger
-    const isNewCopy = copyToken !== null && copyToken !== this.#token && copyToken !== this.#lastRival
-    if (!isNewCopy || !this.#isAccepted) return
-    this.#lastRival = copyToken
-    await this.#saveWithProgress()
-  }
-
-  /**
-   * Returns the rule that decides if this node and the peer accept different copies of a member, as they can
-   * during a partition. The view of the leader decides, because a quorum works with the leader. If neither
-   * node has a leader, the order of the incarnations lets all members choose the same copy.
-   */
-  #conflictRule(peer: NodeId, { hasLeader }: IncarnationReport): ConflictRule {
-    const { leader } = this
-    if (leader !== null) return () => leader === peer
-    return (theirs, ours) => hasLeader || outranks(theirs, ours)
-  }
-
-  /** Switches to the peer's copy of each member for which that copy prevails. */
-  #adoptPrevailingCopies(acceptedByPeer: IncarnationList, prevails: ConflictRule): void {
-    const { applier } = this.#parts
-    for (const [id, theirs] of acceptedByPeer) {
-      const ours = this.#accepted.get(id)
-      if (ours === undefined || includes([ours.incarnation, ...ours.ancestors], theirs)) continue
-
-      // Each copy of a sole voter is a quorum by itself, so the peer's choice proves nothing. This node may
-      // have committed entries that the other copy lacks, and a snapshot of that copy would erase them. A
-      // restart of the sole voter is still accepted, through `observe`. Until this node has replayed its log,
-      // the membership may be outdated, so any member may be the sole voter.
-      const mayBeSoleVoter =
-        applier.index < this.#commitAtStart || isSoleVoter(applier.membership.confState, id)
-      if (!mayBeSoleVoter && prevails(theirs, ours.incarnation)) this.#accept(id, theirs)
-    }
-  }
-
-  /** Shuts this process out, because the peer accepts a copy that prevails. */
-  #shutOutInFavorOf(rival: Incarnation, peer: NodeId): Promise<void> {
-    const when = new Date(rival.startedAt).toJSON()
-    return this.shutOut(
-      `node ${this.#parts.peers.nameOf(peer)} has accepted another process of this member, which started at ${when}`,
-    )
-  }
-
-  /** Durably takes this node out of the cluster. A failure to store the evidence is fatal. */
-  async shutOut(evidence: string): Promise<void> {
-    const { lifecycle, tasks, identity } = this.#parts
-    if (lifecycle.shutOut !== null || lifecycle.hasStopped()) return
-    const stored = tasks.spawn(identity.setIncarnations({ shutOutFor: evidence }))
-    this.#enterShutOut(evidence)
-    await stored
-  }
-
-  /** Stores what has changed, at most once per election timeout. An idle cluster writes nothing. */
-  onTimer(): void {
-    const { clock } = this.#options
-    const { tasks, writes, applier, reports } = this.#parts
-    if (clock.now() < this.#saveAt) return
-    const { confState, removed } = applier.membership
-    // Learners hear of each other only through the voters.
-    for (const id of memberIds(confState)) {
-      const report = id === this.#options.id ? null : reports.latest(id)
-      if (report !== null) this.#record(id, report.incarnation)
-    }
-    for (const id of this.#accepted.keys()) if (removed.has(id)) this.#accepted.delete(id)
-    // An old copy also writes before anyone has accepted it, and must not outrank the original because of
-    // those writes.
-    const hasProgressed = this.#isAccepted && writes.dataWrites > this.#countedWrites
-    if (hasProgressed) void tasks.spawn(this.#saveWithProgress())
-    else if (this.#hasUnsaved) void tasks.spawn(this.#save({ announces: false }))
-  }
-
-  /**
-   * Records the progress of the accepted process of a member, or the first process that this node hears of.
+   * Records the progress of the accepted process of a member, or accepts the first process of a member that
+   * this node hears of. This never replaces an accepted process.
    */
   #record(id: NodeId, incarnation: Incarnation): void {
     const known = this.#accepted.get(id)
@@ -347,24 +193,183 @@ export class Incarnations {
     this.#hasUnsaved = true
   }
 
-  /** Stores a higher progress for this process, and then lets the peers see it. */
-  #saveWithProgress(): Promise<void> {
-    this.#countedWrites = this.#parts.writes.dataWrites
-    this.#progress++
-    return this.#save({ announces: true })
+  // Hellos.
+
+  /** Returns this node's part of a hello for a peer. */
+  reportFor(peer: NodeId): IncarnationReport {
+    return {
+      lineage: this.#parts.identity.lineage,
+      accepted: this.#list,
+      hasLeader: this.leader !== null,
+      challenger: this.#accepted.get(peer)?.challenger ?? null,
+    }
   }
 
-  async #save({ announces }: { readonly announces: boolean }): Promise<void> {
+  /**
+   * Decides whether the sender of a hello is accepted, by the three steps at the top of this file.
+   * @param isResponse - whether the hello answers a hello that this node has sent to the member
+   * @returns `challenger` only for a challenger's first hello. The caller must then send a hello to the
+   * member
+   */
+  observe(peer: NodeId, lineage: Lineage, isResponse: boolean): 'accepted' | 'challenger' | 'ignored' {
+    const [incarnation, ...ancestors] = lineage
+    const known = this.#accepted.get(peer)
+    if (incarnation === undefined || known === undefined || this.accepts(peer, incarnation.token))
+      return 'accepted'
+
+    if (!includes(lineage, known.incarnation)) {
+      // A delayed hello from a predecessor of the accepted process is no evidence of a copy.
+      if (includes([known.incarnation, ...known.ancestors], incarnation)) return 'ignored'
+      known.rolledBack = incarnation.token
+      const message = `ignoring a process of node ${this.#parts.peers.nameOf(peer)} whose data was cloned or rolled back`
+      this.#options.log('warn', message, { peer })
+      return 'ignored'
+    }
+
+    if (isResponse) {
+      this.#accept(peer, incarnation, ancestors.slice(0, maxAncestors))
+      return 'accepted'
+    }
+    if (known.challenger === incarnation.token) return 'ignored'
+    known.challenger = incarnation.token
+    return 'challenger'
+  }
+
+  /** Passes all incarnations in a hello to `#record`: the sender's own, and those that the sender accepts. */
+  recordReport(peer: NodeId, { lineage, accepted }: IncarnationReport): void {
+    if (lineage[0] !== undefined) this.#record(peer, lineage[0])
+    for (const [id, incarnation] of accepted) this.#record(id, incarnation)
+  }
+
+  /**
+   * Compares the processes that a peer accepts with this node's choices, and with this process itself. The
+   * hello must come from an accepted process of this cluster.
+   */
+  async merge(peer: NodeId, report: IncarnationReport): Promise<void> {
+    const { lifecycle, identity, peers } = this.#parts
+    // The process of this member that the peer accepts.
+    const seen = report.accepted.find(([id]) => id === this.#options.id)?.[1]
+    this.#isAccepted ||= seen?.token === this.#token
+    const prevails = this.#conflictRule(peer, report)
+
+    // The other members.
+    this.recordReport(peer, report)
+    this.#adoptPrevailingChoices(report.accepted, prevails)
+
+    // This member. A rival is a copy of this member that the peer accepts instead of this process.
+    const own = identity.incarnation
+    if (own === null || !lifecycle.isServing) return
+    const rival = seen === undefined || includes(identity.lineage, seen) ? null : seen
+    if (rival !== null && prevails(rival, own)) {
+      const when = new Date(rival.startedAt).toJSON()
+      const evidence = `node ${peers.nameOf(peer)} has accepted another process of this member, which started at ${when}`
+      return this.shutOut(evidence)
+    }
+
+    // The copy of an idle member looks like a restart of that member, and would be accepted whenever this
+    // process is unreachable for a moment. With a higher progress, this process has something that the copy
+    // lacks. Only an accepted process raises its progress, and not twice in a row for the same copy.
+    const copyToken = rival?.token ?? report.challenger
+    const isNewCopy = copyToken !== null && copyToken !== this.#token && copyToken !== this.#lastCopyToken
+    if (!isNewCopy || !this.#isAccepted) return
+    this.#lastCopyToken = copyToken
+    await this.#save({ raisesProgress: true })
+  }
+
+  /**
+   * Returns the rule for the case that this node and the peer accept different processes of a member:
+   *
+   * - If this node has a leader, only the leader's choice prevails, because a quorum works with the leader.
+   * - Otherwise the choice of a peer that has a leader prevails.
+   * - If neither has a leader, the higher incarnation prevails, so that all members choose the same process.
+   */
+  #conflictRule(peer: NodeId, { hasLeader }: IncarnationReport): ConflictRule {
+    const { leader } = this
+    if (leader !== null) return () => leader === peer
+    return (theirs, ours) => hasLeader || outranks(theirs, ours)
+  }
+
+  /** Adopts the peer's choice for each member for which that choice prevails. */
+  #adoptPrevailingChoices(acceptedByPeer: IncarnationList, prevails: ConflictRule): void {
+    const { applier } = this.#parts
+    for (const [id, theirs] of acceptedByPeer) {
+      const ours = this.#accepted.get(id)
+      if (ours === undefined || includes([ours.incarnation, ...ours.ancestors], theirs)) continue
+
+      // Each copy of a sole voter is a quorum by itself, so the peer's choice proves nothing. This node may
+      // have committed entries that the other copy lacks, and a snapshot of that copy would erase them. A
+      // restart of the sole voter is still accepted, through `observe`. Until this node has replayed its log,
+      // the membership may be outdated, so any member may be the sole voter.
+      const mayBeSoleVoter =
+        applier.index < this.#commitAtStart || isSoleVoter(applier.membership.confState, id)
+      if (!mayBeSoleVoter && prevails(theirs, ours.incarnation)) this.#accept(id, theirs)
+    }
+  }
+
+  // Storing the incarnations.
+
+  /** Durably begins a new incarnation, unless the node is shut out. The node must not have sent anything. */
+  async begin(): Promise<void> {
+    const { identity } = this.#parts
+    if (identity.shutOutFor !== null) return
+    const { progress = 0, generation = 0 } = identity.incarnation ?? {}
+    const startedAt = Math.max(0, Math.floor(this.#options.clock.wallTime()))
+    const incarnation = { progress, generation: generation + 1, startedAt, token: this.#token }
+    this.#progress = progress
+    await identity.setIncarnations({ incarnation, ancestors: identity.lineage.slice(0, maxAncestors) })
+  }
+
+  /** Stores what has changed, at most once per election timeout. An idle cluster writes nothing. */
+  onTimer(): void {
+    const { clock } = this.#options
+    const { tasks, writes, applier, reports } = this.#parts
+    if (clock.now() < this.#saveAt) return
+    const { confState, removed } = applier.membership
+    // Learners hear of each other only through the voters.
+    for (const id of memberIds(confState)) {
+      const report = id === this.#options.id ? null : reports.latest(id)
+      if (report !== null) this.#record(id, report.incarnation)
+    }
+    for (const id of this.#accepted.keys()) if (removed.has(id)) this.#accepted.delete(id)
+    // An old copy also writes before anyone has accepted it, and must not outrank the original because of
+    // those writes.
+    const hasProgressed = this.#isAccepted && writes.dataWrites > this.#countedWrites
+    if (hasProgressed || this.#hasUnsaved) void tasks.spawn(this.#save({ raisesProgress: hasProgressed }))
+  }
+
+  /** Stores the accepted processes and this process. A raised progress is reported once it is durable. */
+  async #save({ raisesProgress }: { readonly raisesProgress: boolean }): Promise<void> {
     const { clock, electionTimeoutMs } = this.#options
-    const { identity, reports } = this.#parts
+    const { writes, identity, reports } = this.#parts
+    if (raisesProgress) {
+      this.#countedWrites = writes.dataWrites
+      this.#progress++
+    }
     this.#hasUnsaved = false
     this.#saveAt = Infinity
     await identity.setIncarnations({
-      peerIncarnations: this.list,
+      peerIncarnations: this.#list,
       incarnation: { ...(identity.incarnation as Incarnation), progress: this.#progress },
     })
     this.#saveAt = clock.now() + electionTimeoutMs
-    if (announces) reports.refresh()
+    if (raisesProgress) reports.refresh()
+  }
+
+  // Shutting this process out.
+
+  /** Durably takes this node out of the cluster. A failure to store the evidence is fatal. */
+  async shutOut(evidence: string): Promise<void> {
+    const { lifecycle, tasks, identity } = this.#parts
+    if (lifecycle.shutOut !== null || lifecycle.hasStopped()) return
+    const stored = tasks.spawn(identity.setIncarnations({ shutOutFor: evidence }))
+    this.#enterShutOut(evidence)
+    await stored
+  }
+
+  /** Shuts the node out again if the node was shut out before its restart. */
+  resumeShutOut(): void {
+    const { shutOutFor } = this.#parts.identity
+    if (shutOutFor !== null) this.#enterShutOut(shutOutFor)
   }
 
   #enterShutOut(evidence: string): void {

@@ -1,12 +1,21 @@
 /**
  * Decides whether a peer is alive. There are three kinds of evidence, and this file has a section for each:
  *
- * - A peer is *active* while its Raft messages reach this node. Followers exchange no Raft messages with each
- *   other, so the term describes only a leader and its followers.
- * - A member is *alive* while its reports reach this node, directly or through others. Reports need
- *   no leader.
- * - A member is *serving* while it is active and reports that it is ready. The leader observes for how long a
- *   member has or has not been serving, and only then calls a member stable, silent or dead.
+ * ```text
+ * Evidence          A member is   if
+ * ----------------  ------------  ---------------------------------------------------------------------
+ * Raft messages     active        its messages have recently reached this node
+ * Reports           alive         its reports have recently reached this node, directly or through others
+ *                   down          it is not alive, or has announced its stop
+ * Both, over time   serving       it is active, and reports that it is ready
+ *                   failing       it is not serving
+ *                   stable        it has been serving for a while
+ *                   silent        it has been failing, and sends neither messages nor reports
+ *                   dead          it has been silent or failing for the autopilot's `voterTimeoutMs`
+ * ```
+ *
+ * Followers exchange no Raft messages with each other, so only a leader and its followers can see each other
+ * as active, and only the leader has the third kind of evidence. Reports need no leader.
  */
 
 import { memberIds } from '../../../core/conf-state.ts'
@@ -27,6 +36,8 @@ interface Parts {
   readonly applier: Pick<Applier, 'membership'>
   readonly reports: Pick<Reports, 'latest' | 'silenceMs' | 'hasStopped'>
 }
+
+type Service = 'serving' | 'failing'
 
 // The thresholds, in election timeouts.
 
@@ -50,11 +61,9 @@ export class Liveness {
    * part in Raft.
    */
   #leaderlessSince: number | null = null
-  /**
-   * Whether each member can serve, and the time since which this leader has observed that state
-   * without interruption.
-   */
-  #observed = new Map<NodeId, { readonly canServe: boolean; readonly since: number }>()
+  /** The state of each member, and the time since which this leader has observed it without interruption. */
+  #observed = new Map<NodeId, { readonly state: Service; readonly since: number }>()
+  /** The term and the time of the last call of `observe`. */
   #lastObservation: { readonly term: Term; readonly at: number } = { term: 0, at: -Infinity }
 
   constructor(options: Options, parts: Parts) {
@@ -90,7 +99,8 @@ export class Liveness {
   /** Whether the node has had no leader for longer than an election should take. */
   get hasNoQuorum(): boolean {
     const { clock, electionTimeoutMs } = this.#options
-    return clock.now() - (this.#leaderlessSince ?? Infinity) >= noQuorumTimeouts * electionTimeoutMs
+    const since = this.#leaderlessSince
+    return since !== null && clock.now() - since >= noQuorumTimeouts * electionTimeoutMs
   }
 
   /**
@@ -123,8 +133,8 @@ export class Liveness {
   }
 
   /**
-   * On the leader, starts a check of whether a member is still running. Only its messages from now on count.
-   * The caller polls the returned function, which decides within two election timeouts.
+   * On the leader, starts a check of whether a member is still running, for which its past messages do not
+   * count. The caller polls the returned function, which decides within two election timeouts.
    */
   watch(member: NodeId): () => 'running' | 'down' | 'undecided' {
     const { id: self, clock, electionTimeoutMs } = this.#options
@@ -141,10 +151,8 @@ export class Liveness {
   isAlive(id: NodeId): boolean {
     const { id: self, electionTimeoutMs } = this.#options
     const { reports } = this.#parts
-    return (
-      id === self ||
-      (reports.latest(id) !== null && reports.silenceMs(id) < aliveTimeouts * electionTimeoutMs)
-    )
+    if (id === self) return true
+    return reports.latest(id) !== null && reports.silenceMs(id) < aliveTimeouts * electionTimeoutMs
   }
 
   /**
@@ -174,9 +182,9 @@ export class Liveness {
     this.#lastObservation = { term: core.leaderTerm, at: now }
     this.#observed = new Map(
       memberIds(applier.membership.confState).map((id) => {
-        const current = { canServe: this.#canServe(id, this.recentReport(id)), since: now }
+        const current = { state: this.#serviceOf(id, this.recentReport(id)), since: now }
         const previous = this.#observed.get(id)
-        return [id, previous?.canServe === current.canServe ? previous : current]
+        return [id, previous?.state === current.state ? previous : current]
       }),
     )
   }
@@ -187,14 +195,15 @@ export class Liveness {
   }
 
   /**
-   * Classifies a member. It is `suspect` while it does not serve, but is not dead yet.
-   * @param report - the report that shows that the member is running, or `null`
+   * Classifies a member for the choice of the voters. It is `suspect` while it is failing, but not dead yet.
+   * @param report - a current report of the member, or `null` if there is none
    */
   stateOf(id: NodeId, isVoter: boolean, report: MemberReport | null): 'serving' | 'suspect' | 'dead' {
-    if (this.#canServe(id, report)) return 'serving'
+    if (this.#serviceOf(id, report) === 'serving') return 'serving'
     if (this.isDead(id)) return 'dead'
-    // A voter that has just restarted counts toward the quorum long before it is ready.
-    return isVoter && report?.health === 'starting' && this.isActive(id) ? 'serving' : 'suspect'
+    // A voter that has just restarted already counts toward the quorum, long before it reports `ready`.
+    const isRestartedVoter = isVoter && report?.health === 'starting' && this.isActive(id)
+    return isRestartedVoter ? 'serving' : 'suspect'
   }
 
   /** Returns whether a member has served for long enough to take the vote of a working member. */
@@ -213,22 +222,24 @@ export class Liveness {
     return isConfirmed && !this.isActive(id) && this.#parts.reports.silenceMs(id) >= ms
   }
 
-  /** Returns whether a member has been silent or unable to serve for `voterTimeoutMs`. */
+  /** Returns whether a member has been silent or failing for `voterTimeoutMs`. */
   isDead(id: NodeId): boolean {
     const timeoutMs = this.#options.autopilot?.voterTimeoutMs ?? Infinity
     return this.isSilent(id, timeoutMs) || this.#hasBeen(id, 'failing', Math.max(timeoutMs, this.#activeMs))
   }
 
-  #canServe(id: NodeId, report: MemberReport | null): boolean {
-    if (id === this.#options.id) return true
+  #serviceOf(id: NodeId, report: MemberReport | null): Service {
+    if (id === this.#options.id) return 'serving'
     // A member whose Raft responses do not reach the leader adds nothing to a quorum.
-    if (report === null || !this.isActive(id)) return false
-    return report.health === 'ready' || (report.health === 'starting' && report.isAwaitingVote)
+    if (report === null || !this.isActive(id)) return 'failing'
+    // A member that awaits its vote has caught up, and becomes ready once the leader has decided.
+    const isReady = report.health === 'ready' || (report.health === 'starting' && report.isAwaitingVote)
+    return isReady ? 'serving' : 'failing'
   }
 
   /** Returns whether this leader has observed the member in that state for at least `ms`. */
-  #hasBeen(id: NodeId, state: 'serving' | 'failing', ms: number): boolean {
+  #hasBeen(id: NodeId, state: Service, ms: number): boolean {
     const observed = this.#observed.get(id)
-    return observed?.canServe === (state === 'serving') && this.#options.clock.now() - observed.since >= ms
+    return observed?.state === state && this.#options.clock.now() - observed.since >= ms
   }
 }

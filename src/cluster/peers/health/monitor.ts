@@ -1,9 +1,11 @@
 /**
- * Reports elections, membership changes, lost peers and a blocked event loop, and counts leader changes.
+ * Tells the operator what happens to this node. It logs elections, membership changes, a lost quorum, lost
+ * peers and a blocked event loop, and emits `removed`. For the metrics, it counts leader changes and clients.
+ * Nothing here affects the node's behavior.
  *
- * `log` suppresses a message that it has written within the last minute. A change of state therefore counts
- * as reported only once `log` has returned true. Otherwise the log could end with a state that no longer
- * holds.
+ * `log` suppresses a message that it has written within the last minute, and then returns false. A change of
+ * state is therefore logged again at each timer until `log` returns true. Otherwise the log could end with a
+ * state that no longer holds.
  */
 
 import { memberIds } from '../../../core/conf-state.ts'
@@ -31,20 +33,22 @@ interface Parts {
 }
 
 export class Monitor {
-  /** The open connections of clients. */
+  /** The open connections of clients. Each adds and removes itself (`node/client-service.ts`). */
   readonly clients: Set<object> = new Set()
   readonly #options: Options
   readonly #parts: Parts
   /** The entries up to this index were committed before the node started. */
   readonly #replayedUpTo: LogIndex
   #leaderChanges = 0
+  /** The term of the latest leader that this node has known, or 0. */
   #leaderTerm: Term = 0
   /** The time at which the node learned of the current leader. */
   #electedAt = -Infinity
-  #hasReportedNoQuorum = false
+  /** Whether the log last showed a lost quorum. */
+  #isLoggedAsNoQuorum = false
   /** The time at which the timer last fired. */
-  #timerAt = Infinity
-  /** On a leader, the members that have been reported as lost. */
+  #timerAt: number | null = null
+  /** On a leader, the members that the log last showed as lost. */
   readonly #lost = new Set<NodeId>()
 
   constructor(options: Options, parts: Parts) {
@@ -78,13 +82,16 @@ export class Monitor {
     this.#options.log('info', `started an election in term ${term}`, { term })
   }
 
-  /** Records the leader known to the core, which may be the same as before. */
+  /** Called whenever the core's role or leader has changed, so `leader` may be the same as `previous`. */
   setLeader(previous: NodeId | null, leader: NodeId | null, term: Term): void {
     const { id, clock, log } = this.#options
-    if (leader === previous && (leader === null || term === this.#leaderTerm)) return
+    // A follower may lose its leader and find it again in the same term, which is no new election.
+    const isNewlyElected = leader !== null && term !== this.#leaderTerm
+    if (leader === previous && !isNewlyElected) return
     this.#lost.clear()
     if (previous === id) log('info', `stepped down as the leader of term ${this.#leaderTerm}`, { term })
-    if (leader === null || term === this.#leaderTerm) return
+    if (!isNewlyElected) return
+
     this.#leaderTerm = term
     this.#electedAt = clock.now()
     this.#leaderChanges++
@@ -96,43 +103,44 @@ export class Monitor {
   onTimer(): void {
     const { hasCore, isRemoved } = this.#parts.lifecycle
     if (!hasCore || isRemoved) return
-    this.#reportBlockedLoop()
-    this.#reportQuorum()
-    this.#reportLostPeers()
+    this.#logBlockedLoop()
+    this.#logQuorum()
+    this.#logLostPeers()
   }
 
-  /** Reports a lost or restored quorum. */
-  #reportQuorum(): void {
+  /** Logs a lost or restored quorum. */
+  #logQuorum(): void {
     const { log, electionTimeoutMs } = this.#options
     const { hasNoQuorum } = this.#parts.liveness
-    if (hasNoQuorum === this.#hasReportedNoQuorum) return
+    if (hasNoQuorum === this.#isLoggedAsNoQuorum) return
     const term = this.#leaderTerm
     const problem = `no leader for ${noQuorumTimeouts * electionTimeoutMs} ms: this node cannot reach a majority of the voters`
     // The term distinguishes one outage from the next, so that the warning is not suppressed.
     const isLogged = hasNoQuorum
       ? log('warn', term === 0 ? problem : `${problem} (the last leader had term ${term})`)
       : log('info', `the quorum is restored in term ${term}`, { term })
-    if (isLogged) this.#hasReportedNoQuorum = hasNoQuorum
+    if (isLogged) this.#isLoggedAsNoQuorum = hasNoQuorum
   }
 
-  /** On a leader, reports lost and regained peers. */
-  #reportLostPeers(): void {
+  /** On a leader, logs lost and regained peers. */
+  #logLostPeers(): void {
     const { id, clock, log, electionTimeoutMs } = this.#options
     const { applier, peers, reports, liveness } = this.#parts
-    if (liveness.activeLeader !== id) return
-    if (clock.now() - this.#electedAt < 2 * electionTimeoutMs) return
-    const { membership } = applier
-    for (const peer of memberIds(membership.confState)) {
-      const isLost = peer !== id && !liveness.isActive(peer)
-      // A member that was added just now has not had the time to respond.
-      if (isLost === this.#lost.has(peer) || (isLost && peers.isNew(peer))) continue
-      const fields = { peer: peers.nameOf(peer), address: membership.addresses.get(peer) }
-      if (isLost) {
+    // The peers need time to respond to a new leader, and so does a peer that has just been added.
+    if (liveness.activeLeader !== id || clock.now() - this.#electedAt < 2 * electionTimeoutMs) return
+    const { confState, addresses } = applier.membership
+    for (const peer of memberIds(confState)) {
+      const isActive = peer === id || liveness.isActive(peer)
+      const wasLost = this.#lost.has(peer)
+      const fields = { peer: peers.nameOf(peer), address: addresses.get(peer) }
+      if (wasLost && isActive) {
+        if (log('info', `regained contact with node ${fields.peer}`, fields)) this.#lost.delete(peer)
+      } else if (!wasLost && !isActive && !peers.isNew(peer)) {
         const isLogged = reports.hasStopped(peer)
           ? log('info', `node ${fields.peer} has stopped`, fields)
           : log('warn', `lost contact with node ${fields.peer}`, fields)
         if (isLogged) this.#lost.add(peer)
-      } else if (log('info', `regained contact with node ${fields.peer}`, fields)) this.#lost.delete(peer)
+      }
     }
   }
 
@@ -140,15 +148,15 @@ export class Monitor {
    * Warns if the event loop was blocked for half of an election timeout or more, so that the cause can be
    * found before a longer delay costs an election.
    */
-  #reportBlockedLoop(): void {
+  #logBlockedLoop(): void {
     const { clock, log, electionTimeoutMs, heartbeatIntervalMs } = this.#options
-    const durationMs = Math.round(clock.now() - this.#timerAt)
+    const durationMs = this.#timerAt === null ? 0 : Math.round(clock.now() - this.#timerAt)
     const limitMs = Math.ceil(electionTimeoutMs / 2)
     this.#timerAt = clock.now()
+    // The timer is due at least once per heartbeat interval, so that much of the duration is no delay.
     if (durationMs < limitMs + heartbeatIntervalMs) return
     const problem = `the event loop was blocked or the process was paused for more than ${limitMs} ms`
-    log('warn', `${problem}; after ${electionTimeoutMs} ms the other members may elect a new leader`, {
-      durationMs,
-    })
+    const risk = `after ${electionTimeoutMs} ms the other members may elect a new leader`
+    log('warn', `${problem}; ${risk}`, { durationMs })
   }
 }

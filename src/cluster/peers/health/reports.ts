@@ -34,22 +34,22 @@ interface Parts {
 }
 
 /**
- * @param sentAt - if the report came in a response, the time at which the request was sent; otherwise `null`
+ * Receives a peer's report. If the report came in the response to a request of this node, `sentAt` is the
+ * time of that request. If it came in the peer's own request, `sentAt` is `null`.
  */
 type Listener = (peer: NodeId, report: MemberReport, sentAt: number | null) => void
 
-/**
- * A report and the time at which it was made, or else `null` and the time since which a report has
- * been awaited.
- */
+/** What this node knows of another member. */
 interface Known {
+  /** The latest report, or `null` if neither this node nor its peers have had one. */
   readonly report: MemberReport | null
-  readonly at: number
+  /** The start of the member's silence: the time of `report`, or else when the wait for a first one began. */
+  readonly silentSince: number
 }
 
 /**
- * The share of a response that is reserved for each relayed report. The share is large enough to leave room
- * for the responder's own report.
+ * A response relays at most one report per this many bytes of `maxMessageBytes`. A report is smaller, which
+ * leaves room for the responder's own report.
  */
 const maxRelayedBytes = 800
 
@@ -61,6 +61,7 @@ export class Reports {
   readonly #known = new Map<NodeId, Known>()
   /** The peers to which a request is in flight. */
   readonly #pending = new Set<NodeId>()
+  /** The time of the next periodic exchange. */
   #dueAt = -Infinity
 
   constructor(options: Options, parts: Parts) {
@@ -68,7 +69,7 @@ export class Reports {
     this.#parts = parts
   }
 
-  /** Sets the source of a field of this node's report. */
+  /** Sets the source of a field of this node's report. Each part provides the fields that it owns. */
   provide<Name extends keyof MemberReport>(name: Name, provider: () => MemberReport[Name]): void {
     Object.assign(this.#providers, { [name]: provider })
   }
@@ -90,7 +91,7 @@ export class Reports {
    */
   silenceMs(id: NodeId): number {
     const now = this.#options.clock.now()
-    return now - (this.#known.get(id)?.at ?? now)
+    return now - (this.#known.get(id)?.silentSince ?? now)
   }
 
   /** Starts an exchange with each peer that has no exchange in flight. */
@@ -104,7 +105,7 @@ export class Reports {
     for (const id of this.#known.keys()) if (!isMember(confState, id)) this.#known.delete(id)
     for (const id of memberIds(confState)) {
       if (id === self) continue
-      if (!this.#known.has(id)) this.#known.set(id, { report: null, at: now })
+      if (!this.#known.has(id)) this.#known.set(id, { report: null, silentSince: now })
       const isRecipient = core.leader === self || !confState.learners.includes(id)
       if (isRecipient && !this.#pending.has(id)) void this.#exchange(id)
     }
@@ -146,7 +147,7 @@ export class Reports {
     const now = this.#options.clock.now()
     const others = Array.from(this.#known, ([id, known]): RelayedReport => [
       id,
-      Math.ceil(now - known.at),
+      Math.ceil(now - known.silentSince),
       // A relayed report omits `voters`. Only a report that comes directly from a member confirms a voter,
       // and the lists would make the response grow with the square of the number of members.
       known.report && { ...known.report, voters: [] },
@@ -182,13 +183,7 @@ export class Reports {
       const request = { type: 'report', report: this.#own() } as const
       const response = await rpc.request(peer, request, 2 * electionTimeoutMs).catch(() => null)
       if (response === null || lifecycle.hasStopped()) return null
-      // The time in transit is unknown. If that time were ever counted as a sign of life, members that relay
-      // a report back and forth would keep a dead member alive. If that time were counted as silence, the
-      // same members would inflate the silence of a new member.
-      for (const [id, ageMs, report] of response.others) {
-        const at = (report === null ? clock.now() : sentAt) - ageMs
-        this.#merge(id, { report: report && withKnownValues(report), at })
-      }
+      for (const relayed of response.others) this.#mergeRelayed(relayed, sentAt)
 
       const report = withKnownValues(response.report)
       this.#receive(peer, report, sentAt)
@@ -203,18 +198,27 @@ export class Reports {
 
   #receive(peer: NodeId, report: MemberReport, sentAt: number | null): void {
     if (!isMember(this.#parts.applier.membership.confState, peer)) return
-    this.#known.set(peer, { report, at: this.#options.clock.now() })
+    this.#known.set(peer, { report, silentSince: this.#options.clock.now() })
     for (const listener of this.#listeners) listener(peer, report, sentAt)
   }
 
-  /** Keeps the newer of two reports. If neither side has a report, keeps the longer wait. */
-  #merge(id: NodeId, theirs: Known): void {
+  /**
+   * Keeps the better of what this node and a peer know of a third member.
+   *
+   * The peer has measured `ageMs` at an unknown moment between `sentAt` and now. Members relay their
+   * knowledge back and forth, so an error in the direction that is kept would add up. Each case therefore
+   * assumes the moment that makes the peer's knowledge look worse.
+   */
+  #mergeRelayed([id, ageMs, report]: RelayedReport, sentAt: number): void {
     const ours = this.#known.get(id)
     if (ours === undefined) return
-    const isBetter =
-      theirs.report === null
-        ? ours.report === null && theirs.at < ours.at
-        : ours.report === null || theirs.at > ours.at
-    if (isBetter) this.#known.set(id, theirs)
+    if (report === null) {
+      // If neither has a report, the longer wait is kept. An error would inflate the silence of a new member.
+      const silentSince = this.#options.clock.now() - ageMs
+      if (ours.report === null && silentSince < ours.silentSince) this.#known.set(id, { report, silentSince })
+    } else if (ours.report === null || sentAt - ageMs > ours.silentSince) {
+      // The newer report is kept. An error would keep a dead member alive.
+      this.#known.set(id, { report: withKnownValues(report), silentSince: sentAt - ageMs })
+    }
   }
 }

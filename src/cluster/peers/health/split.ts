@@ -88,7 +88,7 @@ export class Split {
     )
     if (finder === undefined) {
       if (suspension.has('split')) suspension.end('split')
-      if (this.#isLoggedAsSplit) this.#isLoggedAsSplit = !log('info', 'this node is no longer split')
+      if (this.#isLoggedAsSplit && log('info', 'this node is no longer split')) this.#isLoggedAsSplit = false
       return
     }
     const message = `the cluster is split, because a peer of the restored or recovered node ${peers.nameOf(finder)} belongs to another cluster that has a leader`

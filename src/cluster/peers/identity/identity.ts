@@ -1,6 +1,10 @@
 /**
  * Owns the id and the metadata of a running node, and writes each change of the metadata before the change
- * takes effect. `metadata.ts` describes the fields that the getters return.
+ * takes effect. Most getters return the field of the same name, which `metadata.ts` or `cluster-record.ts`
+ * describes.
+ *
+ * A node is *wiped* if it has lost its storage and started on an empty one under the same id. It has then
+ * forgotten its votes and entries, and must not take part. Only a peer that knew the old storage can tell.
  */
 
 import { invariant, OptionsError } from '../../../base/errors.ts'
@@ -15,7 +19,6 @@ import type { Incarnation, IncarnationList, Lineage } from './incarnation.ts'
 import {
   creationTime,
   isEmpty,
-  lineageOf,
   type Metadata,
   readMetadata,
   type StoredIncarnations,
@@ -50,13 +53,13 @@ export class Identity {
    */
   static async open(options: Options, id: NodeId): Promise<Identity> {
     const { name, storage, random } = options
-    let metadata = readMetadata(storage, name === null ? { id } : { name })
-
-    // A named node may take another id for as long as it is not part of a cluster.
-    if (metadata?.node !== id) metadata = null
+    const stored = readMetadata(storage, name === null ? { id } : { name })
+    // A named node may take another id for as long as it is not part of a cluster. It then starts afresh.
+    let metadata = stored?.node === id ? stored : null
     if (metadata?.wipeReportedBy !== undefined) throw wipedError(id, metadata.wipeReportedBy)
 
-    if ((metadata?.cluster ?? null) === null && !isEmpty(storage)) {
+    const hasCluster = metadata !== null && metadata.cluster !== null
+    if (!hasCluster && !isEmpty(storage)) {
       throw new OptionsError(
         'storage',
         'empty or part of a cluster',
@@ -81,6 +84,8 @@ export class Identity {
     return new Identity(options, metadata)
   }
 
+  // The node and its storage.
+
   get id(): NodeId {
     return this.#id
   }
@@ -95,61 +100,13 @@ export class Identity {
     return this.#write(() => ({ node: id }))
   }
 
-  /** The `members` or `bootstrap` option, if this node has the id of one of those members. */
-  get initialMembers(): readonly InitialMember[] | null {
-    const { initialMembers } = this.#options
-    return initialMembers?.some(({ id }) => id === this.#id) === true ? initialMembers : null
-  }
-
-  /** Resolves once all changes so far are durable. */
-  get written(): Promise<void> {
-    return this.#updates
-  }
-
-  get cluster(): Cluster | null {
-    return this.#metadata.cluster
-  }
-
-  get clusterId(): string | null {
-    return this.cluster && formatClusterId(this.cluster)
-  }
-
-  get version(): number {
-    return this.cluster?.version ?? 1
-  }
-
-  get formatLevel(): number {
-    return this.cluster?.formatLevel ?? 1
-  }
-
-  setVersion({ version, formatLevel }: ClusterVersion): Promise<void> {
-    return this.#write(() => this.cluster && { cluster: { ...this.cluster, version, formatLevel } })
-  }
-
-  get createdAt(): number | null {
-    return this.cluster?.createdAt ?? null
-  }
-
-  /** Adopts another member's time of the cluster's creation, if that time is earlier than the stored time. */
-  adoptCreatedAt(createdAt: number): Promise<void> {
-    return this.#write(() => {
-      const { cluster } = this
-      return cluster && createdAt < (cluster.createdAt ?? Infinity)
-        ? { cluster: { ...cluster, createdAt } }
-        : null
-    })
-  }
-
   get storageId(): number {
     return this.#metadata.storageId
   }
 
-  get invitees(): readonly string[] | null {
-    return this.#metadata.invitees ?? null
-  }
-
-  endInvitations(): Promise<void> {
-    return this.#write(() => this.invitees && { invitees: undefined })
+  /** Records that a peer has found this node to be wiped, so that this storage never starts again. */
+  markWiped(reportedBy: NodeId): Promise<void> {
+    return this.#write(() => ({ wipeReportedBy: reportedBy }))
   }
 
   get stateId(): number {
@@ -164,13 +121,113 @@ export class Identity {
     return this.#write(() => ({ isRestoring }))
   }
 
+  // Becoming part of a cluster.
+
+  /** The `members` or `bootstrap` option, if this node has the id of one of those members. */
+  get initialMembers(): readonly InitialMember[] | null {
+    const { initialMembers } = this.#options
+    return this.#isAmong(initialMembers) ? initialMembers : null
+  }
+
+  /**
+   * The latest version of the application and format level with which this node would bootstrap a cluster.
+   */
+  get initialVersion(): ClusterVersion {
+    return allowedBy(this.#options)
+  }
+
+  /**
+   * Durably makes this node part of a cluster.
+   * @throws LogLostError if `markWiped` was called in the meantime. The log must then stay empty
+   */
+  async join(cluster: Cluster): Promise<void> {
+    const createdAt = cluster.createdAt ?? creationTime(this.#options.clock)
+    await this.#write(() => ({ cluster: { ...cluster, createdAt } }))
+    // If `markWiped` was called during that write, its own write is next in the queue.
+    await this.#updates
+    const { node, wipeReportedBy } = this.#metadata
+    if (wipeReportedBy !== undefined) throw wipedError(node, wipeReportedBy)
+  }
+
+  /**
+   * The voters of the initial snapshot, if this node is an initial member and has yet to write that snapshot.
+   */
+  get membersToBootstrap(): readonly InitialMember[] | null {
+    const voters = this.cluster?.initialMembers ?? null
+    return this.#isAmong(voters) && isEmpty(this.#options.storage) ? voters : null
+  }
+
+  #isAmong(members: readonly InitialMember[] | null): boolean {
+    return members !== null && members.some(({ id }) => id === this.#id)
+  }
+
+  // The cluster.
+
+  get cluster(): Cluster | null {
+    return this.#metadata.cluster
+  }
+
+  get clusterId(): string | null {
+    return this.cluster && formatClusterId(this.cluster)
+  }
+
+  /**
+   * A digest of `cluster` that accompanies every message. Nodes exchange Raft messages only while their
+   * fingerprints are equal.
+   */
+  get fingerprint(): number | null {
+    return this.#fingerprint
+  }
+
+  get version(): number {
+    return this.cluster?.version ?? 1
+  }
+
+  get formatLevel(): number {
+    return this.cluster?.formatLevel ?? 1
+  }
+
+  /** Does nothing if the node has no cluster. */
+  setVersion({ version, formatLevel }: ClusterVersion): Promise<void> {
+    return this.#write(({ cluster }) => cluster && { cluster: { ...cluster, version, formatLevel } })
+  }
+
+  get createdAt(): number | null {
+    return this.cluster?.createdAt ?? null
+  }
+
+  /** Adopts another member's time of the cluster's creation, if that time is earlier than the stored time. */
+  adoptCreatedAt(createdAt: number): Promise<void> {
+    return this.#write(({ cluster }) => {
+      const isEarlier = cluster !== null && createdAt < (cluster.createdAt ?? Infinity)
+      return isEarlier ? { cluster: { ...cluster, createdAt } } : null
+    })
+  }
+
+  // After a restore or a recovery.
+
+  get isRenewed(): boolean {
+    return this.#metadata.isRenewed === true
+  }
+
+  get invitees(): readonly string[] | null {
+    return this.#metadata.invitees ?? null
+  }
+
+  endInvitations(): Promise<void> {
+    return this.#write(({ invitees }) => (invitees === undefined ? null : { invitees: undefined }))
+  }
+
+  // Incarnations (`incarnation.ts`).
+
   /** The current incarnation, or `null` until the first start on this storage has begun an incarnation. */
   get incarnation(): Incarnation | null {
     return this.#metadata.incarnation ?? null
   }
 
   get lineage(): Lineage {
-    return lineageOf(this.#metadata)
+    const { incarnation, ancestors = [] } = this.#metadata
+    return incarnation === undefined ? [] : [incarnation, ...ancestors]
   }
 
   get peerIncarnations(): IncarnationList {
@@ -185,61 +242,22 @@ export class Identity {
     return this.#write(() => change)
   }
 
-  /**
-   * A digest of `cluster` that accompanies every message. Nodes exchange Raft messages only while their
-   * fingerprints are equal.
-   */
-  get fingerprint(): number | null {
-    return this.#fingerprint
-  }
+  // Writing.
 
-  /**
-   * The voters of the initial snapshot, if this node is an initial member and has yet to write that snapshot.
-   */
-  get membersToBootstrap(): readonly InitialMember[] | null {
-    const voters = this.cluster?.initialMembers ?? null
-    const isInitialMember = voters?.some(({ id }) => id === this.#id) === true
-    return isInitialMember && isEmpty(this.#options.storage) ? voters : null
-  }
-
-  /**
-   * Durably makes this node part of a cluster.
-   * @throws LogLostError if a peer has reported a wipe in the meantime. The log must then stay empty
-   */
-  async join(cluster: Cluster): Promise<void> {
-    const createdAt = cluster.createdAt ?? creationTime(this.#options.clock)
-    await this.#write(() => ({ cluster: { ...cluster, createdAt } }))
-    // If a peer reported a wipe during the write, the write of that report is next in the queue.
-    await this.#updates
-    const { node, wipeReportedBy } = this.#metadata
-    if (wipeReportedBy !== undefined) throw wipedError(node, wipeReportedBy)
-  }
-
-  /**
-   * The latest version of the application and format level with which this node would bootstrap a cluster.
-   */
-  get initialVersion(): ClusterVersion {
-    return allowedBy(this.#options)
-  }
-
-  /** Records that a peer knew an earlier storage of this node, so that this storage never starts again. */
-  markWiped(reportedBy: NodeId): Promise<void> {
-    return this.#write(() => ({ wipeReportedBy: reportedBy }))
-  }
-
-  /** Whether this member was restored or recovered. */
-  get isRenewed(): boolean {
-    return this.#metadata.isRenewed === true
+  /** Resolves once all changes so far are durable. */
+  get written(): Promise<void> {
+    return this.#updates
   }
 
   /**
    * Writes a change before using it. A peer that sees the change relies on this node to remember the change
    * after a crash.
-   * @param change - is called after the earlier writes. It returns the new fields, or `null` to write nothing
+   * @param change - gets the metadata after the earlier writes, and returns the new fields, or `null` to
+   * write nothing
    */
-  #write(change: () => Partial<Metadata> | null): Promise<void> {
+  #write(change: (current: Metadata) => Partial<Metadata> | null): Promise<void> {
     const write = async (): Promise<void> => {
-      const changed = change()
+      const changed = change(this.#metadata)
       if (changed === null) return
       const metadata = { ...this.#metadata, ...changed }
       await writeMetadata(this.#options.storage, metadata)

@@ -62,12 +62,9 @@ export function includes(lineage: Lineage, seen: Incarnation): boolean {
 
 /** A total order that prefers newer data, then more starts, then the earlier start. */
 export function outranks(a: Incarnation, b: Incarnation): boolean {
-  return (
-    (a.progress - b.progress ||
-      a.generation - b.generation ||
-      b.startedAt - a.startedAt ||
-      a.token - b.token) > 0
-  )
+  const order =
+    a.progress - b.progress || a.generation - b.generation || b.startedAt - a.startedAt || a.token - b.token
+  return order > 0
 }
 
 export function isIncarnation(value: unknown): boolean {

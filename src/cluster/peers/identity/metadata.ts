@@ -47,7 +47,7 @@ export interface Metadata extends StoredIncarnations {
    * Whether a restore or a recovery of this storage has created the cluster, so that old members may return.
    */
   readonly isRenewed?: boolean | undefined
-  /** The peer that knew an earlier storage of this node, if any. */
+  /** The peer that knew an earlier storage of this node, which shows that the node's disk was wiped. */
   readonly wipeReportedBy?: NodeId | undefined
   /**
    * Present from a recovery or a restore until empty nodes can find the cluster: the addresses of the old
@@ -59,7 +59,8 @@ export interface Metadata extends StoredIncarnations {
 /**
  * Gives a stopped node's storage the identity of a new cluster, of which the node is the only initial member.
  * A restore and a recovery call this.
- * @param owner - the node's id and name, and the rest of its earlier metadata if it has any
+ * @param owner - the node's id and name. A recovery also passes the rest of the node's earlier metadata
+ * @param origin - the id of the cluster in which the data began. A restore takes it from the backup
  */
 export async function renewIdentity(
   storage: AsyncStorage,
@@ -81,12 +82,12 @@ export async function renewIdentity(
     // This value is not used, because the membership in the log has the number of voters.
     voterCount: defaultVoterCount,
   }
-  // What the old cluster has seen of its members does not concern the new cluster.
-  const forgotten = { peerIncarnations: undefined, shutOutFor: undefined }
-  const invitees =
-    owner.invitees ?? owner.cluster?.initialMembers.flatMap(({ address }) => address ?? []) ?? []
-  const renewed = { storageId, cluster, invitees, isRenewed: true }
-  await writeMetadata(storage, { stateId: storageId, ...owner, ...forgotten, ...renewed })
+  // If an earlier recovery has not finished its invitations, they continue.
+  const oldAddresses = owner.cluster?.initialMembers.flatMap(({ address }) => address ?? []) ?? []
+  const invitees = owner.invitees ?? oldAddresses
+  // The earlier metadata is kept, including its `stateId`. Only what concerns the old members is dropped.
+  const kept = { stateId: storageId, ...owner, peerIncarnations: undefined, shutOutFor: undefined }
+  await writeMetadata(storage, { ...kept, storageId, cluster, invitees, isRenewed: true })
 }
 
 /** Returns the `createdAt` of a cluster that is created now. */
@@ -116,15 +117,18 @@ export function readMetadata(
     throw new StorageError('The metadata was not written by this version of RaftNode', bytes, cause)
   }
   assertFormatLevel('The stored data', metadata.cluster?.formatLevel ?? 1)
-  const { id = metadata.node, name = metadata.name } = owner
-  if (id === metadata.node && name === metadata.name) return metadata
-  const [option, stored, value] =
-    id === metadata.node ? ['name', metadata.name, name] : ['id', metadata.node, id]
-  const expected = `${stored ?? 'omitted'}, as for the node that wrote this storage`
-  throw new OptionsError(option, expected, value, 'Use the storage that belongs to this node')
+  assertOwner('id', metadata.node, owner.id)
+  assertOwner('name', metadata.name, owner.name)
+  return metadata
 }
 
-/** Accepts any bytes, because the storage of a `RawNode` may have metadata in another format. */
+function assertOwner(option: string, stored: NodeId | string | null, given?: NodeId | string): void {
+  if (given === undefined || given === stored) return
+  const expected = `${stored ?? 'omitted'}, as for the node that wrote this storage`
+  throw new OptionsError(option, expected, given, 'Use the storage that belongs to this node')
+}
+
+/** Reads `Metadata.isFromBackup` from any bytes, because a `RawNode` may store metadata in another format. */
 export function isFromBackup(bytes: Uint8Array): boolean {
   try {
     return (JSON.parse(decodeText(bytes)) as Metadata).isFromBackup === true
@@ -133,10 +137,7 @@ export function isFromBackup(bytes: Uint8Array): boolean {
   }
 }
 
-export function lineageOf({ incarnation, ancestors = [] }: StoredIncarnations): Lineage {
-  return incarnation === undefined ? [] : [incarnation, ...ancestors]
-}
-
+/** Returns whether the storage has no Raft state. It may still have metadata. */
 export function isEmpty(storage: AsyncStorage): boolean {
   return storage.lastIndex() === 0 && storage.hardState() === null
 }

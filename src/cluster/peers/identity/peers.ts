@@ -34,8 +34,8 @@ export class Peers {
   }
 
   /**
-   * Passes new and changed addresses to the transport, and releases former members. Returns the previous
-   * membership.
+   * Passes the revoked names and the new or changed addresses to the transport, and releases former members.
+   * Returns the previous membership.
    */
   update(membership: Membership): Membership {
     const before = this.#membership

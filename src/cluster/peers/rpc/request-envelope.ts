@@ -29,12 +29,9 @@ export interface RequestEnvelope<Request> {
   readonly payloads: readonly Uint8Array[]
 }
 
-export function encodeRequest({
-  request,
-  fingerprint,
-  incarnation,
-  payloads,
-}: RequestEnvelope<object>): Uint8Array {
+export function encodeRequest(envelope: RequestEnvelope<object>): Uint8Array {
+  const { request, fingerprint, incarnation, payloads } = envelope
+  // An estimate of the header's size, and the payloads with their length prefixes.
   let size = 192
   for (const payload of payloads) size += payload.length + 4
   const writer = new ByteWriter(size).text(JSON.stringify({ ...request, fingerprint, incarnation }))

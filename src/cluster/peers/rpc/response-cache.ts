@@ -45,7 +45,7 @@ interface Sender {
 export class ResponseCache {
   readonly #options: Config<'limits'>
   readonly #senders = new Map<string, Sender>()
-  /** The number of records that are pinned for the latest term. */
+  /** How often a record was to be pinned for the latest term, including the times that the limit refused. */
   #pinned = { term: 0, count: 0 }
 
   constructor(options: Config<'limits'>) {

@@ -2,9 +2,16 @@
  * Sends this node's requests to its peers, and recovers from the loss of a request or its response (ADR
  * 0021). `response-cache.ts` is the peer's side.
  *
- * If the transport reports a failure or the response is late, the client polls the peer with a small request.
- * The peer repeats its response, reports that it is still working, or cancels the request. Only a cancelled
- * request is sent again, as a new {@link Attempt}. These events determine an attempt's next step:
+ * - A *call* is one `RpcClient.request`. It makes one attempt after the other.
+ * - An *attempt* sends the request once. If the transport reports a failure or the response is late, the
+ *   attempt *polls*: it asks the peer what has become of the request. The peer repeats its response, reports
+ *   that it is still working, or cancels a request that has not arrived.
+ * - An *exchange* is one round trip through the transport, of the request or of a poll.
+ *
+ * For example, a request is lost. After a silence, the attempt polls. The peer has no record of the request,
+ * and responds `cancelled`. The request can then never be executed, so it is safe to make another attempt.
+ *
+ * These events determine an attempt's next step:
  *
  * ```text
  * Event                                                          Next step
@@ -55,17 +62,15 @@ interface Parts {
   readonly peers: Pick<Peers, 'nameOf'>
 }
 
-/** One call of `RpcClient.request`. It has one or more attempts. */
 interface Call {
   readonly peer: NodeId
   readonly request: RpcRequest
   readonly payloads: readonly Uint8Array[]
   readonly timeoutMs: number
-  /** Is postponed in the two cases that `RpcClient.request` describes. */
+  /** Is postponed while payloads are in transit, and while the leader works on a join. */
   deadline: number
 }
 
-/** One copy of a call's request, with the polls for that copy. */
 interface Attempt {
   readonly call: Call
   readonly id: RequestId
@@ -76,15 +81,13 @@ interface Attempt {
   original: Exchange | null
   /** The exchange of the latest poll, or `null` if no poll awaits its result. */
   poll: Exchange | null
+  /** Whether any poll has been sent. */
   hasPolled: boolean
   /** The latest failure of a poll since the peer last reported `pending`, or `null` if there is none. */
   pollFailure: Error | null
   /** When the first poll since the peer last reported `pending` was sent, or `Infinity` if none was. */
   unansweredSince: number
-  /**
-   * The exponent of the next wait's backoff. It starts at the number of resends, rises with each wait, and is
-   * reset by each result.
-   */
+  /** How often the next wait is doubled. It rises with each silence, and each result resets it. */
   doublings: number
 }
 
@@ -93,7 +96,6 @@ type Outcome = Uint8Array | RefusedError | 'cancelled'
 
 type NextStep = 'wait' | 'poll' | Outcome
 
-/** One call of `ClusterTransport.request`. */
 interface Exchange {
   readonly controller: AbortController
   readonly size: number
@@ -103,10 +105,10 @@ interface Exchange {
    * The callback of the current wait, which each new wait replaces. A promise would keep the callbacks of all
    * waits, and a request without a deadline has any number of waits.
    */
-  onResult: ((result: Uint8Array | Error) => void) | null
+  onResult: (() => void) | null
 }
 
-/** Ends one wait for a response. */
+/** Distinguishes the timeout of one `#wait` from a stop of the node. It never leaves that method. */
 const stillWaiting = new Error('The request has no response yet')
 /**
  * The lowest bandwidth that is assumed of a link, per election timeout. See `ClusterTransport.isInTransit`.
@@ -164,12 +166,12 @@ export class RpcClient {
         const name = this.#parts.peers.nameOf(peer)
         if (isForLeader) throw new LostRequestError('unreachable', `The request to node ${name} was lost`)
         const delayMs = this.resendDelayMs(resends)
-        if (delayMs > 0) await this.#wait(call, [], delayMs)
+        if (delayMs > 0) await this.#wait(call, delayMs)
         this.#throwIfTimedOut(call, clock.now())
       } else if (outcome instanceof RefusedError) {
         if (retries === 0) throw outcome
         retries--
-        await this.#wait(call, [], heartbeatIntervalMs)
+        await this.#wait(call, heartbeatIntervalMs)
       } else return this.#decode<Request['type']>(peer, request.type, outcome)
     }
   }
@@ -189,11 +191,13 @@ export class RpcClient {
     try {
       for (;;) {
         const waitMs = this.#delay.after(attempt.doublings++)
-        const [exchange, result] = await this.#wait(call, [attempt.original, attempt.poll], waitMs)
+        const exchange = await this.#wait(call, waitMs, [attempt.original, attempt.poll])
+        const result = exchange?.result ?? null
         const now = this.#options.clock.now()
+        if (result !== null) attempt.doublings = 0
 
         let next: NextStep
-        if (exchange === null) next = this.#onSilence(attempt, now)
+        if (result === null) next = this.#onSilence(attempt, now)
         else if (exchange === attempt.original) next = this.#onRequestResult(attempt, result, now)
         else next = this.#onPollResult(attempt, result, now)
 
@@ -210,7 +214,9 @@ export class RpcClient {
 
   #startAttempt(call: Call, resends: number): Attempt {
     const { clock, electionTimeoutMs } = this.#options
-    const id = this.#nextId(call.peer)
+    const sequence = ++this.#sequence
+    const id: RequestId = [this.#process, sequence, this.#oldestPending(call.peer) ?? sequence]
+    this.#pending.set(sequence, call.peer)
     const sentAt = clock.now()
     const original = this.#send(call, { id, ...call.request }, call.payloads)
 
@@ -234,6 +240,7 @@ export class RpcClient {
     const { transport, electionTimeoutMs } = this.#options
     const { call, original, poll } = attempt
     const { peer, timeoutMs } = call
+    // The transport identifies an exchange by its signal.
     const signal = (poll ?? original)?.controller.signal
     const isInTransit = signal !== undefined && transport.isInTransit?.(peer, signal) === true
 
@@ -247,52 +254,39 @@ export class RpcClient {
     // sent twice.
     if (isInTransit || (original !== null && now < attempt.expectedArrival)) return 'wait'
 
-    if (this.#seemsGone(attempt) && now - attempt.unansweredSince >= electionTimeoutMs) {
-      throw (
-        attempt.pollFailure ?? this.#unknown(peer, 'the node does not respond, and is no longer the leader')
-      )
-    }
-    return 'poll'
-  }
-
-  /** A leader is polled for as long as it leads, because the caller has nobody else to ask. */
-  #seemsGone({ call, pollFailure }: Attempt): boolean {
+    // A leader is polled for as long as it leads, because the caller has nobody else to ask.
     const term = leaderTermOf(call.request)
-    return term === undefined ? pollFailure !== null : this.#parts.core.leaderTerm > term
+    const seemsGone = term === undefined ? attempt.pollFailure !== null : this.#parts.core.leaderTerm > term
+    if (!seemsGone || now - attempt.unansweredSince < electionTimeoutMs) return 'poll'
+    throw attempt.pollFailure ?? this.#unknown(peer, 'the node does not respond, and is no longer the leader')
   }
 
   #onRequestResult(attempt: Attempt, result: Uint8Array | Error, now: number): NextStep {
     attempt.original = null
-    if (!(result instanceof Error)) {
-      if (attempt.call.request.type === 'propose') this.#delay.record(now - attempt.sentAt)
-      return result
-    }
     if (result instanceof RefusedError) return result
-
-    // The request may have arrived, and only the peer can tell.
-    attempt.doublings = 0
-    return 'poll'
+    // After any other failure, the request may have arrived, and only the peer can tell.
+    if (result instanceof Error) return 'poll'
+    // The waits adapt to the response times of proposals.
+    if (attempt.call.request.type === 'propose') this.#delay.record(now - attempt.sentAt)
+    return result
   }
 
+  /** The next poll follows only the next silence, because polling again at once would make a busy loop. */
   #onPollResult(attempt: Attempt, result: Uint8Array | Error, now: number): NextStep {
     const { call } = attempt
     attempt.poll = null
     const state = this.#decodePoll(call.peer, result)
     if (state === 'cancelled') return state
     if (state === 'unknown') throw this.#unknown(call.peer, 'the node no longer has a record of it')
-
-    if (state === 'pending') {
-      if (call.request.type === 'join') call.deadline = now + call.timeoutMs
-      attempt.unansweredSince = Infinity
-      attempt.pollFailure = null
-    } else if (state instanceof Error) {
+    if (state instanceof Error) {
       attempt.pollFailure = state
-    } else {
-      return encodeText(state.response)
+      return 'wait'
     }
+    if (state !== 'pending') return encodeText(state.response)
 
-    // The next poll follows the next silence. Polling at once would make a busy loop.
-    attempt.doublings = 0
+    if (call.request.type === 'join') call.deadline = now + call.timeoutMs
+    attempt.unansweredSince = Infinity
+    attempt.pollFailure = null
     return 'wait'
   }
 
@@ -303,13 +297,6 @@ export class RpcClient {
     attempt.poll = this.#send(call, { type: 'poll', id, term: leaderTermOf(call.request) })
     attempt.hasPolled = true
     attempt.unansweredSince = Math.min(attempt.unansweredSince, now)
-  }
-
-  /** Returns the id of a new request, and records the request as pending. */
-  #nextId(peer: NodeId): RequestId {
-    const sequence = ++this.#sequence
-    this.#pending.set(sequence, peer)
-    return [this.#process, sequence, this.#oldestPending(peer) ?? sequence]
   }
 
   #oldestPending(peer: NodeId): number | undefined {
@@ -336,25 +323,22 @@ export class RpcClient {
     const exchange: Exchange = { controller, size: bytes.length, result: null, onResult: null }
     void settled.then((result) => {
       exchange.result = result
-      return exchange.onResult?.(result)
+      return exchange.onResult?.()
     })
     return exchange
   }
 
   /**
-   * Returns the first exchange that settles within `ms` and before the deadline, with its result, or else
-   * `[null, null]`. Without exchanges, this only sleeps. Throws if this node stops.
+   * Waits for `ms` milliseconds, but not beyond the call's deadline, and returns `null`. If one of
+   * `exchanges` gets its result earlier, returns that exchange. Throws if this node stops.
    */
-  #wait(
-    { peer, deadline }: Call,
-    exchanges: readonly (Exchange | null)[],
-    ms: number,
-  ): Promise<readonly [Exchange, Uint8Array | Error] | readonly [null, null]> {
+  #wait(call: Call, ms: number, exchanges: readonly (Exchange | null)[] = []): Promise<Exchange | null> {
+    const { peer, deadline } = call
     const { tasks, peers } = this.#parts
-    const first = new Promise<readonly [Exchange, Uint8Array | Error]>((resolve) => {
+    const first = new Promise<Exchange>((resolve) => {
       for (const exchange of exchanges.filter((one) => one !== null)) {
-        if (exchange.result === null) exchange.onResult = (result) => resolve([exchange, result])
-        else resolve([exchange, exchange.result])
+        if (exchange.result === null) exchange.onResult = () => resolve(exchange)
+        else resolve(exchange)
       }
     })
     return tasks
@@ -365,7 +349,7 @@ export class RpcClient {
       )
       .catch((error: unknown) => {
         if (error !== stillWaiting) throw error
-        return [null, null]
+        return null
       })
   }
 

@@ -1,4 +1,9 @@
-/** The requests between nodes outside the Raft protocol. */
+/**
+ * The requests between nodes outside the Raft protocol: their fields, their responses, the validation of
+ * both, and how each is delivered. `rpc-client.ts` sends them, and `operations/rpc-server.ts` serves them.
+ *
+ * A request is a JSON object. *Payloads* are byte arrays that follow it (`request-envelope.ts`).
+ */
 
 import { isNodeId, isObject, isUint } from '../../../base/validate.ts'
 import type { Fields } from '../../../common/fields.ts'
@@ -11,18 +16,10 @@ import { type EncodedRefusal, isRefusal } from './command-refusal.ts'
 import { isMemberReport, isReportResponse, type MemberReport, type ReportResponse } from './member-report.ts'
 
 /**
- * Identifies a request. `oldest` is the lowest sequence number for which the process still awaits a response
- * from the recipient.
+ * Identifies a request by the sending process and its sequence number there. `oldest` is the lowest sequence
+ * number for which that process still awaits a response from the recipient, which may forget earlier ones.
  */
 export type RequestId = readonly [process: number, sequence: number, oldest: number]
-
-export const isRequestId = (value: unknown): boolean =>
-  Array.isArray(value) && value.length === 3 && value.every(isUint)
-const isTimeout = (value: unknown): boolean => typeof value === 'number' && value > 0
-const isConfAtIndex = (value: unknown): boolean =>
-  isObject(value) &&
-  isUint((value as Fields)['index']) &&
-  validateConfState((value as Fields)['confState']) === null
 
 /** A part of a snapshot transfer. The payloads are the data at `offset`. */
 export interface SnapshotRequest {
@@ -85,47 +82,45 @@ const clearances = ['start', 'leave', 'eviction'] as const
  */
 export type Clearance = (typeof clearances)[number]
 
-export type RpcRequest = { readonly id?: RequestId } &
+/** `RpcClient` adds the `id` when it sends the request. */
+export type RpcRequest = RequestFields & { readonly id?: RequestId }
+
+type RequestFields =
+  /** Asks what has become of the request with this `id`. `term` is {@link leaderTermOf} that request. */
+  | { readonly type: 'poll'; readonly id: RequestId; readonly term: Term | undefined }
+  | { readonly type: 'hello'; readonly hello: Hello }
+  /** Asks the leader to add the sender as a learner, in place of any dead member with the same name. */
+  | {
+      readonly type: 'join'
+      /** The fingerprint of the cluster that the sender wants to join. */
+      readonly cluster: number
+      readonly name: string
+      readonly address: string
+      readonly timeoutMs: number
+    }
+  | ProposeRequest
+  | SnapshotRequest
   /**
-   * Asks for the state of the request with this `id`. `term` is that request's term, unless the request
-   * is idempotent.
+   * Responds once the recipient has applied `index`. With `isPromotion`, a recipient that is leaving
+   * refuses.
    */
-  (
-    | { readonly type: 'poll'; readonly id: RequestId; readonly term: Term | undefined }
-    | { readonly type: 'hello'; readonly hello: Hello }
-    /** Asks the leader to add the sender as a learner, in place of any dead member with the same name. */
-    | {
-        readonly type: 'join'
-        /** The fingerprint of the cluster that the sender wants to join. */
-        readonly cluster: number
-        readonly name: string
-        readonly address: string
-        readonly timeoutMs: number
-      }
-    | ProposeRequest
-    | SnapshotRequest
-    /**
-     * Responds once the recipient has applied `index`. With `isPromotion`, a recipient that is leaving
-     * refuses.
-     */
-    | { readonly type: 'applied'; readonly index: LogIndex; readonly isPromotion?: true }
-    | { readonly type: 'report'; readonly report: MemberReport }
-    | ReadyToLeadRequest
-    | { readonly type: 'clearance'; readonly clearance: Clearance }
-    | {
-        readonly type: 'transferLeadership'
-        readonly term: Term
-        readonly target: NodeId | null
-        readonly timeoutMs: number
-      }
-    | {
-        readonly type: 'changeMembership'
-        readonly term: Term
-        readonly change: RequestedChange
-        readonly expectedConfIndex: LogIndex | null
-        readonly timeoutMs: number
-      }
-  )
+  | { readonly type: 'applied'; readonly index: LogIndex; readonly isPromotion?: true }
+  | { readonly type: 'report'; readonly report: MemberReport }
+  | ReadyToLeadRequest
+  | { readonly type: 'clearance'; readonly clearance: Clearance }
+  | {
+      readonly type: 'transferLeadership'
+      readonly term: Term
+      readonly target: NodeId | null
+      readonly timeoutMs: number
+    }
+  | {
+      readonly type: 'changeMembership'
+      readonly term: Term
+      readonly change: RequestedChange
+      readonly expectedConfIndex: LogIndex | null
+      readonly timeoutMs: number
+    }
 
 /** The value of a successful response, by request type. */
 export interface RpcResponses {
@@ -151,6 +146,14 @@ export interface RpcResponses {
   }
 }
 
+export const isRequestId = (value: unknown): boolean =>
+  Array.isArray(value) && value.length === 3 && value.every(isUint)
+const isTimeout = (value: unknown): boolean => typeof value === 'number' && value > 0
+const isConfAtIndex = (value: unknown): boolean =>
+  isObject(value) &&
+  isUint((value as Fields)['index']) &&
+  validateConfState((value as Fields)['confState']) === null
+const isAbsentOr = (expected: unknown, value: unknown): boolean => (value ?? expected) === expected
 const isNull = (value: unknown): boolean => value === null
 
 interface Validator {
@@ -173,13 +176,12 @@ export const validators: Readonly<Record<RpcRequest['type'], Validator>> = {
     response: isNull,
   },
   propose: {
-    request: ({ term, priority }) => isUint(term) && (priority ?? 'high') === 'high',
+    request: ({ term, priority }) => isUint(term) && isAbsentOr('high', priority),
     response(value) {
       const { index, entrySizes, refusals, evaluationMs } = (value ?? {}) as Fields
       const hasEntries = isUint(index) && Array.isArray(entrySizes) && entrySizes.every(isUint)
-      return (
-        hasEntries && Array.isArray(refusals) && refusals.every(isRefusal) && Number.isFinite(evaluationMs)
-      )
+      const hasRefusals = Array.isArray(refusals) && refusals.every(isRefusal)
+      return hasEntries && hasRefusals && Number.isFinite(evaluationMs)
     },
   },
   snapshot: {
@@ -189,7 +191,7 @@ export const validators: Readonly<Record<RpcRequest['type'], Validator>> = {
     response: isNull,
   },
   applied: {
-    request: ({ index, isPromotion }) => isUint(index) && (isPromotion ?? true) === true,
+    request: ({ index, isPromotion }) => isUint(index) && isAbsentOr(true, isPromotion),
     response: isNull,
   },
   report: { request: ({ report }) => isMemberReport(report), response: isReportResponse },
@@ -228,8 +230,8 @@ export function leaderTermOf(request: RpcRequest): Term | undefined {
 }
 
 /**
- * A report that waited behind a backlog of entries would make a busy member appear dead, and a hello that
- * waited there would delay a restart.
+ * Returns whether a request must overtake the entries that wait to be sent. A report that waited behind them
+ * would make a busy member appear dead, and a hello would delay a restart.
  */
 export function isUrgent({ type }: RpcRequest): boolean {
   return type === 'report' || type === 'hello'

@@ -3,8 +3,12 @@
  * takes its timestamps from it. This file also logs a large step of that time, and a wrong clock on this
  * node.
  *
- * Each member's report carries its wall time. All wall times are stored as offsets from this node's monotonic
- * clock, so they remain valid if this node's wall clock jumps before the next exchange.
+ * Each member's report carries its wall time. This file stores every wall clock as an *offset*: its time
+ * minus this node's monotonic time. An offset remains valid as time passes, even if this node's wall clock
+ * jumps.
+ *
+ * Suppose that the clocks of three voters are 0, 20 and 60,000 ms ahead. The first two are a majority within
+ * `maxClockErrorMs` of each other. All three then use the clock in the middle, and the third logs a warning.
  */
 
 import { majoritySize } from '../../../core/quorum/majority.ts'
@@ -48,25 +52,29 @@ const sampleLifetimeTimeouts = 4
 export class AgreedClock {
   readonly #options: Options
   readonly #parts: Parts
-  readonly #samples = new Map<NodeId, Sample>()
-  /** The offset of the latest agreed time from the monotonic clock. */
-  #agreedOffset: number | null = null
-  /** The number of clocks that `#agreedOffset` needed. */
-  #agreedQuorum = 0
   /** The node is replaying its log until it has applied this index. */
   readonly #lastIndexAtStart: LogIndex
-  /** How far this node's wall clock is ahead of the agreed time, or `null` if there is no agreement now. */
-  #ownErrorMs: number | null = null
-  #condition: Condition = 'right'
-  #loggedCondition: Condition = 'right'
+
+  // Collecting samples.
+  readonly #samples = new Map<NodeId, Sample>()
+  /** When `resetIfBefore` last discarded the samples. Responses to earlier requests are ignored. */
+  #resetAt = -Infinity
+  /** When `requestAgreement` first and last asked the voters for their clocks. */
+  #firstAskedAt: number | null = null
+  #lastAskedAt = -Infinity
+
+  // Comparing them.
   /** The inputs of the latest comparison and the time at which it expires. `null` forces a comparison. */
   #compared: { readonly voters: readonly NodeId[]; readonly own: number; readonly until: number } | null =
     null
-  /** When the voters were asked for their clocks, because a leader was waiting for the first agreement. */
-  #firstAskedAt: number | null = null
-  #lastAskedAt = -Infinity
-  /** When the samples were last discarded. */
-  #resetAt = -Infinity
+  /** The latest agreed offset, and the size of the majority at that time. It outlasts its samples. */
+  #agreement: { readonly offset: number; readonly quorum: number } | null = null
+  /** How far this node's wall clock is ahead of the agreed time, or `null` if the samples disagree now. */
+  #ownErrorMs: number | null = null
+  #condition: Condition = 'right'
+
+  // Logging.
+  #loggedCondition: Condition = 'right'
   #hasLoggedStep = false
 
   constructor(options: Options, parts: Parts) {
@@ -92,7 +100,10 @@ export class AgreedClock {
     })
   }
 
-  /** Whether there has been an agreement, or the voters were asked for their clocks long enough ago. */
+  /**
+   * Whether a leader can stop waiting for the agreed time: there has been an agreement, or the voters were
+   * asked for their clocks long ago.
+   */
   get isReady(): boolean {
     if (this.now() !== null) return true
     const { clock, electionTimeoutMs } = this.#options
@@ -124,12 +135,12 @@ export class AgreedClock {
     const now = this.#options.clock.now()
     const wallTime = this.#options.clock.wallTime()
     this.#compareIfOutdated(now, wallTime)
-    if (this.#agreedOffset === null) return null
-    return this.#ownErrorMs === 0 ? wallTime : now + this.#agreedOffset
+    if (this.#agreement === null) return null
+    return this.#ownErrorMs === 0 ? wallTime : now + this.#agreement.offset
   }
 
   /**
-   * Discards all samples, as at a start, if the agreed time is too far before `timestamp`.
+   * Discards all samples, as at a start, if the agreed time is too far before the last command's `timestamp`.
    *
    * The samples are relative to the monotonic clock, which stops while a host is suspended. Suppose that a
    * member resumes after an hour, and is elected before its next exchange. The member would consider its own
@@ -141,19 +152,9 @@ export class AgreedClock {
     if (now === null || timestamp - now <= maxClockErrorMs) return
     this.#resetAt = this.#options.clock.now()
     this.#samples.clear()
-    this.#agreedOffset = null
+    this.#agreement = null
     this.#compared = null
     this.#firstAskedAt = null
-  }
-
-  /**
-   * Logs a step if the timestamp of the last command is far in the future: the clocks were corrected before
-   * this process started.
-   */
-  checkLastCommand(timestamp: number): void {
-    const now = this.now()
-    // An old timestamp only shows that there was no command.
-    if (now !== null && now < timestamp && !this.#hasLoggedStep) this.#logStep(timestamp, now)
   }
 
   /**
@@ -161,6 +162,7 @@ export class AgreedClock {
    */
   #compareIfOutdated(now: number, wallTime: number): void {
     const { voters } = this.#parts.applier.membership.confState
+    // The offset of this node's wall clock.
     const own = wallTime - now
     const last = this.#compared
     // A change of `own` by up to 2 ms is ignored, because the wall time is rounded to a millisecond.
@@ -169,40 +171,48 @@ export class AgreedClock {
     this.#compare(voters, own, now)
   }
 
-  /** Updates the agreed time and this node's condition. `own` is the offset of this node's wall clock. */
+  /** Updates the agreement, and then the condition of this node's clock, whose offset is `own`. */
   #compare(voters: readonly NodeId[], own: number, now: number): void {
-    const { id } = this.#options
-    const { applier } = this.#parts
-
     for (const [peer, { expiresAt }] of this.#samples) if (expiresAt < now) this.#samples.delete(peer)
     const samples = voters.flatMap((voter) =>
-      voter === id ? { low: own, high: own } : (this.#samples.get(voter) ?? []),
+      voter === this.#options.id ? { low: own, high: own } : (this.#samples.get(voter) ?? []),
     )
     const quorum = majoritySize(voters.length)
 
     // A cluster often starts with one voter, and a restarted node passes through that configuration while it
     // replays its log. If that voter's clock is wrong, the voter's agreement with itself must not count for
-    // the larger cluster.
-    const isReplaying = quorum === 1 && applier.index < this.#lastIndexAtStart
+    // the larger cluster. The replay may end at any moment, so this result is not cached.
+    const isReplaying = quorum === 1 && this.#parts.applier.index < this.#lastIndexAtStart
     if (isReplaying) this.#compared = null
-    const agreed = isReplaying ? null : findAgreement(samples, quorum, own)
-    if (agreed !== null && this.#agreedOffset !== null) this.#logStep(now + this.#agreedOffset, now + agreed)
-    // Without an agreement now, the previous agreement remains in effect unless the quorum has grown.
-    if (agreed !== null || quorum > this.#agreedQuorum) {
-      this.#agreedOffset = agreed
-      this.#agreedQuorum = quorum
+    const offset = isReplaying ? null : findAgreement(samples, quorum, own)
+    const previous = this.#agreement
+
+    if (offset === null) {
+      // The previous agreement remains in effect, unless it is that of too few clocks by now.
+      if (previous !== null && previous.quorum < quorum) this.#agreement = null
+      this.#ownErrorMs = null
+      // Missing and slow responses also prevent an agreement, but say nothing about the clocks.
+      const isDisputed = samples.length >= quorum && samples.some((sample) => isFarFrom(sample, own))
+      if (isDisputed) this.#setCondition('disputed')
+      return
     }
 
-    this.#ownErrorMs = agreed === null ? null : Math.round(own - agreed)
-    if (this.#ownErrorMs !== null) {
-      // A wrong clock must come well within the limit, or a clock near the limit would be reported
-      // repeatedly.
-      const limit = this.#condition === 'wrong' ? maxClockErrorMs / 2 : maxClockErrorMs
-      this.#setCondition(Math.abs(this.#ownErrorMs) > limit ? 'wrong' : 'right')
-    } else if (samples.length >= quorum && samples.some((sample) => isFarFrom(sample, own))) {
-      // Missing and slow responses also prevent an agreement, but say nothing about the clocks.
-      this.#setCondition('disputed')
-    }
+    if (previous !== null) this.#logStep(now + previous.offset, now + offset)
+    this.#agreement = { offset, quorum }
+    this.#ownErrorMs = Math.round(own - offset)
+    // A wrong clock must come well within the limit, or a clock near the limit would be logged repeatedly.
+    const limit = this.#condition === 'wrong' ? maxClockErrorMs / 2 : maxClockErrorMs
+    this.#setCondition(Math.abs(this.#ownErrorMs) > limit ? 'wrong' : 'right')
+  }
+
+  /**
+   * Logs a step if the last command's `timestamp` is far in the future. The clocks were then set back before
+   * this process started, so that `#compare` could not see the step.
+   */
+  logStepSince(timestamp: number): void {
+    const now = this.now()
+    // An old timestamp only shows that there was no command.
+    if (now !== null && now < timestamp && !this.#hasLoggedStep) this.#logStep(timestamp, now)
   }
 
   #logStep(from: number, to: number): void {

@@ -5,6 +5,10 @@
  *   stamped before this node applied it, so `elapsed` can fall behind real time, but never runs ahead of it.
  * - `timestamp` follows the agreed wall time (`agreed-clock.ts`), also backward. Without an agreed wall time,
  *   it continues from the last command as `elapsed` does.
+ *
+ * To continue from a command, this file keeps a {@link Reading}. If a command with `elapsed` 5000 was applied
+ * at the monotonic time 80, then `elapsed` is 5020 at the monotonic time 100. Three events set the reading:
+ * this node applies a command of another leader, stamps a command itself, or learns a later time from a peer.
  */
 
 import type { ClusterTime } from '../../../common/state-machine.ts'
@@ -28,8 +32,10 @@ interface Reading extends ClusterTime {
 export class Timekeeper {
   readonly #options: Config<'clock'>
   readonly #parts: Parts
-  /** The reading that this node has last stamped or learned from a peer, and the applier's time back then. */
-  #own: { readonly reading: Reading; readonly applied: AppliedTime }
+  /** The reading that this node has last stamped or learned. `#base` decides whether it is still in use. */
+  #ownReading: Reading
+  /** `applier.time` when `#ownReading` was set. The applier replaces that object as it applies commands. */
+  #appliedAtOwnReading: AppliedTime
   /** The last term in which this node stamped entries. */
   #stampedTerm: Term = -1
   /** The last term for which `prepare` was called. */
@@ -38,7 +44,8 @@ export class Timekeeper {
   constructor(options: Config<'clock'>, parts: Parts) {
     this.#options = options
     this.#parts = parts
-    this.#own = { reading: parts.applier.time, applied: parts.applier.time }
+    this.#ownReading = parts.applier.time
+    this.#appliedAtOwnReading = parts.applier.time
     parts.reports.provide('elapsed', () => this.elapsed())
     parts.reports.onReceived((_, { applied, elapsed }) => this.learn(applied, elapsed))
   }
@@ -77,9 +84,10 @@ export class Timekeeper {
    * have applied an entry of that term.
    */
   stamp(term: Term): ClusterTime {
-    if (term !== this.#stampedTerm) this.#parts.agreedClock.checkLastCommand(this.#base.timestamp)
+    if (term !== this.#stampedTerm) this.#parts.agreedClock.logStepSince(this.#base.timestamp)
     const reading = this.#read()
-    this.#own = { reading, applied: this.#parts.applier.time }
+    this.#ownReading = reading
+    this.#appliedAtOwnReading = this.#parts.applier.time
     this.#stampedTerm = term
     return reading
   }
@@ -91,18 +99,23 @@ export class Timekeeper {
    */
   learn(index: LogIndex, elapsed: number): void {
     const { applier } = this.#parts
-    // The peer's time must continue from every command that this node has applied or stamped. Stamped
-    // commands may be in flight until this node has applied an entry of a later term. Suppose that a leader
-    // lags ten seconds behind a peer's time, and grants a lease of five seconds. If the leader then took over
-    // the peer's time, the lease would expire at once.
-    if (index < applier.index || applier.term <= this.#stampedTerm) return
+    // The peer's time must continue from every command that this node has applied.
+    if (index < applier.index) return
+    // The same holds for the commands that this node has stamped, which may be in flight until it has applied
+    // an entry of a later term. Suppose that a leader lags ten seconds behind a peer's time, and grants a
+    // lease of five seconds. If the leader then took over the peer's time, the lease would expire at once.
+    if (applier.term <= this.#stampedTerm) return
+
     const lagMs = elapsed - this.elapsed()
     // `elapsed()` rounds down, so `lagMs` may be up to 1 ms too large. Adding all of it could put this node
     // ahead of the peer, and repeated exchanges would make elapsed time run ahead of real time.
     if (lagMs <= 1) return
-    this.#own = { reading: { ...this.#base, at: this.#base.at - (lagMs - 1) }, applied: applier.time }
+    // Dating the reading back makes more time have passed since.
+    this.#ownReading = { ...this.#base, at: this.#base.at - (lagMs - 1) }
+    this.#appliedAtOwnReading = applier.time
   }
 
+  /** Returns the reading for the present moment. */
   #read(): Reading {
     const { clock } = this.#options
     const base = this.#base
@@ -121,7 +134,8 @@ export class Timekeeper {
    */
   get #base(): Reading {
     const { time } = this.#parts.applier
-    const isSuperseded = time !== this.#own.applied && time.term !== this.#stampedTerm
-    return isSuperseded ? time : this.#own.reading
+    const hasAppliedSince = time !== this.#appliedAtOwnReading
+    const isOwnStamp = time.term === this.#stampedTerm
+    return hasAppliedSince && !isOwnStamp ? time : this.#ownReading
   }
 }
