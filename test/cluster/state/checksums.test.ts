@@ -92,6 +92,20 @@ describe('an outvoted member', () => {
     },
   )
 
+  clusterTest('logs each of two recoveries within a minute', async (cluster) => {
+    await cluster.bootstrap(3, { machine, checksumIntervalMs: 1000 })
+    const node = cluster.node(3)
+    for (const command of ['a', 'b']) {
+      await node.propose(command)
+      cluster.host(3).machine.items[0] = 'corrupt'
+      await cluster.until(() => node.health() === 'diverged')
+      cluster.host(3).machine.items[0] = 'a'
+      await cluster.until(() => node.health() === 'ready')
+    }
+    const changes = cluster.host(3).logs.flatMap(({ message }) => /refusing|agrees/.exec(message)?.[0] ?? [])
+    expect(changes).toEqual(['refusing', 'agrees', 'refusing', 'agrees'])
+  })
+
   clusterTest('compares again although its own comparisons are disabled', async (cluster) => {
     const leader = await cluster.bootstrap(3, { machine, checksumIntervalMs: 1000 })
     const node = await cluster.restart(3, { machine, checksumIntervalMs: Infinity })
