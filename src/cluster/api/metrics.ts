@@ -153,17 +153,13 @@ export class LatencyRecorder {
 }
 
 /** Measures how long a leader's entries take to commit. */
-export class CommitLatency {
-  readonly #recorder = new LatencyRecorder()
+export class CommitLatency extends LatencyRecorder {
   readonly #clock: Clock
   #uncommitted: { readonly index: LogIndex; readonly appendedAt: number }[] = []
 
   constructor(clock: Clock) {
+    super()
     this.#clock = clock
-  }
-
-  summary(): Latency {
-    return this.#recorder.summary()
   }
 
   /** Records that the leader has appended a batch that ends at `index`. */
@@ -176,7 +172,7 @@ export class CommitLatency {
     for (;;) {
       const batch = this.#uncommitted[0]
       if (batch === undefined || batch.index > index) return
-      this.#recorder.record(this.#clock.now() - batch.appendedAt)
+      this.record(this.#clock.now() - batch.appendedAt)
       this.#uncommitted.shift()
     }
   }

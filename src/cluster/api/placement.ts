@@ -43,7 +43,7 @@ function resolveId(input: AnyOptions): Placement {
     seeds: [],
     listedAddresses: [],
     isStandalone: false,
-    initialMembers: bootstrap === undefined ? null : resolveInitialMembers(bootstrap, id, transport),
+    initialMembers: bootstrap === undefined ? null : resolveBootstrap(bootstrap, id, transport),
   }
 }
 
@@ -67,35 +67,36 @@ function resolveName(name: string, input: AnyOptions): Placement {
       throw new OptionsError('voterCount', 'omitted with `autopilot: false`', input.voterCount)
   }
 
-  const listsOnlySelf = Object.keys(members).every((member) => member === name)
-  // `join` shows that a cluster exists, so the node must not create one alone while that cluster is down.
-  const initialNames = listsOnlySelf && join.length > 0 ? [] : Object.keys(members)
-  const initialMembers: InitialMember[] = initialNames
-    .sort()
-    .map((member, i) => ({ id: i + 1, name: member, address: members[member] as string }))
   const addresses = new Set([...join, ...Object.values(members)])
   // The id 1 is a placeholder, because the id of the node at a `join` address is not known yet.
   for (const address of addresses) transport.validateAddress?.(1, address)
-  if (addresses.size === 0) initialMembers.push({ id: 1, name, address: null })
   const seeds = [...addresses].filter((address) => address !== members[name])
   if (seeds.length > 0) assertMethods('transport', transport, ['discover', 'setPeer'])
 
-  if (role === 'learner' && initialMembers.some((initial) => initial.name === name)) {
+  const initialMembers = listInitialMembers(name, members, join)
+  if (role === 'learner' && initialMembers?.some((initial) => initial.name === name) === true) {
     const fix = 'Omit the node from `members`, and pass `join`'
     throw new OptionsError('role', '"voter" for an initial member', role, fix)
   }
 
-  return {
-    id: null,
-    name,
-    initialMembers: initialMembers.length > 0 ? initialMembers : null,
-    seeds,
-    listedAddresses: [...addresses],
-    isStandalone: listsOnlySelf && join.length === 0,
-  }
+  const isStandalone = join.length === 0 && Object.keys(members).every((member) => member === name)
+  return { id: null, name, initialMembers, seeds, listedAddresses: [...addresses], isStandalone }
 }
 
-function resolveInitialMembers(
+/** Returns the members with which a named node would create a cluster, or `null` if it can only join one. */
+function listInitialMembers(
+  self: string,
+  members: Record<string, string>,
+  join: string[],
+): InitialMember[] | null {
+  const names = Object.keys(members).sort()
+  // `join` shows that a cluster exists, so the node must not create one alone while that cluster is down.
+  if (join.length > 0 && names.every((name) => name === self)) return null
+  if (names.length === 0) return [{ id: 1, name: self, address: null }]
+  return names.map((name, i) => ({ id: i + 1, name, address: members[name] as string }))
+}
+
+function resolveBootstrap(
   bootstrap: NonNullable<AnyOptions['bootstrap']>,
   id: NodeId,
   transport: MinimalClusterTransport,

@@ -26,24 +26,14 @@ import { toAsyncStorage } from './storage-adapter.ts'
 
 type Defined<T> = { readonly [Name in keyof T]-?: NonNullable<T[Name]> }
 
-/** The options that have another type or name once they are resolved. */
-type Converted =
-  | 'id'
-  | 'name'
-  | 'members'
-  | 'join'
-  | 'zone'
-  | 'autopilot'
-  | 'stateMachine'
-  | 'storage'
-  | 'bootstrap'
-  | 'codecs'
-  | 'snapshots'
-  | 'raft'
-  | 'logger'
-
 /** Validated options with defaults applied. */
-export interface ResolvedNodeOptions extends Placement, Defined<Omit<AnyOptions, Converted>> {
+export type ResolvedNodeOptions = Derived & Defined<Omit<AnyOptions, keyof Derived | Replaced>>
+
+/** The options that `Placement` and `log` replace. */
+type Replaced = 'members' | 'join' | 'bootstrap' | 'logger'
+
+/** The settings that are computed from the options, or that have another type than their option. */
+interface Derived extends Placement {
   readonly zone: string | null
   /** `null` if the autopilot is turned off, or the node was started with an `id`. */
   readonly autopilot: Defined<AutopilotOptions> | null
@@ -204,7 +194,8 @@ function assertStateMachine(machine: AnyStateMachine): void {
   // more of these methods, or with any four, is probably an incomplete DurableStateMachine, and the node
   // would apply commands to its database without transactions.
   const missing = missingMethods(machine, durableMethods)
-  if (missing.length > 0 && missing.length <= (missing.includes('load') ? 1 : 2)) {
+  const found = durableMethods.length - missing.length
+  if (missing.length > 0 && found >= (missing.includes('load') ? 4 : 3)) {
     throw new OptionsError(
       'stateMachine',
       `a DurableStateMachine with a method ${missing[0]}()`,

@@ -40,8 +40,8 @@ export class Announcer {
   }
 
   /**
-   * Runs the timer early, which sends the delayed messages. This waits for one turn of the event loop, in
-   * which the callers that have just been answered may propose again. Part of each pass.
+   * Runs the driver's timer early, which sends the delayed messages. This waits for one turn of the event
+   * loop, in which the callers that have just been answered may propose again. Part of each pass.
    */
   announceIfIdle(): void {
     if (this.#isScheduled || !this.#shouldAnnounce) return
@@ -56,6 +56,7 @@ export class Announcer {
     })
   }
 
+  /** Whether a credit is left, and no entry is about to carry the commit index instead. */
   get #shouldAnnounce(): boolean {
     return this.#parts.proposals.size === 0 && this.#credits > 0 && this.#parts.messages.hasFinalCommit
   }

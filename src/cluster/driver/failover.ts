@@ -46,10 +46,10 @@ export class Failover {
   }
 
   /**
-   * Forgets the leader, and campaigns in turn with the other voters, which all get the hint at about the same
-   * time.
+   * Begins an attempt if `peer`, whose process has ended, is the leader. The node forgets the leader, and
+   * campaigns in turn with the other voters, which all get the hint at about the same time.
    */
-  exited(peer: NodeId): void {
+  begin(peer: NodeId): void {
     const { clock, electionTimeoutMs, raft } = this.#options
     const { lifecycle, core } = this.#parts
     // Without `preVote` and `checkQuorum`, a single false hint would depose a working leader.
@@ -88,11 +88,11 @@ export class Failover {
     return role !== 'pre-candidate' || message.lastLogIndex !== lastIndex || message.from < self
   }
 
-  rejectedBy(voter: NodeId): void {
+  recordRejection(voter: NodeId): void {
     this.#attempt?.rejectedBy.add(voter)
   }
 
-  preVoteGranted(): void {
+  recordPreVoteGranted(): void {
     if (this.#attempt !== null) this.#attempt.isYielding = true
   }
 

@@ -115,7 +115,6 @@ export function createParts(config: NodeConfig, identity: Identity): Parts {
   const suspension = new Suspension(config, runtime)
   const network = { ...runtime, revocations, peers, rpc, reports, liveness, suspension }
 
-  const ticker = new Ticker(config, network)
   const strangers = new Strangers(network)
   const split = new Split(config, network)
   const directories = new Directories(config, network)
@@ -124,17 +123,7 @@ export function createParts(config: NodeConfig, identity: Identity): Parts {
   const monitor = new Monitor(config, network)
   const agreedClock = new AgreedClock(config, network)
   const timekeeper = new Timekeeper(config, { ...network, agreedClock })
-  const cluster = {
-    ...network,
-    ticker,
-    strangers,
-    split,
-    directories,
-    health,
-    incarnations,
-    monitor,
-    timekeeper,
-  }
+  const cluster = { ...network, strangers, split, directories, health, incarnations, monitor, timekeeper }
 
   const backlog = new Backlog(config, cluster)
   const appender = new Appender(config, cluster)
@@ -158,6 +147,7 @@ export function createParts(config: NodeConfig, identity: Identity): Parts {
 
   return {
     ...requests,
+    ticker: new Ticker(config, network),
     leaderTasks,
     stopHooks: new StopHooks(config, lifecycle),
     checksums,

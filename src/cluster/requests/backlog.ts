@@ -4,6 +4,17 @@
  *
  * - on a follower, which entries it accepts (`admit`), and whether it can take over as leader;
  * - on the leader, whether it accepts a follower's proposals (`assertCanAppend`).
+ *
+ * The limits apply to the time that the backlog will take (`durationMs`), as multiples of `maxBacklogMs`:
+ *
+ * ```text
+ * Above  Consequence
+ * ─────  ─────────────────────────────────────────────────────────────────────────────────────────
+ * 0.5    A follower drains: it accepts further entries only after it has applied as many commands.
+ * 2      The leader refuses forwarded proposals of normal priority.
+ * 4      The leader also refuses those of high priority. A follower cannot take over.
+ * 8      A follower drains even while it expects to take over.
+ * ```
  */
 
 import { overloadedError } from '../../common/errors.ts'
@@ -18,7 +29,7 @@ import { operationCount } from '../state/envelope.ts'
 type Options = Config<'clock' | 'electionTimeoutMs' | 'maxPendingBytes' | 'limits'>
 
 interface Parts {
-  readonly writes: Pick<WriteQueue, 'backlog' | 'isFull'>
+  readonly writes: Pick<WriteQueue, 'behindSnapshot' | 'isFull'>
   readonly applier: Pick<
     Applier,
     | 'index'
@@ -51,7 +62,10 @@ export class Backlog {
   #commitIndex: LogIndex = 0
   /** The time per command in the latest batch with commands, or `null` before the first. */
   #msPerCommand: number | null = null
-  /** A follower with a backlog accepts further entries once it has reached this revision. */
+  /**
+   * A follower that drains accepts further entries once it has reached this revision. Each command takes one
+   * revision, so revisions serve as a count of the applied commands.
+   */
   #resumeRevision = 0
   /** The time until which this follower expects to become the leader. */
   #takeoverUntil = -Infinity
@@ -107,7 +121,7 @@ export class Backlog {
 
   /**
    * Returns the message with the entries that a follower takes now, or `null` to drop the message. The leader
-   * resends the rest.
+   * resends the rest. Also records how much the follower must apply before it takes more.
    *
    * If a majority applied more slowly than the leader commits, the backlog of those followers would grow for
    * as long as the load lasts, and so would the delay of their reads and of the next failover. A follower
@@ -141,8 +155,7 @@ export class Backlog {
   /** Whether this follower holds so much that it accepts no entries at all. */
   get #isFull(): boolean {
     const { maxPendingBytes, limits } = this.#options
-    // `writes.backlog` is the entries that wait for a snapshot to be restored.
-    const { isFull: isDiskBehind, backlog: behindSnapshot } = this.#parts.writes
+    const { isFull: isDiskBehind, behindSnapshot } = this.#parts.writes
     const commands = this.#unapplied + behindSnapshot.entries
     return isDiskBehind || commands >= limits.maxBacklogCommands || behindSnapshot.bytes >= maxPendingBytes
   }
@@ -172,7 +185,8 @@ export class Backlog {
     const maxMs = (isHighPriority ? 4 : 2) * maxBacklogMs
     const fits = unapplied < maxBacklogCommands && (unapplied + commands) * this.msPerCommand <= maxMs
     if (unapplied === 0 || fits) return
-    throw overloadedError(`The leader has ${unapplied} committed commands to apply`, this.durationMs / 4)
+    const retryAfterMs = this.durationMs / 4
+    throw overloadedError(`The leader has ${unapplied} committed commands to apply`, retryAfterMs)
   }
 
   /** An estimate of the committed commands that this node has yet to apply. */

@@ -7,6 +7,13 @@
  *
  * A slice is the part of a batch that fits in one time slice. It is evaluated and appended in one synchronous
  * step. Between slices, the draft therefore includes every change in the log, or is known to be invalid.
+ *
+ * The batches wait in a queue. `#advance` takes the first batch through these steps, once for each slice:
+ *
+ * 1. `#assertCanContinue` checks that the rest of the batch may be appended.
+ * 2. `#predict` keeps or replaces the prediction. A new one has to wait until the applier has caught up.
+ * 3. `#runSlice` evaluates the commands and appends their effects.
+ * 4. `#finish` responds to the proposer, after the last slice or a refusal.
  */
 
 import { describeCause, invariant } from '../../base/errors.ts'
@@ -67,9 +74,11 @@ interface QueuedBatch extends Batch {
   readonly arrivedAt: number
   /** The number of envelopes that have been evaluated. */
   position: number
+  /** The total time of those evaluations. */
   evaluationMs: number
-  /** The index of the first entry, once an entry has been appended. */
+  /** The index of the first appended entry. It has no meaning while `entrySizes` is empty. */
   index: LogIndex
+  /** The number of envelopes in each appended entry. */
   readonly entrySizes: number[]
   readonly refusals: Refusals
 }
@@ -180,19 +189,18 @@ export class Evaluator {
 
   /** Appends the next slice of the first batch in the queue, or refuses the rest of that batch. */
   #advance(batch: QueuedBatch): 'advanced' | 'must-wait' {
-    const { loop, tasks, keyAdmission } = this.#parts
+    const { loop, tasks, core, appender } = this.#parts
+    const { term } = batch
     try {
-      const prediction = this.#prepare(batch)
-      if (prediction === null) return 'must-wait'
+      this.#assertCanContinue(batch)
+      if (appender.mustStartRevisions(term)) core.request((raw) => appender.startRevisions(raw, term))
+      this.#prediction = this.#predict(term, appender.lastChangeIndex(term))
+      if (this.#prediction === null) return 'must-wait'
       if (!loop.hasBudget) {
         tasks.wake()
         return 'must-wait'
       }
-      try {
-        this.#runSlice(batch, prediction)
-      } finally {
-        keyAdmission.endBatch(prediction.lastIndex)
-      }
+      this.#runSlice(batch, this.#prediction)
     } catch (error) {
       if (!(error instanceof RefusedError)) throw error
       this.#finish(error)
@@ -200,27 +208,19 @@ export class Evaluator {
     return 'advanced'
   }
 
-  /**
-   * Brings the prediction up to date for the next slice of a batch, and returns it. Returns `null` if the
-   * batch must wait for the applier.
-   * @throws RefusedError if no more of the batch will be appended
-   */
-  #prepare(batch: QueuedBatch): Prediction | null {
+  /** @throws RefusedError if no more of the batch will be appended */
+  #assertCanContinue({ term, index, entrySizes, arrivedAt }: QueuedBatch): void {
     const { clock, limits } = this.#options
     const { core, appender } = this.#parts
-    const { term, index, entrySizes, arrivedAt } = batch
     appender.assertCanAppend(term)
     if (clock.now() - arrivedAt > limits.maxBacklogMs)
       throw overloadedError('The leader is behind with the evaluation of commands', 0)
     // The response can describe only consecutive entries.
     if (entrySizes.length > 0 && core.status().lastIndex !== index + entrySizes.length - 1)
       throw overloadedError('The leader has appended another entry', 0)
-    if (appender.mustStartRevisions(term)) core.request((raw) => appender.startRevisions(raw, term))
-    this.#prediction = this.#predict(term, appender.lastChangeIndex(term))
-    return this.#prediction
   }
 
-  /** Returns a prediction for the log up to `lastIndex`, or `null` if none can be made yet. */
+  /** Returns a prediction for the log up to `lastIndex`, or `null` if that needs the applier to catch up. */
   #predict(term: Term, lastIndex: LogIndex): Prediction | null {
     const { clock, maxEffectBytes, maxDataBytes, maxCommandMs } = this.#options
     const { applier } = this.#parts
@@ -244,7 +244,7 @@ export class Evaluator {
    * @throws RefusedError if the slice was not appended
    */
   #runSlice(batch: QueuedBatch, prediction: Prediction): void {
-    const { applier, timekeeper } = this.#parts
+    const { applier, timekeeper, keyAdmission } = this.#parts
     invariant(prediction.term === batch.term, 'a prediction is used only in its own term')
 
     // The applier itself recognizes a retry of a command that it has applied.
@@ -255,8 +255,17 @@ export class Evaluator {
 
     const { timestamp, elapsed } = timekeeper.stamp(batch.term)
     const time = { timestamp: Math.max(0, Math.floor(timestamp)), elapsed: Math.floor(elapsed) }
-    const evaluated = this.#evaluateSlice(batch, prediction, time)
-    if (evaluated.length > 0) this.#appendSlice(batch, prediction, evaluated, time)
+    try {
+      const evaluated = this.#evaluateSlice(batch, prediction, time)
+      if (evaluated.length > 0) this.#appendSlice(batch, prediction, evaluated, time)
+    } catch (error) {
+      // The entries were refused, as during a leadership transfer, so the draft has effects that will
+      // never be applied.
+      this.#prediction = null
+      throw error
+    } finally {
+      keyAdmission.endBatch(prediction.lastIndex)
+    }
 
     // A batch of slow commands must not delay the other members' batches for long. The proposer submits the
     // remaining commands again.
@@ -302,11 +311,7 @@ export class Evaluator {
     const { limits } = this.#options
     const { core, appender } = this.#parts
     const entries = packEntries(evaluated, limits.maxCommandsPerEntry, limits.maxSharedEntryBytes)
-    // The prediction is discarded if the core refuses the entries, as during a leadership transfer, because
-    // the draft then has effects that will never be applied.
-    this.#prediction = null
     const index = core.request((raw) => appender.append(raw, entries, batch.term, time))
-    this.#prediction = prediction
 
     const lastIndex = index + entries.length - 1
     prediction.lastIndex = lastIndex
@@ -327,12 +332,13 @@ export class Evaluator {
     const { draft, term, version, requests, head: base } = prediction
     const revision = prediction.revision + 1
     if (operation.type !== 'command' || !this.#willExecute(operation, prediction)) {
+      // A session operation or a retry is appended as it is. It has no effect, but still takes a revision.
       prediction.revision = revision
       return operation
     }
     this.#parts.keyAdmission.admit(operation)
     const context = { revision, term, timestamp, elapsed, version }
-    const command = this.#decode(operation.command)
+    const command = decodeCommand(this.#options, operation.command)
     const effect = draft.evaluate(command, context, operation.caller, operation.condition)
     const counter = ++this.#effectCounter
     prediction.revision = revision
@@ -354,15 +360,7 @@ export class Evaluator {
     return !isInFlight && this.#parts.applier.appearsNew(operation)
   }
 
-  #decode(command: Uint8Array): unknown {
-    try {
-      return this.#options.codecs.command.decode(command)
-    } catch (error) {
-      throw undecodableError(error)
-    }
-  }
-
-  /** Responds to the first batch in the queue. */
+  /** Responds to the first batch in the queue, with the average time per evaluation. */
   #finish(refusal?: RefusedError): void {
     const { respond, index, entrySizes, refusals, position, evaluationMs } =
       this.#queue.shift() as QueuedBatch
@@ -379,10 +377,14 @@ export class Evaluator {
   }
 }
 
-/** Returns the refusal of a command for which the leader's codec has thrown `cause`. */
-export function undecodableError(cause: unknown): RefusedError {
-  const problem = `The leader cannot decode the command: ${describeCause(cause)}`
-  return new RefusedError('undecodable-command', problem)
+/** @throws RefusedError if the leader's codec cannot decode the command */
+export function decodeCommand({ codecs }: Config<'codecs'>, command: Uint8Array): unknown {
+  try {
+    return codecs.command.decode(command)
+  } catch (cause) {
+    const problem = `The leader cannot decode the command: ${describeCause(cause)}`
+    throw new RefusedError('undecodable-command', problem)
+  }
 }
 
 /** Returns the names under which the applier recognizes a retry of the command. */

@@ -1,10 +1,17 @@
 /**
- * The leader's side of proposals. The intake takes batches from this node's `proposals.ts`, and through the
- * driver from the followers. The commands of machines go to `evaluator.ts`, which appends their effects, and
- * everything else goes to `appender.ts` as it is.
+ * The leader's side of proposals. The intake takes batches from this node's `proposals.ts` (`appendLocal`),
+ * and through the driver from the followers (`appendForwarded`).
  *
- * A batch arrives as entries, each with one or more envelopes (`state/envelope.ts`). The leader refuses a
- * whole batch with a `RefusedError`, and single commands by their positions in its response.
+ * A batch arrives as entries, each with one or more envelopes (`state/envelope.ts`). An envelope holds one
+ * operation: a command, the opening or closing of a session, or an internal operation, which a node proposes
+ * for its own purposes, such as a checksum. Internal operations form their own batches.
+ *
+ * - With `machines`, commands and session operations go to `evaluator.ts`, which appends their effects.
+ * - Every other batch goes to `appender.ts` as it is, except for the commands that `key-admission.ts`
+ *   refuses.
+ *
+ * The leader refuses a whole batch with a `RefusedError`, and single commands by their positions in its
+ * response.
  */
 
 import { RefusedError } from '../../common/errors.ts'
@@ -27,9 +34,10 @@ import {
 } from '../state/envelope.ts'
 import type { Appender } from './appender.ts'
 import type { Backlog } from './backlog.ts'
-import { type Batch, type Evaluator, undecodableError } from './evaluator.ts'
+import { type Batch, decodeCommand, type Evaluator } from './evaluator.ts'
 import type { KeyAdmission } from './key-admission.ts'
 
+type Entries = readonly Uint8Array[]
 type Options = Config<'codecs' | 'tickMs'>
 
 interface Parts {
@@ -47,12 +55,15 @@ interface Parts {
 }
 
 interface LocalBatch extends Omit<Batch, 'envelopes'> {
-  readonly entries: readonly Uint8Array[]
-  /** Whether the batch consists of the node's own operations, which are never evaluated. */
+  readonly entries: Entries
+  /** Whether the batch holds internal operations. This flag and the next save decoding the entries. */
   readonly isInternal: boolean
-  /** Whether a command has an idempotency key. Other batches need not be decoded. */
+  /** Whether a command has an idempotency key. */
   readonly hasKeys: boolean
 }
+
+/** The index in a response without entries, which the proposer ignores. */
+const noIndex = 0
 
 export class Intake {
   readonly #options: Options
@@ -70,8 +81,10 @@ export class Intake {
     const { writes, applier, timekeeper } = this.#parts
     // Proposals that arrive during a write wait for its end, and form the next batch. They wait for at most a
     // tick, so that the followers can still commit them if this node's disk stalls.
-    const isWriting = (writes.age ?? Infinity) < this.#options.tickMs
-    if (isWriting || applier.term < term || !applier.isInitialized) return false
+    const { age } = writes
+    if (age !== null && age < this.#options.tickMs) return false
+    // Until the leader is established (`Appender.assertLeader`), it would refuse the batch.
+    if (applier.term < term || !applier.isInitialized) return false
     timekeeper.prepare(term)
     return timekeeper.isReady
   }
@@ -80,14 +93,15 @@ export class Intake {
    * Appends this node's proposals, within a pass. `batch.respond` may be called before this method returns.
    */
   appendLocal(raw: CoreRequests, batch: LocalBatch): void {
-    const { evaluator } = this.#parts
+    const { appender, evaluator } = this.#parts
     const { entries, term, isHighPriority, respond } = batch
     const refusal = this.#commandRefusal()
     if (refusal !== null && hasCommand(entries.flatMap(decodeEnvelopes))) return respond(refusal)
     if (evaluator !== null && !batch.isInternal)
       return evaluator.add({ envelopes: entries.flatMap(decodeEnvelopes), term, isHighPriority, respond })
     try {
-      respond(this.#append(raw, entries, term, batch.hasKeys ? entries.flatMap(decodeEnvelopes) : []))
+      if (batch.hasKeys) respond(this.#appendAdmitted(raw, entries, term, entries.flatMap(decodeEnvelopes)))
+      else respond(responseFor(entries, appender.append(raw, entries, term), []))
     } catch (error) {
       if (!(error instanceof RefusedError)) throw error
       respond(error)
@@ -100,7 +114,7 @@ export class Intake {
    * @throws RangeError if the request is malformed
    */
   appendForwarded(
-    entries: readonly Uint8Array[],
+    entries: Entries,
     { term, priority }: ProposeRequest,
   ): ProposeResponse | Promise<ProposeResponse> {
     if (entries.length === 0) throw new RangeError('malformed propose request')
@@ -112,7 +126,7 @@ export class Intake {
       const error = this.#commandRefusal()
       if (error !== null) throw error
       // A suspended member refuses its own calls, but a follower that has just started may not know of a
-      // split yet.
+      // split yet. The refusal is a promise that rejects after a tick.
       const delayedRejection = suspension.refusal()
       if (delayedRejection !== null) return delayedRejection
     }
@@ -128,9 +142,9 @@ export class Intake {
       }
     }
     const refusals = this.#findUndecodable(envelopes)
-    // The follower submits the other commands of the batch again.
-    if (refusals.length > 0) return { index: 0, entrySizes: [], refusals, evaluationMs: 0 }
-    return core.request((raw) => this.#append(raw, entries, term, envelopes))
+    // Nothing is appended, and the follower submits the other commands of the batch again.
+    if (refusals.length > 0) return responseFor([], noIndex, refusals)
+    return core.request((raw) => this.#appendAdmitted(raw, entries, term, envelopes))
   }
 
   /**
@@ -147,7 +161,7 @@ export class Intake {
     }
   }
 
-  /** Returns the error for any command, or `null` if the leader accepts commands. */
+  /** Returns the error with which the leader refuses all commands at present, or `null`. */
   #commandRefusal(): RefusedError | null {
     const { suspension, directories } = this.#parts
     // The leader would evaluate commands on a wrong state. Their proposers wait for the next leader.
@@ -167,9 +181,9 @@ export class Intake {
       try {
         // A command of a version that is not in effect is refused when it is applied, without being decoded.
         if (operation.type === 'command' && (operation.version ?? 1) <= applier.version)
-          this.#options.codecs.command.decode(operation.command)
+          decodeCommand(this.#options, operation.command)
       } catch (error) {
-        refusals.add(position, undecodableError(error))
+        refusals.add(position, error as RefusedError)
       }
     }
     return refusals.encoded
@@ -177,12 +191,12 @@ export class Intake {
 
   /**
    * Appends a batch, apart from the commands for whose idempotency keys there is no room.
-   * @param envelopes - the contents of `entries`, which may be left empty if no command has a key
+   * @param envelopes - the contents of `entries`
    * @throws RefusedError if the whole batch is refused
    */
-  #append(
+  #appendAdmitted(
     raw: CoreRequests,
-    entries: readonly Uint8Array[],
+    entries: Entries,
     term: Term,
     envelopes: readonly Envelope[],
   ): ProposeResponse {
@@ -201,12 +215,16 @@ export class Intake {
     }
     const appended = admitted.length === envelopes.length ? entries : admitted.map(encodeEnvelope)
     try {
-      const index = appended.length === 0 ? 0 : appender.append(raw, appended, term)
-      return { index, entrySizes: appended.map(envelopeCount), refusals: refusals.encoded, evaluationMs: 0 }
+      const index = appended.length === 0 ? noIndex : appender.append(raw, appended, term)
+      return responseFor(appended, index, refusals.encoded)
     } finally {
       keyAdmission.endBatch(appender.lastChangeIndex(term))
     }
   }
+}
+
+function responseFor(entries: Entries, index: LogIndex, refusals: EncodedRefusal[]): ProposeResponse {
+  return { index, entrySizes: entries.map(envelopeCount), refusals, evaluationMs: 0 }
 }
 
 function hasCommand(envelopes: readonly Envelope[]): boolean {

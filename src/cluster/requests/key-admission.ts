@@ -1,6 +1,7 @@
 /**
  * Limits the rate of new idempotency keys, because no key is evicted before `minKeyRetentionMs`. The leader
- * calls `admit` for each command of a batch before it appends the batch, and `endBatch` afterward.
+ * calls `admit` for each command of a batch before it appends the batch, and `endBatch` afterward, in one
+ * synchronous step.
  *
  * The leader decides, before the command enters the log. A follower may not know yet that a command is a
  * retry, and a refusal in the applier would let the refused commands fill the log.
@@ -17,14 +18,15 @@ interface Parts {
   readonly timekeeper: Pick<Timekeeper, 'elapsed'>
 }
 
+/** Shared by the keys of one batch. `lastIndex` is known only at `endBatch`, and is `Infinity` until then. */
+type KeyBatch = { lastIndex: LogIndex }
+
 export class KeyAdmission {
   readonly #parts: Parts
   /** The admitted keys that the applier has yet to reach, oldest first, each with its batch. */
-  readonly #inFlight = new Map<string, { lastIndex: LogIndex }>()
-  /** Shared by the keys of the current batch, whose last index is known only at `endBatch`. */
-  #batch = { lastIndex: Infinity }
-  /** The applied index at which `#releaseApplied` last ran for the current batch, or `null` if it has not. */
-  #releasedAt: LogIndex | null = null
+  readonly #inFlight = new Map<string, KeyBatch>()
+  /** The current batch, or `null` until it has a command with a key. */
+  #batch: KeyBatch | null = null
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -35,27 +37,26 @@ export class KeyAdmission {
     if (operation.type !== 'command' || operation.idempotencyKey === null) return
     const { applier, timekeeper } = this.#parts
     const key = operation.idempotencyKey
-    if (applier.index !== this.#releasedAt) this.#releaseApplied(applier.index)
+    if (this.#batch === null) {
+      this.#forgetApplied()
+      this.#batch = { lastIndex: Infinity }
+    }
     if (this.#inFlight.has(key) || !applier.appearsNew(operation)) return
     const waitMs = applier.msUntilRoomForKey(this.#inFlight.size, timekeeper.elapsed())
     if (waitMs > 0) throw overloadedError('The cluster has no room for another idempotency key', waitMs)
     this.#inFlight.set(key, this.#batch)
   }
 
-  /**
-   * Ends the current batch. A key that was admitted but not appended counts until `lastIndex` is applied too.
-   */
+  /** Ends the current batch. Its keys count until `lastIndex` is applied, even if they were not appended. */
   endBatch(lastIndex: LogIndex): void {
-    this.#batch.lastIndex = lastIndex
-    this.#batch = { lastIndex: Infinity }
-    this.#releasedAt = null
+    if (this.#batch !== null) this.#batch.lastIndex = lastIndex
+    this.#batch = null
   }
 
   /** Forgets the keys of the applied batches, which the applier now counts itself. */
-  #releaseApplied(appliedIndex: LogIndex): void {
-    this.#releasedAt = appliedIndex
+  #forgetApplied(): void {
     for (const [key, { lastIndex }] of this.#inFlight) {
-      if (lastIndex > appliedIndex) return
+      if (lastIndex > this.#parts.applier.index) return
       this.#inFlight.delete(key)
     }
   }

@@ -4,7 +4,15 @@
  * of whether the state machine, a disk or a link is the bottleneck.
  *
  * The throughput is the work that completes per millisecond. The caller chooses the unit of work: a small
- * command, or a query. It is measured in consecutive intervals, and only while requests have to wait.
+ * command, or a query. It is measured in consecutive intervals, and only while requests have to wait:
+ *
+ * ```text
+ * Stage      `#interval`  `#throughput`  Begins when                  Refuses for a deadline
+ * ─────────  ───────────  ─────────────  ───────────────────────────  ──────────────────────
+ * idle       null         Infinity       `reset` is called            no
+ * measuring  set          Infinity       a request has to wait        no
+ * estimated  set          the estimate   the throughput stops rising  yes
+ * ```
  *
  * A request is never refused while it waits in between. The throughput is an estimate, and a single pause of
  * the network can lower the estimate. Applying the estimate to the whole queue would then refuse most of a
@@ -77,16 +85,21 @@ export class LoadShedder {
     // No request has had to wait for a while, so the throughput no longer shows the capacity.
     if (interval.startedAt - this.#saturatedAt > 2 * this.#intervalMs) return this.reset()
     this.#interval = { startedAt: now, work: 0, arrivals: 0 }
-    this.#excessMs = interval.arrivals > excessFactor * interval.work ? this.#excessMs + this.#intervalMs : 0
-    this.#samples = [...this.#samples, interval.work / ms].slice(-maxSamples)
-    const best = Math.max(...this.#samples)
-    const isSteady = best < growthFactor * Math.max(0, ...this.#samples.slice(0, -steadyIntervals))
-    // Only the first estimate waits for a steady throughput.
-    if (isSteady || this.#throughput < Infinity) this.#throughput = best
     this.#error = null
+    const isExcess = interval.arrivals > excessFactor * interval.work
+    this.#excessMs = isExcess ? this.#excessMs + this.#intervalMs : 0
+    this.#addSample(interval.work / ms)
   }
 
-  /** Forgets the estimate. */
+  #addSample(throughput: number): void {
+    this.#samples = [...this.#samples, throughput].slice(-maxSamples)
+    const best = Math.max(...this.#samples)
+    const earlierBest = Math.max(0, ...this.#samples.slice(0, -steadyIntervals))
+    // Only the first estimate waits until the throughput has stopped rising.
+    if (this.#throughput < Infinity || best < growthFactor * earlierBest) this.#throughput = best
+  }
+
+  /** Forgets the estimate, and stops measuring. */
   reset(): void {
     this.#interval = null
     this.#samples = []

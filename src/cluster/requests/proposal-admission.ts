@@ -1,9 +1,16 @@
 /**
- * Decides which of this node's commands are refused for lack of time or memory. A command is checked when it
- * arrives (`rejectIfOverloaded`), once it is encoded (`reserveMemory`), and before it is submitted
- * (`checkSubmission`). `proposals.ts` reports the progress from which `load-shedder.ts` estimates the time.
+ * Decides which of this node's commands are refused for lack of time or memory. A command is checked three
+ * times, and each check returns `null` to let the command pass:
  *
- * `proposal-queue.ts` defines the lanes, and `proposal-window.ts` defines work.
+ * 1. When it arrives, `rejectIfOverloaded` checks whether it can complete in time.
+ * 2. Once it is encoded, `reserveMemory` checks whether it fits in `maxPendingBytes`.
+ * 3. When it leaves the queue, `checkSubmission` checks the time again.
+ *
+ * The first two checks refuse a call, for which they return a promise that rejects after a short delay
+ * (`delayed-rejections.ts`). The third refuses a proposal, which has its own promise, and returns the error.
+ *
+ * `load-shedder.ts` estimates the time, from the progress that `proposals.ts` reports. `proposal-queue.ts`
+ * defines the lanes. Work is size, measured in small commands (`proposal-window.ts`).
  */
 
 import { invariant } from '../../base/errors.ts'
@@ -39,8 +46,6 @@ const proposalOverheadBytes = 256
  * queue to half of the command's timeout.
  */
 const priorityMargin = 4
-/** The node is making progress if it has applied one of its proposals within this many `maxBacklogMs`. */
-const progressBacklogs = 2
 
 export class ProposalAdmission {
   /** The caller reports when a proposal has to wait for room in the window, or for an overloaded leader. */
@@ -143,11 +148,11 @@ export class ProposalAdmission {
    */
   checkSubmission({ lane, context }: Queued & Waiter, room: Amount, work: number): RefusedError | null {
     if (!isSheddable(lane)) return null
-    // The applier reports results in batches, so a command may also wait for the commands that are submitted
-    // behind it.
-    const batchWork = Math.min(room.work, room.commands, work + this.#parts.queue.size)
-    const ahead = this.#parts.window.unappliedWork + work
-    return this.loadShedder.checkStart(context, ahead, Math.max(0, batchWork - work))
+    const { window, queue } = this.#parts
+    // The applier reports results in batches, so a command may also wait for the commands that follow it in
+    // its batch. Those are the queued commands, as far as the batch has room for them.
+    const roomLeft = Math.max(0, Math.min(room.work, room.commands) - work)
+    return this.loadShedder.checkStart(context, window.unappliedWork + work, Math.min(queue.size, roomLeft))
   }
 
   /**
@@ -157,14 +162,14 @@ export class ProposalAdmission {
   cancellationError(resends: number, cancellation: Cancellation): Error {
     const { clock, limits } = this.#options
     // A proposal whose request was lost has spent its time on resends, and not behind other proposals.
-    const isBusy = this.#parts.window.work > 0 && resends === 0
-    const what = isBusy
-      ? 'The request was waiting for earlier ones to be applied'
-      : 'No leader has accepted the request'
-    const isProgressing = isBusy && clock.now() - this.#progressAt < progressBacklogs * limits.maxBacklogMs
-    return cancellation.reason === 'timeout' && isProgressing
-      ? overloadedError(`${what}: ${cancellation.message}`, limits.maxBacklogMs)
-      : refusalError(what, cancellation)
+    if (resends > 0 || this.#parts.window.work === 0)
+      return refusalError('No leader has accepted the request', cancellation)
+
+    const what = 'The request was waiting for earlier ones to be applied'
+    // A submission should be applied within `maxBacklogMs`, so twice that time without progress is a stall.
+    const hasStalled = clock.now() - this.#progressAt >= 2 * limits.maxBacklogMs
+    if (cancellation.reason !== 'timeout' || hasStalled) return refusalError(what, cancellation)
+    return overloadedError(`${what}: ${cancellation.message}`, limits.maxBacklogMs)
   }
 
   /** Counts the error with which a proposal has failed, if its reason is `overloaded`. */

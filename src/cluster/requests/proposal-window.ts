@@ -7,6 +7,10 @@
  * - **Commands** load the state machine, whatever their size. Their limit follows the time per command.
  * - **Priority work** is the work of the commands with high priority. Its limit is half of the lower of the
  *   other two, and is the only one that such a command must observe.
+ *
+ * Each submission occupies a slot. The slot is created by `enter`, learns its indexes in `appended`, and is
+ * measured and removed by `advance` once its entries are applied. `leave`, `failed` and `clear` remove a slot
+ * without a measurement.
  */
 
 import { invariant } from '../../base/errors.ts'
@@ -29,11 +33,11 @@ export interface Amount {
 /** The part of the window that a submission occupies until it is applied, even if no caller waits for it. */
 export interface WindowSlot extends Amount {
   readonly term: Term
-  /** The work in the window just after the submission was added. */
-  readonly windowWork: number
+  /** The work of all slots, including this one, when this slot was created. */
+  readonly totalWorkAtStart: number
   readonly submittedAt: number
   /** The indexes of the submission's entries, or `null` until the leader has reported them. */
-  entries: { readonly first: LogIndex; readonly last: LogIndex } | null
+  indexes: { readonly first: LogIndex; readonly last: LogIndex } | null
   /** Whether `committed` has measured the time until the first entry was committed. */
   isRoundTripMeasured: boolean
   link: Link<WindowSlot> | null
@@ -61,7 +65,7 @@ export class ProposalWindow {
   /** Oldest first. */
   readonly #slots = new LinkedList<WindowSlot>()
   /** Holds the total work of the slots, and its limit. */
-  readonly #window: Window
+  readonly #workWindow: Window
   /** The totals of the slots for the other two limits. */
   readonly #used = { commands: 0, priorityWork: 0 }
   /** A slot leaves the window as a whole. This is the part of the oldest slot that is already applied. */
@@ -70,12 +74,12 @@ export class ProposalWindow {
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
-    this.#window = new Window(options, options.limits.maxBacklogMs)
+    this.#workWindow = new Window(options, options.limits.maxBacklogMs)
   }
 
   /** The work of all submissions in the window. */
   get work(): number {
-    return this.#window.used
+    return this.#workWindow.used
   }
 
   /** The submitted work for which a new command would have to wait. */
@@ -89,7 +93,7 @@ export class ProposalWindow {
    */
   room(): Amount {
     const minimum = this.#minimum()
-    const maxWork = Math.max(minimum, this.#window.size())
+    const maxWork = Math.max(minimum, this.#workWindow.refreshSize())
     const maxCommands = Math.max(minimum, this.#commandsToStayBusy())
     // With the whole window in one batch, the state machine would be idle while the next batch is replicated.
     const maxBatchWork = Math.max(minimum, maxWork / 2)
@@ -110,14 +114,14 @@ export class ProposalWindow {
       work,
       priorityWork: proposals.reduce((sum, one) => (one.lane === 'high' ? sum + one.work : sum), 0),
       term,
-      windowWork: this.work + work,
+      totalWorkAtStart: this.work + work,
       submittedAt: this.#options.clock.now(),
-      entries: null,
+      indexes: null,
       isRoundTripMeasured: false,
       link: null,
     }
     slot.link = this.#slots.add(slot)
-    this.#window.used += work
+    this.#workWindow.used += work
     this.#used.commands += slot.commands
     this.#used.priorityWork += slot.priorityWork
     return slot
@@ -125,7 +129,7 @@ export class ProposalWindow {
 
   /** Records that the leader has appended a submission as `count` entries. */
   appended(slot: WindowSlot, first: LogIndex, count: number): void {
-    slot.entries = { first, last: first + count - 1 }
+    slot.indexes = { first, last: first + count - 1 }
     // A follower may apply the entries before the response arrives.
     if (first <= this.#parts.applier.index) this.advance()
   }
@@ -133,21 +137,22 @@ export class ProposalWindow {
   /** Records that a submission was refused as a whole, or got no response. */
   failed(slot: WindowSlot): void {
     this.leave(slot)
-    this.#window.reset()
+    this.#workWindow.reset()
   }
 
   /** Measures the submissions that have been applied, and makes room for further submissions. */
   advance(): void {
     const { applier, tasks, queue } = this.#parts
     for (const slot of this.#slots) {
-      // Only a submission of the applied term or a later one can be outstanding. An earlier submission has
-      // been applied, or never will be.
+      // A submission from before the applied term has been applied or never will be, whatever its indexes.
       if (slot.term >= applier.term) {
-        if (slot.entries === null) continue
-        if (slot.entries.last > applier.index) return
+        // The leader has not responded to this submission, but may have responded to a later one.
+        if (slot.indexes === null) continue
+        // The remaining submissions follow this one in the log.
+        if (slot.indexes.last > applier.index) return
       }
 
-      this.#window.record(slot.windowWork, this.#options.clock.now() - slot.submittedAt)
+      this.#workWindow.record(slot.totalWorkAtStart, this.#options.clock.now() - slot.submittedAt)
       this.leave(slot)
       if (queue.size > 0) tasks.wake()
     }
@@ -157,7 +162,7 @@ export class ProposalWindow {
   leave(slot: WindowSlot): void {
     const wasInWindow = this.#slots.delete(slot.link)
     if (!wasInWindow) return
-    this.#window.used -= slot.work
+    this.#workWindow.used -= slot.work
     this.#used.commands -= slot.commands
     this.#used.priorityWork -= slot.priorityWork
     this.#appliedWork = 0
@@ -174,7 +179,8 @@ export class ProposalWindow {
   }
 
   /**
-   * Measures the round trip of the oldest submission, once the commit index has reached it.
+   * Measures the round trip of the oldest submission, once the commit index has reached it. This is more
+   * precise than the latency that `advance` records, which includes the time to apply the entries.
    *
    * Under load, the latency includes queueing, so only the lowest latency counts. However, the latency of a
    * small submission in an otherwise empty window replaces all earlier measurements. Otherwise the window
@@ -183,17 +189,18 @@ export class ProposalWindow {
   committed(index: LogIndex): void {
     const [oldest] = this.#slots
     if (oldest === undefined || oldest.isRoundTripMeasured) return
-    if (oldest.entries === null || oldest.entries.first > index) return
+    if (oldest.indexes === null || oldest.indexes.first > index) return
     oldest.isRoundTripMeasured = true
     const latencyMs = this.#options.clock.now() - oldest.submittedAt
-    const isUnloaded = oldest.work === oldest.windowWork && oldest.work <= this.#options.limits.minWindow
-    this.#window.roundTripMs = isUnloaded ? latencyMs : Math.min(this.#window.roundTripMs, latencyMs)
+    const isUnloaded =
+      oldest.work === oldest.totalWorkAtStart && oldest.work <= this.#options.limits.minWindow
+    this.#workWindow.roundTripMs = isUnloaded ? latencyMs : Math.min(this.#workWindow.roundTripMs, latencyMs)
   }
 
   /** Empties the window, and forgets the measured latencies. */
   clear(): void {
     for (const slot of this.#slots) this.leave(slot)
-    this.#window.reset()
+    this.#workWindow.reset()
   }
 
   /**
@@ -202,7 +209,7 @@ export class ProposalWindow {
    * shrinks as soon as `apply` slows down, whereas the limit on work waits for a slow submission to complete.
    */
   #commandsToStayBusy(): number {
-    const roundTripMs = Math.max(localLatencyMs, this.#window.roundTripMs)
+    const roundTripMs = Math.max(localLatencyMs, this.#workWindow.roundTripMs)
     return Math.min(2 * roundTripMs, this.#options.limits.maxBacklogMs) / this.#msPerCommand
   }
 

@@ -122,8 +122,3 @@ export function moveTo(proposal: Proposal, next: ProposalState, submission: Subm
   proposal.state = next
   proposal.submission = submission
 }
-
-/** Returns the proposals of a submission that have not been settled or submitted again. */
-export function currentProposals(submission: Submission): readonly Proposal[] {
-  return submission.proposals.filter((proposal) => proposal.submission === submission)
-}

@@ -23,7 +23,10 @@ export class QueryLimiter {
   readonly loadShedder: LoadShedder
   readonly #options: Config<'clock' | 'limits'>
   readonly #window: Window
-  /** The period for which running queries have delayed the writer, or `null` unless queries are yielding. */
+  /**
+   * The first and the latest time at which running queries were seen to delay the writer, or `null` unless
+   * queries are yielding.
+   */
   #writerDelay: { readonly since: number; until: number } | null = null
 
   constructor(options: Config<'clock' | 'limits'>) {
@@ -52,7 +55,7 @@ export class QueryLimiter {
   }
 
   maxRunning(): number {
-    return Math.max(minRunningQueries, this.#window.size())
+    return Math.max(minRunningQueries, this.#window.refreshSize())
   }
 
   /** Counts an asynchronous query as running, and returns the function to call when the query has ended. */

@@ -3,6 +3,9 @@
  * (thesis §6.4). There are two kinds of read. A barrier then resolves, and a query runs on the state machine
  * when `query-limiter.ts` allows it. A read can be cancelled while it waits, for example by its timeout.
  *
+ * Reads that need a read index share a request for it, which is called a round. While a read waits, it is in
+ * exactly one set, its group, which `nextStates` names for each state.
+ *
  * In each pass, the driver calls `submit`, then `confirm` with each read index of a Ready, then `execute`.
  */
 
@@ -24,8 +27,11 @@ import type { Applier } from '../state/applier.ts'
 import { DelayedRejections } from './delayed-rejections.ts'
 import { QueryLimiter } from './query-limiter.ts'
 
-/** What a query waits for: a known index, or a read index that a quorum or the leader's lease confirms. */
-export type QueryTarget = LogIndex | 'linearizable' | 'lease'
+/** What confirms a read index: a quorum, or the leader's lease. */
+type Consistency = 'linearizable' | 'lease'
+
+/** What a query waits for: a known index, or a read index that has yet to be obtained. */
+export type QueryTarget = LogIndex | Consistency
 
 /**
  * A barrier can also wait for a revision. A query cannot, because the revision is checked in the state
@@ -60,9 +66,9 @@ type ReadState = keyof typeof nextStates
 
 /** A request for a read index, shared by all reads that arrived in the same turn of the event loop. */
 interface Round {
-  /** Identifies the round in the core's `readIndex` and in its response. */
-  readonly context: Uint8Array
-  readonly requireQuorum: boolean
+  /** The core's `readIndex` takes this id as its context, and returns it with the read index. */
+  readonly id: Uint8Array
+  readonly consistency: Consistency
   readonly reads: Set<Read>
   readonly startedAt: number
   retries: number
@@ -111,7 +117,7 @@ export class Reads {
   readonly #options: Options
   readonly #parts: Parts
   readonly #queued = { linearizable: new Set<Read>(), lease: new Set<Read>() }
-  /** The rounds in flight, by context. */
+  /** The rounds in flight, by their ids as text. */
   readonly #rounds = new Map<string, Round>()
   /** Reads by the index that they wait for. */
   readonly #confirmed = new Map<LogIndex, Set<Read>>()
@@ -189,7 +195,8 @@ export class Reads {
         cancel: (cancellation) => this.#cancel(read, cancellation),
       }
       if (typeof target === 'string') moveTo(read, 'queued', this.#queued[target])
-      // The index of a revision is unknown, so the read joins the reads that wait for index 1.
+      // The index of a revision is unknown. Such a read waits for index 1, which is readable once the cluster
+      // is initialized, and `#releaseConfirmed` then holds the read back until its revision is applied.
       else this.#awaitIndex(read, typeof target === 'number' ? target : 1)
       this.#register(read)
     })
@@ -199,54 +206,49 @@ export class Reads {
 
   /**
    * Requests a read index for new reads, and repeats the requests that may have been lost. A retry keeps its
-   * context, because the first response is valid for reads that began before the first request. Part of each
-   * pass.
+   * round's id, because the first response is valid for reads that began before the first request. Part of
+   * each pass.
    *
    * A read never joins a request that is in flight. The leader may have chosen that read index already, and a
    * write that completed between that moment and the start of the read would be missing from the result.
    */
   submit(raw: CoreRequests): void {
-    const { id, clock, random, electionTimeoutMs } = this.#options
+    const { id: self, clock, random, electionTimeoutMs } = this.#options
     const { leader } = this.#parts.core
     const needsLeader = this.#rounds.size + this.#queued.linearizable.size + this.#queued.lease.size > 0
     if (leader === null || !needsLeader) return
 
     const now = clock.now()
-    for (const kind of ['linearizable', 'lease'] as const) {
-      const reads = this.#queued[kind]
+    for (const consistency of ['linearizable', 'lease'] as const) {
+      const reads = this.#queued[consistency]
       if (reads.size === 0) continue
-      this.#queued[kind] = new Set()
+      // The set of queued reads becomes the group of the round.
+      this.#queued[consistency] = new Set()
       for (const read of reads) moveTo(read, 'requested', reads)
-      // The context is random because a counter alone restarts with the node. A response to a request from
-      // before the restart could then arrive late, match a new read, and confirm it with an index that misses
-      // later writes.
-      const context = new ByteWriter(16)
+      // The id is random because a counter alone restarts with the node. A response to a request from before
+      // the restart could then arrive late, match a new read, and confirm it with an index that misses later
+      // writes.
+      const id = new ByteWriter(16)
         .uvarint(randomId(random))
         .uvarint(this.#nextRound++)
         .view()
-      this.#rounds.set(context.join(), {
-        context,
-        requireQuorum: kind !== 'lease',
-        reads,
-        startedAt: now,
-        retries: 0,
-        retryAt: -Infinity,
-      })
+      this.#rounds.set(id.join(), { id, consistency, reads, startedAt: now, retries: 0, retryAt: -Infinity })
     }
 
     for (const [key, round] of this.#rounds) {
       if (round.reads.size === 0) this.#rounds.delete(key)
       else if (round.retryAt <= now) {
         // The leader rarely needs a retry, because each of its heartbeats asks for the confirmation again.
-        round.retryAt = now + (leader === id ? electionTimeoutMs : this.#retryDelay.after(round.retries++))
-        raw.readIndex(round.context, round.requireQuorum)
+        round.retryAt = now + (leader === self ? electionTimeoutMs : this.#retryDelay.after(round.retries++))
+        const requireQuorum = round.consistency === 'linearizable'
+        raw.readIndex(round.id, requireQuorum)
       }
     }
   }
 
   /** Gives the reads of a round their read index. */
-  confirm(context: Uint8Array, index: LogIndex): void {
-    const key = context.join()
+  confirm(roundId: Uint8Array, index: LogIndex): void {
+    const key = roundId.join()
     const round = this.#rounds.get(key)
     if (round === undefined) return
     this.#rounds.delete(key)
@@ -256,8 +258,8 @@ export class Reads {
 
   /** Queues all unconfirmed reads again, after the leader has changed. */
   requeue(): void {
-    for (const { reads, requireQuorum } of this.#rounds.values())
-      for (const read of reads) moveTo(read, 'queued', this.#queued[requireQuorum ? 'linearizable' : 'lease'])
+    for (const { reads, consistency } of this.#rounds.values())
+      for (const read of reads) moveTo(read, 'queued', this.#queued[consistency])
     this.#rounds.clear()
   }
 
@@ -334,6 +336,7 @@ export class Reads {
     return applier.isInitialized ? applier.index : 0
   }
 
+  /** Runs a query, unless the member is suspended or the query would now miss its deadline. */
   #runQuery(read: Read): void {
     this.#unregister(read)
     moveTo(read, 'running')
@@ -406,7 +409,7 @@ export class Reads {
   }
 
   #cancelAll(cancellation: Cancellation): void {
-    // These two calls move the reads of the rounds and of `#awaitingMigration` into the sets below.
+    // This empties the rounds into `#queued`, and `#awaitingMigration` into `#runnable`.
     this.requeue()
     this.retryWaiting()
     for (const reads of [...Object.values(this.#queued), ...this.#confirmed.values(), this.#runnable])
@@ -419,6 +422,7 @@ export class Reads {
     this.#parts.tasks.requests.add(read)
   }
 
+  /** Undoes `#register`, and removes the read from its group. */
   #unregister(read: Read): void {
     this.#parts.tasks.requests.delete(read)
     this.#counts[read.kind]--
@@ -432,8 +436,9 @@ export class Reads {
 }
 
 /**
- * Changes the state of a read, and adds it to `group`. The caller removes the read from its previous set, or
- * discards that whole set.
+ * Changes the state of a read, and adds it to `group`. The read is not removed from its previous group,
+ * because most reads move with their whole group, which is then discarded. To move a single read, call
+ * `#leaveGroup` first.
  */
 function moveTo(read: Read, next: ReadState, group: Set<Read> | null = null): void {
   const allowed: readonly ReadState[] = nextStates[read.state]

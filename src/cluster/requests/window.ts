@@ -1,6 +1,13 @@
 /**
  * Limits the work in progress to the amount that completes within a target delay, like a delay-based
- * congestion window.
+ * congestion window. The owner, `proposal-window.ts` or `query-limiter.ts`, chooses the unit of work, keeps
+ * `used` up to date, and calls `record` for each piece of work that completes.
+ *
+ * For example, with a target of 1,000 ms, suppose that some work starts when 100 units are in progress:
+ *
+ * - If it takes 2,000 ms, half as much would have met the target, and the size becomes 50.
+ * - If it takes 250 ms, four times as much might have met the target. The size grows by the square root of
+ *   that factor, to 200.
  */
 
 import type { Config } from '../runtime/config.ts'
@@ -22,7 +29,10 @@ export const localLatencyMs = 20
 export class Window {
   /** The work in progress. */
   used = 0
-  /** The delay that work cannot avoid however little is in progress, or `Infinity` without a measurement. */
+  /**
+   * The delay that work cannot avoid however little is in progress, or `Infinity` without a measurement. It
+   * is the lowest recorded latency, unless the owner sets a better measurement.
+   */
   roundTripMs: number = Number.POSITIVE_INFINITY
   readonly #options: Config<'clock' | 'limits'>
   readonly #targetMs: number
@@ -36,34 +46,33 @@ export class Window {
   }
 
   /**
-   * The work that may be in progress. The size is 0 without a recent measurement, so the caller must
-   * add a minimum.
+   * Forgets the measurements if the window has been idle for the target delay, and returns the work that may
+   * be in progress. The size is 0 without a measurement, so the owner must apply a minimum.
    */
-  size(): number {
+  refreshSize(): number {
     if (this.used === 0 && this.#options.clock.now() - this.#measuredAt > this.#targetMs) this.reset()
     return this.#size
   }
 
   /**
-   * Records that some work took `latencyMs`, and that `used` was in progress when it started.
+   * Records that some work took `latencyMs`, and that `usedAtStart` was in progress when it started.
    *
    * The cost of work is known only afterwards. If the window grew to a second of cheap commands and the next
    * commands were a thousand times slower, the log would hold many minutes of work that cannot be withdrawn.
    * The window therefore grows only as far as it is used, and has a maximum.
    */
-  record(used: number, latencyMs: number): void {
+  record(usedAtStart: number, latencyMs: number): void {
     const { clock, limits } = this.#options
     this.#measuredAt = clock.now()
     this.roundTripMs = Math.min(this.roundTripMs, latencyMs)
     const ratio = this.#targetMs / latencyMs
     if (ratio < 1) this.#growth = congestedGrowth
-    this.#size = Math.min(
-      // The latency may show the effect of a larger window only one round later, so growing by the full ratio
-      // oscillates.
-      used * Math.min(ratio, Math.sqrt(ratio)),
-      this.#growth * Math.max(used, this.used),
-      limits.maxWindow * Math.max(1, this.roundTripMs / localLatencyMs),
-    )
+    // The latency may show the effect of a larger window only one round later, so growing by the full ratio
+    // oscillates.
+    const sizeForTarget = usedAtStart * (ratio < 1 ? ratio : Math.sqrt(ratio))
+    const maxByGrowth = this.#growth * Math.max(usedAtStart, this.used)
+    const maxSize = limits.maxWindow * Math.max(1, this.roundTripMs / localLatencyMs)
+    this.#size = Math.min(sizeForTarget, maxByGrowth, maxSize)
   }
 
   /** Forgets all measurements. */

@@ -43,12 +43,8 @@ export class CoreHandle {
     this.#fixedStatus = initial
     this.#statusAtChange = initial
     this.#loop = loop
-    const freeze = (): void => {
-      const { role, term } = this.#freeze()
-      if (role !== 'follower') events.enqueue('roleChanged', { from: role, to: 'follower', term })
-    }
-    lifecycle.onShutOut(freeze)
-    lifecycle.onStopped(freeze)
+    lifecycle.onShutOut(() => this.#freeze(events))
+    lifecycle.onStopped(() => this.#freeze(events))
   }
 
   /** The leader as of the latest Ready. */
@@ -101,8 +97,8 @@ export class CoreHandle {
     return this.#raw
   }
 
-  /** Makes the node report itself as a follower without a leader, and returns its last real status. */
-  #freeze(): Status {
+  /** Makes the node report itself as a follower without a leader. */
+  #freeze(events: EventQueue): void {
     let last = this.#statusAtChange
     try {
       last = this.status()
@@ -111,6 +107,7 @@ export class CoreHandle {
     }
     this.#fixedStatus = { ...last, role: 'follower', leader: null, votes: [], progress: [], transferee: null }
     this.#leader = null
-    return last
+    const { role, term } = last
+    if (role !== 'follower') events.enqueue('roleChanged', { from: role, to: 'follower', term })
   }
 }

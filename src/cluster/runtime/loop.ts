@@ -103,7 +103,7 @@ export class Loop {
     this.#onPass()
   }
 
-  readonly #tick = (): void => {
+  readonly #fire = (): void => {
     const { clock, tickMs } = this.#options
     const now = clock.now()
     // The timer does not fire exactly at `#heartbeatAt`, so the comparison rounds to the nearest tick.
@@ -123,7 +123,7 @@ export class Loop {
     const dueAt = now + delayMs
     if (this.#timer !== null && this.#timer.dueAt <= dueAt) return
     this.#cancelTimer()
-    this.#timer = { dueAt, cancel: detached(() => clock.setTimer(delayMs, this.#tick)) }
+    this.#timer = { dueAt, cancel: detached(() => clock.setTimer(delayMs, this.#fire)) }
   }
 
   #cancelTimer(): void {

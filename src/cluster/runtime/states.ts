@@ -43,17 +43,17 @@
  * `catching-up`: The node has a core and takes part in Raft. The node waits until it has applied the entries
  * that were committed before its start, and records its address (`operations/catch-up.ts`).
  *
- * `awaiting-vote`: A learner that may vote waits until the leader has promoted it or has no vote to give to
- * it. A rolling update would otherwise stop the next member while this node is still a learner.
+ * `awaiting-vote`: A learner that may vote waits until the leader has promoted it, or has enough voters
+ * without it. A rolling update would otherwise stop the next member while this node is still a learner.
  *
  * `started`: The node may report that it is ready. The node returns to `awaiting-vote` if it has become a
- * learner and the leader has a vote to give to it.
+ * learner and the leader needs it as a voter.
  *
  * `RaftNode.start` (`operations/start.ts`) waits for the admission of a named node that begins in `joining`.
  * In all other cases, `start` does not wait for a quorum, because the peers may start much later.
  *
  * A node can be stopped, removed or shut out in the middle of its start, and a removed node keeps its core.
- * These events are therefore not states of the start. `Lifecycle` records them separately.
+ * These events are therefore not states of the start. `lifecycle.ts` defines and records them.
  */
 
 import { invariant } from '../../base/errors.ts'

@@ -14,7 +14,7 @@ type Options = Config<'id' | 'clock' | 'tickMs' | 'raft' | 'electionTimeoutMs'>
 interface Parts {
   readonly lifecycle: Pick<Lifecycle, 'hasCore' | 'shutOut'>
   readonly loop: Pick<Loop, 'rate' | 'setRate'>
-  readonly core: Pick<CoreHandle, 'leader' | 'status' | 'timing'>
+  readonly core: Pick<CoreHandle, 'leader' | 'timing'>
   readonly liveness: { lastSeen(peer: NodeId): number }
 }
 

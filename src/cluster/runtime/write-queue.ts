@@ -1,11 +1,19 @@
 /**
  * The storage writes in flight, and the order in which they are acknowledged to the core (thesis §10.2.1).
+ *
+ * A write passes through these stages:
+ *
+ * 1. It is **in flight** from the call of `write` until the storage has made it durable. The storage
+ *    completes writes in order.
+ * 2. It is **durable**, and `write` resolves with its responses to peers. If it holds a snapshot from the
+ *    leader, it and all later writes stay in this stage until the node has restored that snapshot.
+ * 3. It is **acknowledged** when the driver takes its responses to the local core with `takeResponses`.
  */
 
 import { invariant } from '../../base/errors.ts'
 import { payloadsSize } from '../../core/entry-size.ts'
 import type { Message, MsgStorageAppend, PeerMessage } from '../../core/messages.ts'
-import type { Snapshot } from '../../core/types.ts'
+import type { NodeId, Snapshot } from '../../core/types.ts'
 import { LatencyRecorder } from '../api/metrics.ts'
 import type { Config } from './config.ts'
 
@@ -28,9 +36,10 @@ export class WriteQueue {
   readonly #options: Options
   /** The start times of the writes in flight. */
   readonly #startTimes: number[] = []
+  /** The writes in stage 2, oldest first. */
   readonly #durable: DurableWrite[] = []
   readonly #snapshots: Snapshot[] = []
-  #backlog = { entries: 0, bytes: 0 }
+  #behindSnapshot = { entries: 0, bytes: 0 }
   #unwrittenBytes = 0
   #dataWrites = 0
 
@@ -44,7 +53,7 @@ export class WriteQueue {
 
   /**
    * The number of synced writes, except the writes that only record this node's vote for itself. The count
-   * shows which of two copies of a storage has the newer data.
+   * tells `peers/health/incarnations.ts` which of two copies of a storage has the newer data.
    */
   get dataWrites(): number {
     return this.#dataWrites
@@ -67,8 +76,8 @@ export class WriteQueue {
   }
 
   /** The entries that were written after {@link WriteQueue.snapshots}, and cannot be applied yet. */
-  get backlog(): { readonly entries: number; readonly bytes: number } {
-    return this.#backlog
+  get behindSnapshot(): { readonly entries: number; readonly bytes: number } {
+    return this.#behindSnapshot
   }
 
   /**
@@ -86,31 +95,27 @@ export class WriteQueue {
    */
   async write(write: MsgStorageAppend): Promise<readonly PeerMessage[]> {
     const { id, clock, storage } = this.#options
-    const { snapshot, entries, hardState, responses } = write
+    const { snapshot, entries, responses } = write
     const bytes = payloadsSize(entries)
 
     if (snapshot !== null) this.#snapshots.push(snapshot)
     if (this.#snapshots.length > 0) {
-      this.#backlog.entries += entries.length
-      this.#backlog.bytes += bytes
+      this.#behindSnapshot.entries += entries.length
+      this.#behindSnapshot.bytes += bytes
     }
 
     this.#startTimes.push(clock.now())
-    const size = bytes + entries.length * entryOverheadBytes + writeOverheadBytes
-    this.#unwrittenBytes += size
+    const memory = bytes + entries.length * entryOverheadBytes + writeOverheadBytes
+    this.#unwrittenBytes += memory
     try {
       await storage.write(write)
     } finally {
-      this.#unwrittenBytes -= size
+      this.#unwrittenBytes -= memory
     }
 
     const startTime = this.#startTimes.shift() as number
     if (write.mustSync) this.latency.record(clock.now() - startTime)
-    // A process that no peer accepts keeps campaigning. If those writes counted, a clone would seem to get
-    // newer data with each attempt, and would finally outrank an idle original (`incarnations.ts`).
-    const hasNoData =
-      snapshot === null && entries.length === 0 && (hardState === null || hardState.vote === id)
-    if (write.mustSync && !hasNoData) this.#dataWrites++
+    if (write.mustSync && hasData(write, id)) this.#dataWrites++
 
     const local: Message[] = []
     const remote: PeerMessage[] = []
@@ -131,6 +136,7 @@ export class WriteQueue {
     return this.snapshotToRestore === null ? (this.#durable.shift()?.responses ?? null) : null
   }
 
+  /** Records that {@link WriteQueue.snapshotToRestore} is restored, which releases its write. */
   restored(): void {
     const [write] = this.#durable
     invariant(
@@ -139,6 +145,15 @@ export class WriteQueue {
     )
     write.snapshot = null
     this.#snapshots.shift()
-    this.#backlog = { entries: 0, bytes: 0 }
+    this.#behindSnapshot = { entries: 0, bytes: 0 }
   }
+}
+
+/**
+ * Returns whether a write holds more than the node's vote for itself. A process that no peer accepts keeps
+ * campaigning. If those writes counted as data, a clone would seem to get newer data with each attempt, and
+ * would finally outrank an idle original.
+ */
+function hasData({ snapshot, entries, hardState }: MsgStorageAppend, self: NodeId): boolean {
+  return snapshot !== null || entries.length > 0 || (hardState !== null && hardState.vote !== self)
 }

@@ -486,7 +486,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     id: 'N46',
     invariant: 'Backup',
     description: 'a backup does not wait for the latest commands',
-    find: 'await reads.barrier(target, this.#begin(options, readOptionNames))',
+    find: 'await reads.barrier(target, beginRequest(this.#node, options, readOptionNames))',
     replace: 'await Promise.resolve()',
     faults: ['clog', 'stalledApply', 'backup'],
   },
