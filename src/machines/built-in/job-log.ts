@@ -85,8 +85,8 @@ export class JobLog {
   }
 
   /**
-   * Two calendars with one description can differ, as in `utcOffset`. Such a replacement shows in a new
-   * `since`, and in that this runner's calendar matches only one of the two rows.
+   * Two calendars with one description can differ, as in `utcOffset`. If one has replaced the other, `since`
+   * has changed, and this runner's calendar matches only one of the two rows.
    */
   #hasNewSchedule(previous: Job, job: Job): boolean {
     if (previous.schedule.description !== job.schedule.description) return true

@@ -77,34 +77,50 @@ export interface Claim {
 
 /** The timestamps of `pause` and `resume`. */
 interface Pause {
-  /** `null` if the row did not have `pausedAt`. */
+  /** `null` if the start is unknown, because release 1.0.0-rc.1 did not store it. */
   readonly from: number | null
   readonly to: number
 }
 
+/**
+ * The row of a job. A pause takes it through three states, because `resume` cannot skip the slots of the
+ * pause itself. Only a runner knows the calendar and the option `missed`.
+ *
+ * ```text
+ * State     Entered by            isPaused  resumedAt
+ * --------  --------------------  --------  ---------------------------------------
+ * paused    `pause`               true      unchanged
+ * resuming  `resume`              false     set, and the pause is added to `pauses`
+ * active    a runner's next step  false     null, and `pauses` is deleted
+ * ```
+ */
 export interface Job {
   /** The revision of the last command that may have changed the next step. */
   revision: number
+
   /** The schedule in effect. Its `next` is the next slot to start. */
   schedule: Schedule
   /**
-   * The time from which the schedule applies. `null` once a backward step of the clocks has made the job
-   * continue from a time before its last slot (see {@link isAhead}).
+   * The time from which the schedule applies, which is usually that of the call of `schedule`. `null` once
+   * the job has gone back in its schedule (see {@link isAhead}).
    */
   since: number | null
-  /** When the present contest began, if there is one. */
-  contested: { readonly elapsed: number; readonly term: number } | null
   /**
-   * The last slot that was started, or the end of the last skipped slots. Read it with {@link lastSlotOf}.
+   * The last slot that was started, or the end of the last skipped slots. It is missing until the job first
+   * moves, so read it with {@link lastSlotOf}.
    */
   lastSlot?: number
+  /** When the present contest began, if there is one. */
+  contested: { readonly elapsed: number; readonly term: number } | null
+
   isPaused: boolean
   /** The start of the latest pause. A job that release 1.0.0-rc.1 has paused lacks it. */
   pausedAt?: number
-  /** The pauses that have ended while `resumedAt` was set. Read them with {@link endedPauses}. */
-  pauses?: Pause[]
-  /** The time of `resume`, until a runner has decided by its `missed` whether to skip the due slots. */
+  /** The time of the latest `resume`, until a runner takes a step. */
   resumedAt: number | null
+  /** The pauses that have ended since a runner's last step. Read them with {@link endedPauses}. */
+  pauses?: Pause[]
+
   /** The time of a `trigger` whose run is not pending yet. */
   triggeredAt: number | null
   pending: PendingSlot | null
@@ -112,6 +128,8 @@ export interface Job {
    * The attempt that is running. The timer with the name of the job ends the attempt when the lease expires.
    */
   lease: (Claim & Grant) | null
+
+  /** The numbers of slots that have completed, and that have failed for good. */
   completed: number
   failed: number
   history: SlotRecord[]
@@ -166,18 +184,18 @@ export function record(job: Job, next: SlotRecord): void {
 }
 
 /**
- * Returns whether `next` follows `last` with no slot between them that has another outcome, or none yet.
- * Slots do not always end in order: a paused job can be triggered, and `resume` or a new schedule skips
- * slots while an earlier slot is still pending.
+ * Returns whether one record can cover `last` and `next`, because no slot between them is still open or has
+ * another outcome. Slots do not always end in order. For example, if 10:00 has completed, 11:00 is due but
+ * paused, and a run that was triggered at 11:30 completes, then "completed from 10:00 to 11:30" is wrong.
  */
 function areConsecutive(job: Job, last: SlotRecord, next: SlotRecord): boolean {
   const { schedule, pending, history } = job
-  const isBetween = (from: number, to: number): boolean => to > last.to && from < next.from
   if (last.to >= next.from) return false
-  if (schedule.next !== null && schedule.next < next.from) return false
-  if (pending !== null && isBetween(pending.slot, pending.slot)) return false
 
+  const overlapsGap = (from: number, to: number): boolean => to > last.to && from < next.from
+  const hasUnstartedSlot = schedule.next !== null && schedule.next < next.from
+  const hasPendingSlot = pending !== null && overlapsGap(pending.slot, pending.slot)
   // A record that reaches beyond the last slot is left from clocks that were ahead, and its slots run again.
   const others = history.filter(({ outcome, to }) => outcome !== next.outcome && to <= lastSlotOf(job))
-  return !others.some(({ from, to }) => isBetween(from, to))
+  return !hasUnstartedSlot && !hasPendingSlot && !others.some(({ from, to }) => overlapsGap(from, to))
 }

@@ -5,8 +5,8 @@
 
 import { isObject } from '../../base/validate.ts'
 import type { StandardSchema } from '../api/schema.ts'
-import { type JobCommands, maxErrorLength } from './job-table.ts'
-import { leaseTime, positiveInteger, schema } from './schemas.ts'
+import { type jobCommands, maxErrorLength } from './job-table.ts'
+import { boolean, leaseTime, positiveInteger, schema } from './schemas.ts'
 
 type Check = (value: unknown) => boolean
 
@@ -18,11 +18,10 @@ export function isJobName(value: unknown): boolean {
  * Returns the schemas of each command's arguments. They are typed as an empty list, so that `defineMachine`
  * takes the types of the arguments from the commands and not from the schemas.
  */
-export function jobSchemas(): Record<keyof JobCommands, []> {
+export function jobSchemas(): Record<keyof typeof jobCommands, []> {
   // The limit is the range of a `Date`.
   const isTime: Check = (value) => typeof value === 'number' && Math.abs(value) <= 8.64e15
   const isText: Check = (value) => typeof value === 'string' && value.length <= maxErrorLength
-  const isBoolean: Check = (value) => typeof value === 'boolean'
   const isCount = positiveInteger.accepts
   const schedule = shape({ description: isText, after: isTime, next: orNull(isTime) })
   const skipped = shape({ outcome: oneOf('skipped'), from: isTime, to: isTime, reason: isText })
@@ -31,7 +30,7 @@ export function jobSchemas(): Record<keyof JobCommands, []> {
   const grant = shape({ slot: isTime, attempt: isCount, token: isCount })
   const outcome = oneOf('completed', 'failed', 'interrupted', 'not-started')
   return {
-    register: nameAnd(schedule, isTime, isBoolean),
+    register: nameAnd(schedule, isTime, boolean.accepts),
     contest: nameAnd(schedule, isTime),
     advance: nameAnd(step, isTime, orNull(claim)),
     renew: nameAnd(isCount),

@@ -17,6 +17,7 @@ import { LockEvents } from './lock-events.ts'
 import type { LockMachine, LockMode, RequestPage, Variant } from './lock-table.ts'
 import { LongWaits } from './long-waits.ts'
 import { observe } from './observe.ts'
+import { defaultLeaseMs } from './renewal.ts'
 import { RequestOrder } from './request-order.ts'
 import { abortSignal, boolean, checkOptions, leaseTime, positiveInteger, type Rule } from './schemas.ts'
 
@@ -226,7 +227,8 @@ export function createLocksClient(machine: LockMachine, context: ClientContext):
   ): Promise<HeldLock | null> {
     checkName('request', name)
     checkLockOptions(options)
-    const { mode = 'exclusive', limit = 1, ttlMs = 10_000, ifAvailable = false, signal } = options
+    const { mode = 'exclusive', limit = 1, ttlMs = defaultLeaseMs, ifAvailable = false, signal } = options
+    // A limit of 1 is an ordinary exclusive request. An election has a `candidate`, and never a limit.
     const variant = limit > 1 ? { limit } : candidate && { candidate }
     return orderOf(name).acquire({ mode, ttlMs, wait: !ifAvailable, signal, ...variant })
   }

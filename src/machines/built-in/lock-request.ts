@@ -44,82 +44,36 @@ const maxLateGrants = 10
 export const requeueReason: unique symbol = Symbol('requeue')
 
 /** Waits for the lock. Returns `null` instead if the lock is taken and `wait` is false. */
-export async function acquire(parts: Parts, name: string, options: RequestOptions): Promise<HeldLock | null> {
-  options.signal?.throwIfAborted()
-  const request = new LockRequest(parts, name, options)
-  const { signal, earlierAborts } = request
-
-  // When the lock is returned, no `await` may come between the last check of `signal` and `unsubscribe`. An
-  // abort in between would neither reject the request nor release the lock.
-  try {
-    if (earlierAborts !== undefined) await settledOrAborted(earlierAborts, signal)
-
-    for (;;) {
-      signal.throwIfAborted()
-      const answer = request.claim()
-      options.onClaim?.(answer)
-      const token = await answer
-      signal.throwIfAborted()
-      request.raisePriority()
-
-      if (token === null) {
-        if (!options.wait) return null
-        await request.waitForTurn()
-      } else {
-        const lease = request.acceptGrant(token)
-        if (lease !== null) return lease
-      }
-    }
-  } catch (error) {
-    request.withdraw()
-
-    // A node that is about to stop fails the request before its first claim. Without a pause, a caller's
-    // retry loop would then run in microtasks only, and would prevent the stop.
-    if (!request.hasClaimed && options.signal?.aborted !== true) await pause(parts.context)
-    throw signal.aborted ? signal.reason : error
-  } finally {
-    request.unsubscribe()
-  }
+export function acquire(parts: Parts, name: string, options: RequestOptions): Promise<HeldLock | null> {
+  if (options.signal?.aborted === true) return Promise.reject(options.signal.reason as Error)
+  return new LockRequest(parts, name, options).run()
 }
 
-/**
- * The steps of a request. {@link acquire} calls them, and so moves the request through these states:
- *
- * ```text
- * State      Method         Event                                        Next state
- * ---------  -------------  -------------------------------------------  --------------------------------
- * new                       any `earlierAborts` have settled             claiming
- * claiming   `claim`        a grant that `acceptGrant` accepts           granted
- *                           a grant that has arrived too late            claiming
- *                           the lock is taken                            waiting, or ended without `wait`
- * waiting    `waitForTurn`  an event, or the lease is due for a renewal  claiming
- * granted                   (the `Lease` takes over)
- * withdrawn  `withdraw`     the release has ended, or none is needed     ended
- * ```
- *
- * An abort, a stop or an error before the grant leads to `withdrawn`.
- */
 class LockRequest {
-  /** Aborted by the caller's signal, or when the node is about to stop. */
-  readonly signal: AbortSignal
-  /** The aborted requests that must leave the queue before the first claim. See {@link AbortedRequests}. */
-  readonly earlierAborts: Promise<void> | undefined
   readonly #parts: Parts
   readonly #name: string
   readonly #options: RequestOptions
   readonly #id: string
+
+  /** Aborted by the caller's signal, or when the node is about to stop. */
   readonly #controller = new AbortController()
+  /** Ends the wait that follows the latest claim, even if that wait has not begun yet. */
+  #wake = new AbortController()
+  /** A graceful stop that has aborted this request waits for `#stop.done`. */
   readonly #stop: ReturnType<typeof onStopping>
-  /** Resolves once the first attempt to release the request has settled, or no release is needed. */
+
+  /** For a request that does not wait: resolves once the requests aborted before it are out of its way. */
+  readonly #earlierAborts: Promise<void> | undefined
+  /** What later requests wait for if this one is aborted: its first attempt to release, if it needs one. */
   readonly #firstRelease = deferred()
-  /** The priority of the claims and of the release. See {@link raisePriority}. */
+
+  /** The priority of the claims and of the release. */
   #priority: 'normal' | 'high' = 'normal'
   /** The monotonic time at which the latest claim was sent, or `null` before the first claim. */
   #sentAt: number | null = null
   /** Resolves once the latest claim has settled, with whether any claim may have been applied. */
   #mayBeQueued = Promise.resolve(false)
-  /** Ends the wait that follows the latest claim, even if that wait has not begun yet. */
-  #wake = new AbortController()
+
   #lateGrants = 0
   /** Whether the event of a forced release has arrived, or may have been missed. */
   #mayBeLost = false
@@ -127,42 +81,90 @@ class LockRequest {
   #lease: Lease | null = null
 
   constructor(parts: Parts, name: string, options: RequestOptions) {
-    this.signal = this.#controller.signal
-    this.earlierAborts = options.wait ? undefined : parts.aborted.settled(name)
     this.#parts = parts
     this.#name = name
     this.#options = options
+    this.#earlierAborts = options.wait ? undefined : parts.aborted.settled(name)
 
     this.#stop = onStopping(parts.context, (error) => this.#controller.abort(error))
     options.signal?.addEventListener('abort', this.#onCallerAbort)
-    this.signal.addEventListener('abort', () => this.#wake.abort())
+    this.#controller.signal.addEventListener('abort', () => this.#wake.abort())
     this.#id = parts.events.add((event) => this.#onEvent(event))
   }
 
-  get hasClaimed(): boolean {
-    return this.#sentAt !== null
+  /** Claims until the lock is granted. After an abort, a stop or an error, withdraws the request. */
+  async run(): Promise<HeldLock | null> {
+    const { context } = this.#parts
+    const { wait, ttlMs, onClaim } = this.#options
+    const { signal } = this.#controller
+
+    try {
+      if (this.#earlierAborts !== undefined) await settledOrAborted(this.#earlierAborts, signal)
+
+      for (;;) {
+        signal.throwIfAborted()
+        const answer = this.#claim()
+        onClaim?.(answer)
+        const token = await answer
+        // No `await` may come between this check and the return of a lease. An abort in between would neither
+        // reject the request nor release the lock.
+        signal.throwIfAborted()
+        // Later claims renew a lease, and are urgent. The first is not, so that many new requests cannot
+        // delay the renewals of others.
+        this.#priority = 'high'
+
+        if (token !== null) {
+          const lease = this.#acceptGrant(token)
+          if (lease !== null) return lease
+        } else {
+          if (!wait) return null
+          // The next claim follows an event, or renews the lease.
+          await sleep(context, ttlMs / renewalsPerLease, this.#wake.signal)
+        }
+      }
+    } catch (error) {
+      this.#withdraw()
+
+      // A node that is about to stop fails the request before its first claim. Without a pause, a caller's
+      // retry loop would then run in microtasks only, and would prevent the stop.
+      if (this.#sentAt === null && this.#options.signal?.aborted !== true) await pause(context)
+      throw signal.aborted ? signal.reason : error
+    } finally {
+      // A granted request keeps receiving its events until its lease ends.
+      if (this.#lease === null) this.#parts.events.delete(this.#id)
+      this.#stop.unsubscribe()
+      this.#options.signal?.removeEventListener('abort', this.#onCallerAbort)
+    }
   }
 
   /** Adds the request to the queue, or renews its lease. Resolves with the token if the lock is granted. */
-  claim(): Promise<number | null> {
+  #claim(): Promise<number | null> {
     this.#wake = new AbortController()
     const send = (): Promise<number | null> => this.#sendClaim()
-    return this.#options.wait
-      ? retry(this.#parts.context, `the lock ${this.#name}`, this.signal, send)
-      : send()
+    if (!this.#options.wait) return send()
+    return retry(this.#parts.context, `the lock ${this.#name}`, this.#controller.signal, send)
   }
 
   /**
-   * Makes the later claims urgent, because they renew a lease. The first claim has the normal priority, so
-   * that many new requests cannot delay the renewals of others.
+   * Sends one claim. An abort ends the wait for the response, but the command itself gets no signal, because
+   * `#leaveQueue` must know when the claim has settled.
    */
-  raisePriority(): void {
-    this.#priority = 'high'
-  }
+  async #sendClaim(): Promise<number | null> {
+    const { machine, context } = this.#parts
+    const { mode, ttlMs, wait } = this.#options
+    const claim = { mode, member: context.name, ttlMs, wait, ...variantOf(this.#options) }
+    this.#sentAt = context.clock.now()
+    const token = machine.with({ priority: this.#priority }).claim(this.#name, this.#id, claim)
 
-  /** Resolves at an event, at an abort, or when the lease is due for a renewal. */
-  waitForTurn(): Promise<void> {
-    return sleep(this.#parts.context, this.#options.ttlMs / renewalsPerLease, this.#wake.signal)
+    const mayHaveBeenQueued = this.#mayBeQueued
+    this.#mayBeQueued = token.then(
+      () => true,
+      (error: unknown) => error instanceof OutcomeUnknownError || mayHaveBeenQueued,
+    )
+
+    await settledOrAborted(token, this.#controller.signal)
+    this.#controller.signal.throwIfAborted()
+    return token
   }
 
   /**
@@ -170,7 +172,7 @@ class LockRequest {
    * little time is left for the first renewal. The next claim then returns the grant with a fresh lease.
    * @throws LockLostError if too many grants were late
    */
-  acceptGrant(token: number): Lease | null {
+  #acceptGrant(token: number): Lease | null {
     const { machine, events, context } = this.#parts
     const { mode, ttlMs } = this.#options
     const name = this.#name
@@ -194,42 +196,13 @@ class LockRequest {
   }
 
   /**
-   * Removes the request from the queue in the background. A graceful stop waits for that: through `#stop` if
-   * the stop has ended the request, and through `beforeStop` if the stop begins later.
+   * Removes the request from the queue in the background, so that the caller gets its error at once. A
+   * graceful stop waits for the removal, whether the stop has begun already (`#stop`) or begins later.
    */
-  withdraw(): void {
+  #withdraw(): void {
     const left = this.#leaveQueue().then(this.#stop.done)
     const unsubscribe = this.#parts.context.beforeStop(() => left)
     void left.then(unsubscribe)
-  }
-
-  /** Removes the listeners. A granted request keeps receiving its events until its lease ends. */
-  unsubscribe(): void {
-    if (this.#lease === null) this.#parts.events.delete(this.#id)
-    this.#stop.unsubscribe()
-    this.#options.signal?.removeEventListener('abort', this.#onCallerAbort)
-  }
-
-  /**
-   * Sends one claim. An abort ends the wait for the response, but the command itself gets no signal, because
-   * `#leaveQueue` must know when the claim has settled.
-   */
-  async #sendClaim(): Promise<number | null> {
-    const { machine, context } = this.#parts
-    const { mode, ttlMs, wait } = this.#options
-    const claim = { mode, member: context.name, ttlMs, wait, ...variantOf(this.#options) }
-    this.#sentAt = context.clock.now()
-    const token = machine.with({ priority: this.#priority }).claim(this.#name, this.#id, claim)
-
-    const mayHaveBeenQueued = this.#mayBeQueued
-    this.#mayBeQueued = token.then(
-      () => true,
-      (error: unknown) => error instanceof OutcomeUnknownError || mayHaveBeenQueued,
-    )
-
-    await settledOrAborted(token, this.signal)
-    this.signal.throwIfAborted()
-    return token
   }
 
   /**
@@ -239,7 +212,7 @@ class LockRequest {
    */
   async #leaveQueue(): Promise<void> {
     const { machine, context } = this.#parts
-    const priority = this.signal.reason === requeueReason ? 'normal' : this.#priority
+    const priority = this.#controller.signal.reason === requeueReason ? 'normal' : this.#priority
     const release = (): Promise<void> =>
       machine.with({ priority }).release(this.#name, this.#id).finally(this.#firstRelease.resolve)
 
@@ -260,10 +233,9 @@ class LockRequest {
   }
 
   readonly #onCallerAbort = (): void => {
-    // A request that had to wait for earlier aborts is not recorded, because that wait may have caused its
-    // timeout. If the next request waited for this one in turn, each abort would cause another, however fast
-    // the network has become.
-    if (this.earlierAborts === undefined) this.#parts.aborted.add(this.#name, this.#firstRelease.promise)
+    // Later requests wait for this one, unless this one has itself waited for earlier aborts. That wait may
+    // be why it timed out, and the next request would then time out in turn, and so on without end.
+    if (this.#earlierAborts === undefined) this.#parts.aborted.add(this.#name, this.#firstRelease.promise)
     this.#controller.abort(this.#options.signal?.reason)
   }
 }

@@ -7,6 +7,19 @@
  *   renewal, and is **revoked** when its process stops.
  * - A **takeover** is a later write or deletion of the key. The registration then remains without a key, so
  *   that its process can learn of the takeover.
+ *
+ * All timers of a map share one set of names. With `P` for {@link timerPrefix}, they are:
+ *
+ * ```text
+ * Name       Timer
+ * ---------  -----------------------------------------------
+ * <key>      the time to live of a key
+ * P<key>     the same, for a key that itself starts with `P`
+ * P<lease>   the expiry of a lease
+ * Ptick      the next tick of the leader time
+ * ```
+ *
+ * Functions that delete a key are given `erase` of map-table.ts, which depends on this file.
  */
 
 import type { CommandContext } from '../api/definition.ts'
@@ -39,15 +52,14 @@ type Context = Omit<CommandContext<LeaseState>, 'emit'>
 /** Why a key disappears, as the type of its event. */
 export type Removal = 'delete' | 'expire'
 
+type Erase = (key: string, why: Removal) => void
+
 /** A page of the query `registrations`. `isHeld` is false after a takeover. */
 export type RegistrationPage = [id: number, isHeld: boolean][]
 
 export const registrationsPerPage = 1000
 
-/**
- * Separates the timers of leases from those of keys. Version 1.0.0-rc.1 has named each timer after its key,
- * without escaping, so the prefix has random digits with which no key of that version starts.
- */
+/** Release 1.0.0-rc.1 did not escape keys, so the prefix has random digits that none of them has. */
 const timerPrefix = '\0lease-c41e7b09d6a3f258\0'
 const tickTimer = `${timerPrefix}tick`
 
@@ -55,7 +67,7 @@ export function createLeaseState(): LeaseState {
   return { leases: table(), registrations: table(), owners: table(), tick: null }
 }
 
-/** The name starts with the padded `ttlMs`, so the first row of `leases` is the shortest lease. */
+/** Returns a name such as `00010000.<id>`. The padded `ttlMs` makes the shortest lease the first row. */
 export function leaseName(ttlMs: number, id: string): string {
   return `${String(Math.ceil(ttlMs)).padStart(8, '0')}.${id}`
 }
@@ -68,7 +80,7 @@ function ttlOf(lease: string): number {
   return Number.parseInt(lease, 10)
 }
 
-/** Without `id`, returns the prefix that the registrations of the lease share. */
+/** Returns `<lease> <id>`. Without `id`, that is the prefix that the registrations of the lease share. */
 function registrationName(lease: string, id?: number): string {
   return `${lease} ${id ?? ''}`
 }
@@ -116,11 +128,12 @@ export function addRegistration(context: Context, lease: string, id: number, key
   renewLease(context, lease)
 }
 
-/** Returns the `changedAt` of the lease, or `null` if there is no such lease. */
+/** Restarts a lease and its timer. Returns its `changedAt`, or `null` if there is no such lease. */
 export function renewLease(context: Context, name: string): number | null {
   const lease = context.state.leases.get(name)
   if (lease === undefined) return null
   lease.renewedAt = leaderTime(context)
+  // The timer of a revoked lease fires at once, to remove its keys.
   context.setTimer(timerPrefix + name, { afterMs: lease.isRevoked === true ? 0 : ttlOf(name) })
   return lease.changedAt
 }
@@ -156,32 +169,34 @@ export function removeRegistration(
   if (key === undefined) return
   if (key !== null) erase(key)
   state.registrations.delete(registrationName(name, id))
+
   const lease = state.leases.get(name) as Lease
   lease.changedAt = context.revision
   if (lease.isRevoked !== true && firstId(state, name) === undefined) deleteLease(context, name)
 }
 
-/** Handles any timer of a map: that of a key, that of a lease, or the tick. */
-export function onMapTimer(
-  context: Context,
-  timer: string,
-  erase: (key: string, why: Removal) => void,
-): void {
+/** Handles any timer of a map. The table above lists their names. */
+export function onMapTimer(context: Context, timer: string, erase: Erase): void {
   if (!timer.startsWith(timerPrefix)) return erase(timer, 'expire')
   if (timer === tickTimer) return tick(context)
   const name = timer.slice(timerPrefix.length)
-  const isEscapedKey = name.startsWith(timerPrefix)
-  if (isEscapedKey) return erase(name, 'expire')
+  if (name.startsWith(timerPrefix)) erase(name, 'expire')
+  else onLeaseTimer(context, name, erase)
+}
 
+function onLeaseTimer(context: Context, name: string, erase: Erase): void {
   const { renewedAt, isRevoked = false } = context.state.leases.get(name) as Lease
   const remainingMs = renewedAt + ttlOf(name) - leaderTime(context)
   const id = firstId(context.state, name)
+
   if (id !== undefined && (isRevoked || remainingMs <= 0)) {
-    // Each call removes one registration. The leader packs as many calls into an effect as fit.
-    context.setTimer(timer, { afterMs: 0 })
+    // Each call removes one registration, and the timer fires again at once for the next. The leader packs as
+    // many calls into an effect as fit.
+    context.setTimer(timerPrefix + name, { afterMs: 0 })
     removeRegistration(context, name, id, (key) => erase(key, isRevoked ? 'delete' : 'expire'))
   } else if (remainingMs > 0) {
-    context.setTimer(timer, { afterMs: remainingMs })
+    // Leader time has passed more slowly than the timer's time, or a revoked lease is kept for its `ttlMs`.
+    context.setTimer(timerPrefix + name, { afterMs: remainingMs })
   } else {
     deleteLease(context, name)
   }

@@ -5,16 +5,7 @@ import { assertSelector } from '../data/table.ts'
 import { isLeaseName } from './map-leases.ts'
 import type { MapRange, MapUpdate, SetOptions } from './map-types.ts'
 import { validateExpected, validateValue } from './map-values.ts'
-import {
-  boolean,
-  checkOptions,
-  optional,
-  optionsSchema,
-  positiveInteger,
-  schema,
-  string,
-  text,
-} from './schemas.ts'
+import { boolean, checkOptions, optional, positiveInteger, schema, string, text } from './schemas.ts'
 
 /** Bounds the time for which one call blocks the event loop. */
 const maxUpdates = 1000
@@ -22,7 +13,7 @@ const maxUpdates = 1000
 const anyValue = { expected: 'any value', accepts: () => true }
 
 export function mapSchemas(): ReadonlyMap<string, readonly StandardSchema[]> {
-  const setOptions = optionsSchema<SetOptions>({ ttlMs: positiveInteger })
+  const setOptions = schema<SetOptions>('options', checkSetOptions)
   // Other writes take `{ ttlMs }` as their last argument, which `update` must not ignore silently.
   const noOptions = schema('no options; set `ttlMs` in each update', (value) => typeof value !== 'object')
   const leaseName = schema<string>('the name of a lease', isLeaseName)
@@ -34,7 +25,7 @@ export function mapSchemas(): ReadonlyMap<string, readonly StandardSchema[]> {
       set: [text, valueSchema(validateValue), setOptions],
       delete: [text],
       compareAndSet: [text, valueSchema(validateExpected), valueSchema(validateValue), setOptions],
-      update: [updatesSchema(), noOptions],
+      update: [{ '~standard': { validate: validateUpdates } }, noOptions],
       increment: [text, optional(schema<number>('a finite number', Number.isFinite))],
       register: [text, valueSchema(validateValue), leaseName, registrationId, flag],
       renew: [leaseName],
@@ -46,6 +37,12 @@ export function mapSchemas(): ReadonlyMap<string, readonly StandardSchema[]> {
       list: [optional(schema<MapRange>('a range', checkRange))],
     }),
   )
+}
+
+/** @throws OptionsError if the options are invalid */
+function checkSetOptions(options: unknown): true {
+  if (options !== undefined) checkOptions(options, { ttlMs: positiveInteger })
+  return true
 }
 
 /** @throws OptionsError if the range is invalid */
@@ -77,29 +74,23 @@ function valueSchema(findProblem: (value: unknown) => string | null): StandardSc
   return { '~standard': { validate } }
 }
 
-function updatesSchema(): StandardSchema<readonly MapUpdate<unknown>[]> {
-  const validate = (input: unknown): SchemaResult<readonly MapUpdate<unknown>[]> => {
-    const updates = input as readonly MapUpdate<unknown>[]
-    if (
-      !Array.isArray(input) ||
-      updates.some((one) => typeof (one as Partial<typeof one> | null)?.key !== 'string')
-    )
-      return { issues: [{ message: 'expected an array of objects with a string as `key`' }] }
-    if (updates.length > maxUpdates)
-      return { issues: [{ message: `expected at most ${maxUpdates} updates, got ${updates.length}` }] }
+function validateUpdates(input: unknown): SchemaResult<unknown> {
+  const updates = input as readonly MapUpdate<unknown>[]
+  if (!Array.isArray(input) || updates.some((one) => typeof (Object(one) as typeof one).key !== 'string'))
+    return { issues: [{ message: 'expected an array of objects with a string as `key`' }] }
+  if (updates.length > maxUpdates)
+    return { issues: [{ message: `expected at most ${maxUpdates} updates, got ${updates.length}` }] }
 
-    const writes = new Map<string, object>()
-    for (const [i, update] of updates.entries()) {
-      const message =
-        validateUpdate(update) ??
-        validateExpected(update.expected) ??
-        findConflict(writes.get(update.key), update)
-      if (message !== null) return { issues: [{ message, path: [i] }] }
-      if (isWrite(update)) writes.set(update.key, update)
-    }
-    return { value: updates }
+  const writes = new Map<string, object>()
+  for (const [i, update] of updates.entries()) {
+    const message =
+      validateUpdate(update) ??
+      validateExpected(update.expected) ??
+      findConflict(writes.get(update.key), update)
+    if (message !== null) return { issues: [{ message, path: [i] }] }
+    if (isWrite(update)) writes.set(update.key, update)
   }
-  return { '~standard': { validate } }
+  return { value: updates }
 }
 
 /**

@@ -5,6 +5,7 @@
  * yet. Commands and queries treat such a key as missing. map-values.ts defines stored and packed values.
  */
 
+import { parseValue } from '../../common/codecs.ts'
 import type { Encoded } from '../../common/encoded.ts'
 import { CommandRejectedError } from '../../common/errors.ts'
 import type { CommandContext } from '../api/definition.ts'
@@ -40,7 +41,7 @@ export function getEntry(context: ReadContext, key: string): MapEntry<unknown> |
 }
 
 /** Sets the value of a key, and leaves its time to live as it is. */
-export function writeValue<Value>(context: MapContext<Value>, key: string, value: Value): void {
+function writeValue<Value>(context: MapContext<Value>, key: string, value: Value): void {
   const row = toMapRow(context.revision, toStored(value))
   ;(context.state.values as BufferedTable<Value>).setEncoded(key, row)
   // The event refers to the row, so that the value is neither sent nor kept twice.
@@ -107,15 +108,25 @@ export function readPage(context: ReadContext, range: MapRange): Omit<MapPage<un
   return { entries, more: false }
 }
 
-/** @throws CommandRejectedError unless `value` is a number, and the sum is exact */
-export function exactSum(value: unknown, by: number): number {
+/**
+ * Adds to the number of a key, and returns the sum.
+ * @throws CommandRejectedError unless the value is a number or missing, and the sum is exact
+ */
+export function increment<Value>(context: MapContext<Value>, key: string, by: number): number {
+  const current = purgeAndRead(context, key)
+  const value = current === undefined ? 0 : parseValue(current.value)
   if (typeof value !== 'number') {
     const message = 'Cannot increment a key whose value is not a number'
     throw new CommandRejectedError('not-a-number', { message })
   }
+
   const sum = value + by
   // Subtracting the larger operand is exact, so it reveals any rounding of the sum.
-  if (Math.abs(sum) <= Number.MAX_SAFE_INTEGER && sum - by === value && sum - value === by) return sum
-  const message = 'Cannot increment the key, because the sum would be rounded or exceed the safe integers'
-  throw new CommandRejectedError('inexact-result', { message })
+  const isExact = Math.abs(sum) <= Number.MAX_SAFE_INTEGER && sum - by === value && sum - value === by
+  if (!isExact) {
+    const message = 'Cannot increment the key, because the sum would be rounded or exceed the safe integers'
+    throw new CommandRejectedError('inexact-result', { message })
+  }
+  writeValue(context, key, sum as Value)
+  return sum
 }

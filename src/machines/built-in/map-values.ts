@@ -1,10 +1,19 @@
 /**
- * Converts, checks and compares the values of a map. A large value is encoded once, by the caller, and only a
- * reader or a comparison decodes it again. A value therefore has two further forms:
+ * Converts, checks and compares the values of a map. A value is **large** if its encoding has at least
+ * `largeLength` characters or bytes. It is then encoded once, by the caller, and passes through the members
+ * as bytes. Every value therefore has three forms:
  *
- * - **Packed**, in calls and results. A large value is a byte array with its encoding. A small value is
- *   itself, except that a byte array is always encoded, so that the two cases cannot be confused.
- * - **Stored**, in a row. This is always the encoding, as text or as bytes.
+ * ```text
+ * Plain, in the application  Packed, in calls and results  Stored, in a row
+ * -------------------------  ----------------------------  ---------------------
+ * a small value              the value itself              its encoding
+ * a small byte array         its encoding, as bytes        its encoding
+ * a large value              its encoding, as bytes        the same bytes
+ * ```
+ *
+ * A small value whose encoding has an attachment (common/encoded.ts) is treated like a small byte array. A
+ * packed value that is a byte array is always an encoding. `pack` and `unpack` convert between the first two
+ * forms, and `toStored` and `fromStored` between the last two.
  */
 
 import { isBytes, isObject } from '../../base/validate.ts'
@@ -13,14 +22,19 @@ import { type Encoded, isSameEncoding, toBytes } from '../../common/encoded.ts'
 import { withoutFix } from '../../common/errors.ts'
 import { PlainData, valueLimits } from '../../common/plain-data.ts'
 
-/** The values that this process has packed, which are therefore valid. */
+/** The encodings that `pack` has made in this process. They are valid, so `validateValue` skips them. */
 const packedHere = /* @__PURE__ */ new WeakSet<Uint8Array>()
 
-/** Returns an unsupported value as it is, so that the schema of the call reports it. */
+/**
+ * Returns the packed form, with the type of the plain one. An unsupported value is returned as it is, so that
+ * the schema of the call reports it.
+ */
 export function pack<Value>(value: Value): Value {
-  if (typeof value === 'string' ? value.length < largeLength : !isObject(value)) return value
+  const mayBeLarge = typeof value === 'string' ? value.length >= largeLength : isObject(value)
+  if (!mayBeLarge) return value
   try {
     const encoded = encodeRow(value)
+    // A large value is never encoded as text.
     if (typeof encoded === 'string' && !isBytes(value)) return value
     const bytes = toBytes(encoded)
     packedHere.add(bytes)
@@ -30,7 +44,7 @@ export function pack<Value>(value: Value): Value {
   }
 }
 
-/** Returns malformed updates as they are, so that the schema of the call reports them. */
+/** Packs `value` and `expected` of each update. Malformed updates are left for the schema to report. */
 export function packUpdates<Updates>(updates: Updates): Updates {
   try {
     return Array.isArray(updates) ? (updates.map(packUpdate) as Updates) : updates
@@ -52,9 +66,13 @@ export function unpack<Value>(packed: Value): Value {
   return isBytes(packed) ? (parseValue(packed) as Value) : packed
 }
 
+function isLarge(packed: unknown): packed is Uint8Array {
+  return isBytes(packed) && packed.length >= largeLength
+}
+
 /** Returns the encoding in which a packed value is stored. */
 export function toStored(packed: unknown): Encoded {
-  return isBytes(packed) && packed.length >= largeLength ? packed : encodeRow(unpack(packed))
+  return isLarge(packed) ? packed : encodeRow(unpack(packed))
 }
 
 /** Returns a stored value as a packed one. */
@@ -74,15 +92,15 @@ export function fromStored(encoded: Encoded): unknown {
 export function validateValue(packed: unknown): string | null {
   try {
     if (packedHere.has(packed as Uint8Array)) return null
-    const isLarge = isBytes(packed) && packed.length >= largeLength
-    const value = isLarge ? unpack(packed) : new PlainData(unpack(packed), valueLimits.row).value
+    // Decoding is the check for a large value. `PlainData` throws if a small one is unsupported.
+    const value = isLarge(packed) ? unpack(packed) : new PlainData(unpack(packed), valueLimits.row).value
     return value === undefined ? 'expected a value other than undefined' : null
   } catch (error) {
     return `${withoutFix(error)}. Pass plain data`
   }
 }
 
-/** Any value may be expected, even one that a map cannot hold. */
+/** Like `validateValue`, for the `expected` of a comparison. Only its encoding, if any, must be valid. */
 export function validateExpected(packed: unknown): string | null {
   return isBytes(packed) ? validateValue(packed) : null
 }
@@ -90,10 +108,9 @@ export function validateExpected(packed: unknown): string | null {
 /** Returns whether a stored value equals a packed one. `undefined` stands for a missing key. */
 export function matches(stored: Encoded | undefined, expected: unknown): boolean {
   if (stored === undefined) return expected === undefined
+  if (isBytes(expected) && isSameEncoding(stored, expected)) return true
   // Equal values may have different encodings.
-  return (
-    (isBytes(expected) && isSameEncoding(stored, expected)) || isEqual(parseValue(stored), unpack(expected))
-  )
+  return isEqual(parseValue(stored), unpack(expected))
 }
 
 /**

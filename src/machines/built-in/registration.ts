@@ -1,20 +1,22 @@
 /**
- * The process's part of a map's `register`: it renews the leases, restores the keys that have expired, and
- * revokes the leases at a stop. map-leases.ts is the replicated part, and defines these terms.
+ * The process's part of a map's `register`. map-leases.ts is the replicated part, and defines a registration,
+ * a lease and a takeover. A **claim** is the command `register`, and a **release** the command `unregister`.
  *
- * A **claim** is the command that adds a registration to the cluster. A **release** removes it.
+ * The registrations of this process are the truth, and the cluster may deviate from them: a key expires while
+ * the process is cut off, or a claim is applied although its call has failed. A renewal reveals that the
+ * cluster's registrations have changed, and the process then **reconciles** them with its own.
  */
 
 import { detached } from '../../common/async-context.ts'
 import { settlesWithin } from '../../common/async.ts'
-import { CommandRejectedError, RefusedError } from '../../common/errors.ts'
+import { CommandRejectedError } from '../../common/errors.ts'
 import { copyValue } from '../../common/plain-data.ts'
 import type { ClientContext, MachineCallOptions } from '../api/client.ts'
 import { leaseName, type RegistrationPage, registrationsPerPage } from './map-leases.ts'
 import { randomId } from './random-id.ts'
-import { Renewal } from './renewal.ts'
+import { defaultLeaseMs, Renewal } from './renewal.ts'
 import { checkOptions, leaseTime } from './schemas.ts'
-import { retryUntilStop } from './waiting.ts'
+import { retryUntilStop, stoppingError } from './waiting.ts'
 
 /** Options of a map's `register`. */
 export interface RegisterOptions {
@@ -51,7 +53,7 @@ export interface LeaseCalls {
     id: number,
     ifMissing: boolean,
   ) => Promise<boolean>
-  /** Returns a number that changes with the lease's registrations, or `null` if the lease has expired. */
+  /** Returns the revision of the last change to the lease's registrations, or `null` if it has expired. */
   readonly renew: (lease: string) => Promise<number | null>
   /** Deletes the keys of the lease, including those whose claim is applied after this command. */
   readonly revoke: (lease: string) => Promise<void>
@@ -82,7 +84,7 @@ export function createRegister(
   const leases = new Map<number, SharedLease>()
   return async (key, value, options = {}) => {
     checkOptions(options, { ttlMs: leaseTime })
-    const { ttlMs = 10_000 } = options
+    const { ttlMs = defaultLeaseMs } = options
     const copy = copyIfSupported(value)
     if (context.isStopping()) throw stoppingError(context)
     // The renewals outlive this call, and must not keep its async context.
@@ -93,7 +95,19 @@ export function createRegister(
   }
 }
 
-/** The registrations of one process with one `ttlMs`. The lease ends with the last of them. */
+/**
+ * The registrations of one process with one `ttlMs`. The renewals end with the last of them. A registration
+ * ends in one of these ways:
+ *
+ * ```text
+ * Cause                                Method       Removed from the cluster by
+ * -----------------------------------  -----------  ------------------------------------
+ * `unregister`, or a takeover          `#end`       its release
+ * A graceful stop                      `#revoke`    one command for the whole lease
+ * The process can no longer call       `#abortAll`  the expiry of the lease
+ * Its first claim fails                `#forget`    `#reconcile`, or the lease's expiry
+ * ```
+ */
 class SharedLease {
   readonly #calls: Calls
   readonly #context: ClientContext
@@ -102,8 +116,8 @@ class SharedLease {
   readonly #renewal: Renewal
   readonly #entries = new Map<number, Entry>()
   #nextId = 1
-  /** The result of `renew` before the latest complete `#reconcile`. While it is the same, nothing differs. */
-  #reconciledAt: number | null = null
+  /** The result of `renew` that caused the last successful `#reconcile`. The same result needs no other. */
+  #reconciledRevision: number | null = null
   #isReconciling = false
   #revocation: Promise<void> | undefined
 
@@ -120,7 +134,7 @@ class SharedLease {
     signal.addEventListener('abort', () => {
       onEnd()
       unsubscribe()
-      // Entries remain only if the process can no longer make calls, so their keys are left to expire.
+      // If entries remain, the renewals have ended because the process can no longer make calls.
       this.#abortAll((signal.reason as Error).cause)
     })
   }
@@ -132,10 +146,10 @@ class SharedLease {
     try {
       await this.#claim(entry, { ifMissing: false })
     } catch (error) {
-      // If the claim was applied after all, `#reconcile` or the end of the lease removes the key.
       this.#forget(entry)
       throw error
     }
+
     let ended: Promise<unknown> | undefined
     const unregister = async (): Promise<void> => {
       await settlesWithin(this.#context.clock, this.#ttlMs, (ended ??= this.#end(entry)))
@@ -158,7 +172,8 @@ class SharedLease {
     const context = this.#context
     const release = (): Promise<void> => this.#calls.unregister(this.#name, entry.id)
     const released = entry.claimed.then(() => retryUntilStop(context, 'unregister()', release))
-    // A stop may have no time for all pending releases, so it revokes the lease instead.
+    // A stop may have no time for all pending releases, so it revokes the lease instead. The constructor's
+    // listener is not enough, because it is removed with the last entry.
     const unsubscribe = context.beforeStop(() => this.#revoke())
     entry.controller.abort(reason)
     await released
@@ -186,14 +201,16 @@ class SharedLease {
     if (this.#entries.size === 0) this.#renewal.end()
   }
 
+  /** Always tells the `Renewal` to continue, because an expired lease is restored and not given up. */
   async #renew(signal: AbortSignal): Promise<true> {
-    const changedAt = await this.#calls.with({ signal, priority: 'high' }).renew(this.#name)
-    if (this.#isReconciling || (changedAt !== null && changedAt === this.#reconciledAt)) return true
+    const revision = await this.#calls.with({ signal, priority: 'high' }).renew(this.#name)
+    const isUnchanged = revision !== null && revision === this.#reconciledRevision
+    if (isUnchanged || this.#isReconciling) return true
 
     // Restoring many keys may take longer than the lease, so the renewals do not wait for it.
     this.#isReconciling = true
     void this.#reconcile(signal)
-      .then(() => (this.#reconciledAt = changedAt))
+      .then(() => (this.#reconciledRevision = revision))
       .catch((err: unknown) => {
         if (!signal.aborted)
           this.#context.log('warn', 'could not check or restore the registered keys; retrying', { err })
@@ -208,6 +225,7 @@ class SharedLease {
    */
   async #reconcile(signal: AbortSignal): Promise<void> {
     const calls = this.#calls.with({ signal })
+    /** The entries that the cluster has not listed so far. */
     const missing = new Map(this.#entries)
     // A registration whose claim is in flight would seem to have expired.
     await Promise.all(Array.from(missing.values(), ({ claimed }) => claimed))
@@ -240,10 +258,6 @@ function copyIfSupported(value: unknown): unknown {
   } catch {
     return value
   }
-}
-
-function stoppingError({ name }: ClientContext): Error {
-  return new RefusedError('stopped', `${name} is about to stop`)
 }
 
 function takenOverError(): Error {

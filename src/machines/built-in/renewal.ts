@@ -11,6 +11,7 @@ import { retry, sleep } from './waiting.ts'
 /** The share of a lease that its holder relies on. The rest allows for a leader whose clock runs faster. */
 const trustedShare = 0.9
 export const renewalsPerLease = 4
+export const defaultLeaseMs = 10_000
 
 interface LeaseOptions {
   readonly name: string

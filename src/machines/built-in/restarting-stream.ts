@@ -51,8 +51,8 @@ export function restartingStream<Item>(
     }
 
     // If the caller has not ended the stream, the member no longer serves requests. The stream must then end
-    // as a watcher does, so it asks a new one: that watcher throws if the cause is an error, such as a
-    // removal, and ends without an item otherwise.
+    // in the same way as `watch`, so it opens a watcher. That throws if the cause is an error, such as a
+    // removal, and otherwise ends without an item.
     if (!isEndedByCaller()) await machine.watch().next()
   }
 

@@ -12,10 +12,8 @@ export function schema<T>(expected: string, isValid: (value: unknown) => boolean
   return { '~standard': { validate: (value) => (isValid(value) ? { value: value as T } : { issues }) } }
 }
 
-export const text: StandardSchema<string> = /* @__PURE__ */ schema(
-  'a string',
-  (value) => typeof value === 'string',
-)
+const isString = (value: unknown): boolean => typeof value === 'string'
+export const text: StandardSchema<string> = /* @__PURE__ */ schema('a string', isString)
 
 export interface Rule {
   /** Describes the valid values. */
@@ -46,19 +44,11 @@ export const leaseTime: Rule = {
   expected: 'a number from 100 to 86,400,000',
   accepts: (value) => typeof value === 'number' && value >= 100 && value <= 86_400_000,
 }
-export const string: Rule = { expected: 'a string', accepts: (value) => typeof value === 'string' }
+export const string: Rule = { expected: 'a string', accepts: isString }
 export const boolean: Rule = { expected: 'true or false', accepts: (value) => typeof value === 'boolean' }
 export const abortSignal: Rule = {
   expected: 'an AbortSignal',
   accepts: (value) => typeof (value as AbortSignal | null)?.throwIfAborted === 'function',
-}
-
-/** Returns a schema for an optional object of options. The schema throws like {@link checkOptions}. */
-export function optionsSchema<T>(rules: Rules): StandardSchema<T> {
-  return schema('options', (options) => {
-    if (options !== undefined) checkOptions(options, rules)
-    return true
-  })
 }
 
 export function optional<Value>(inner: StandardSchema<Value>): StandardSchema<Value | undefined> {
