@@ -36,9 +36,10 @@ function keyToText(key: unknown): string {
 /** Returns the message of an issue without the quotations of the invalid value. */
 function withoutValue({ message, received, actual }: LibraryIssue, value: unknown): string {
   let text = typeof message === 'string' ? message : 'Invalid value'
+  // Valibot ends its message with the value, as in `Expected number but received "abc"`.
   if (typeof received === 'string' && received !== 'undefined' && text.endsWith(` ${received}`))
     text = `${text.slice(0, -received.length)}…`
-  // ArkType 2 quotes values in parentheses, once for each branch of a union.
+  // ArkType 2 quotes it in parentheses, as in `must be positive (was -5)`, once for each branch of a union.
   if (typeof actual === 'string')
     text = text.replace(`(${actual}) `, '').replace(/ \((was|SyntaxError:) (?!missing\)).*/s, '')
   const quoted = ['string', 'number', 'bigint'].includes(typeof value) ? String(value) : ''

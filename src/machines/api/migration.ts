@@ -104,13 +104,8 @@ export type VersionedMigration = readonly [version: number, migration: AnyMigrat
  * @throws OptionsError if the migration has no name, has neither of the two forms, or has invalid `events`
  */
 export function functionsOf(option: string, migration: unknown): unknown[] {
-  const {
-    name,
-    rows,
-    step,
-    events = 'unchanged',
-    ...rest
-  } = isObject(migration) ? (migration as Record<string, unknown>) : {}
+  const properties = isObject(migration) ? (migration as Record<string, unknown>) : {}
+  const { name, rows, step, events = 'unchanged', ...rest } = properties
   if (events !== 'unchanged' && typeof events !== 'function')
     throw new OptionsError(`${option}.events`, "a function or 'unchanged'", events)
   const conversions = events === 'unchanged' ? [] : [events]

@@ -1,9 +1,14 @@
 /**
  * Refuses a command that stores a shared object. Like a `Map`, a table keeps the object that it is given, so
- * a later change of the row would also change a default value of the application, or another row.
+ * two mistakes would otherwise change data unnoticed:
+ *
+ * 1. An object that an earlier command has stored is stored again, as in `users.set(name, defaults)`. A
+ *    change of that row also changes `defaults`, and thus every later user. `add` refuses this.
+ * 2. An object is in two rows and then changes, as in `users.set('a', one); users.set('b', one); one.age++`.
+ *    Both rows would get the change. `finish` refuses this.
  *
  * A table calls `add` for each `set`, and `finish` for each changed row at the end of the command. The
- * contents of an object are a shallow list of what it holds, which serves to detect a change.
+ * **contents** of an object are a shallow list of what it holds, which serves to detect a change.
  */
 
 import { argumentError } from '../../base/errors.ts'
@@ -20,8 +25,8 @@ const origins = /* @__PURE__ */ new WeakMap<object, { command: symbol; contents:
 /** The objects that one command stores. */
 export class Aliases {
   readonly #command = Symbol()
-  /** The objects in the finished rows, and whether each has changed after `set`. */
-  readonly #finished = new Map<object, boolean>()
+  /** The objects in the finished rows, and whether each has changed since its row was passed to `set`. */
+  readonly #finished = new Map<object, 'changed' | 'unchanged'>()
 
   /**
    * Records that this command stores the objects in a row, and returns them.
@@ -33,7 +38,8 @@ export class Aliases {
     for (const [object, contents] of objects) {
       const origin = origins.get(object)
       if (origin === undefined) origins.set(object, { command: this.#command, contents })
-      if (origin === undefined || origin.command === this.#command) continue
+      const isFromEarlierCommand = origin !== undefined && origin.command !== this.#command
+      if (!isFromEarlierCommand) continue
       // A constant date or byte array cannot be frozen, so it is accepted until it changes.
       if (isBytesOrDate(object) && isSame(origin.contents, contents)) continue
       const summary = `Cannot store an object in ${table} that an earlier command has stored`
@@ -49,15 +55,15 @@ export class Aliases {
    * @throws UsageError as `add` does, or if an object is in two rows, and has changed after `set`
    */
   finish(table: string, row: unknown, atSet: RowObjects | undefined): void {
+    // `add` runs again, because the command may have put further objects into the row since `set`.
     for (const [object, contents] of this.add(table, row)) {
       const hasChanged = !isSame(atSet?.get(object) ?? contents, contents)
-      const hasChangedInOtherRow = this.#finished.get(object)
-      const isInOtherRow = hasChangedInOtherRow !== undefined
-      if (isInOtherRow && (hasChanged || hasChangedInOtherRow)) {
+      const inOtherRow = this.#finished.get(object)
+      if (inOtherRow === 'changed' || (inOtherRow === 'unchanged' && hasChanged)) {
         const summary = `Cannot store an object in ${table} that is also in another row or field, and has changed after it was stored`
         throw argumentError(summary, 'Store a copy from structuredClone()', undefined)
       }
-      this.#finished.set(object, hasChanged)
+      this.#finished.set(object, hasChanged ? 'changed' : 'unchanged')
     }
   }
 }

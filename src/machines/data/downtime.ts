@@ -1,12 +1,16 @@
 /**
- * Measures downtime: the time that the cluster's `elapsed` clock omits, because no member ran, or because the
- * cluster was idle before a crash (ADR 0018). The keys of a map expire by `elapsed` plus downtime. No other
- * machine records it.
+ * Measures downtime: the time that the cluster's `elapsed` clock omits (ADR 0018). After a restart of all
+ * members, that clock continues from the last command, so it omits the outage and any idle time before a
+ * crash. The keys of a map expire by `elapsed` plus downtime. No other machine records it.
  *
  * Downtime increases the offset, which is `timestamp - elapsed`. A step of the wall clocks also changes the
  * offset, but must not expire keys. To tell the two apart, each leader records the offset and its own term in
- * the row `downtime` of the table `meta`. A process that has known the leader of that term has run ever
- * since, so it takes a change of the offset for a step. Any other process takes it for downtime.
+ * the row `downtime` of the table `meta`. If the row has term 7, and the offset has since grown by an hour:
+ *
+ * | This process has known the leaders since | It follows that               | Downtime |
+ * |------------------------------------------|-------------------------------|----------|
+ * | term 7 or earlier                        | the cluster has kept running  | none     |
+ * | term 8 or later                          | the cluster may have stopped  | an hour  |
  */
 
 import type { ClusterTime } from '../../common/state-machine.ts'
@@ -40,16 +44,22 @@ export function recordedDowntime(store: Store): number {
 /** @param firstTerm - the first term whose leader this process has known, or `Infinity` */
 export function measureDowntime(store: Store, now: TimeInTerm, firstTerm: number): Downtime {
   const offsetMs = now.timestamp - now.elapsed
-  // Without a row, the offset counts as unchanged. No term is -1, so the row is then written.
-  const [recordedTerm, recordedOffsetMs, recordedMs] = readRow(store) ?? [-1, offsetMs, 0]
-  const changeMs = offsetMs - recordedOffsetMs
-  if (recordedTerm === now.term && Math.abs(changeMs) <= toleranceMs)
-    return { totalMs: recordedMs, writes: [] }
+  const row = readRow(store)
+  if (row === undefined) return withRow([now.term, offsetMs, 0])
 
-  const hasRunSince = recordedTerm >= Math.min(now.term, firstTerm)
+  const [recordedTerm, recordedOffsetMs, totalMs] = row
+  const changeMs = offsetMs - recordedOffsetMs
+  if (recordedTerm === now.term && Math.abs(changeMs) <= toleranceMs) return { totalMs, writes: [] }
+
+  // This process knows the leader of the current term, even if `firstTerm` does not reflect that yet.
+  const hasKeptRunning = Math.min(now.term, firstTerm) <= recordedTerm
   // A key may have been written at an offset up to the tolerance above the recorded one. The tolerance is
   // subtracted, so that such a key does not expire early.
-  const totalMs = recordedMs + (hasRunSince ? 0 : Math.max(0, changeMs - toleranceMs))
-  const row: Row = [now.term, offsetMs, totalMs]
+  const addedMs = hasKeptRunning ? 0 : Math.max(0, changeMs - toleranceMs)
+  return withRow([now.term, offsetMs, totalMs + addedMs])
+}
+
+function withRow(row: Row): Downtime {
+  const [, , totalMs] = row
   return { totalMs, writes: [['meta', 'downtime', JSON.stringify(row)]] }
 }

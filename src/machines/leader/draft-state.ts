@@ -1,6 +1,6 @@
 /**
  * The data of the leader's draft: the applied rows of each machine, plus the effects in flight, which the
- * leader has computed but not applied yet. draft.ts, timer-batch.ts and upgrade-step.ts read and change it.
+ * leader has computed but not applied yet. The other files of this folder read and change it.
  */
 
 import type { EvaluationLimits } from '../../cluster/api/effects.ts'

@@ -74,6 +74,7 @@ export function runHandler(
     // A handler sees the version that its data has reached, which may differ from the version in effect.
     version: storedVersion(store),
   }
+  // A map uses this hidden method to ignore a key that has expired, although its timer has yet to fire.
   if (machine.kind === 'map')
     Object.assign(context, { isOverdue: (key: string) => storedDueAt(store, key) <= elapsed })
 
@@ -82,8 +83,9 @@ export function runHandler(
     const writes = transaction.writes()
     // The time of a new timer includes the downtime, which must therefore be recorded with it.
     const recordsDowntime = downtime.writes.length > 0 && writes.some(([table]) => table === 'timers')
-    const first = recordsDowntime ? [...initialWrites, ...downtime.writes] : initialWrites
-    return toCandidate(outcome, [name, 'write', first.length > 0 ? [...first, ...writes] : writes, events])
+    const preceding = recordsDowntime ? [...initialWrites, ...downtime.writes] : initialWrites
+    const allWrites = preceding.length > 0 ? [...preceding, ...writes] : writes
+    return toCandidate(outcome, [name, 'write', allWrites, events])
   } finally {
     isRunning = false
     transaction.close()

@@ -65,15 +65,15 @@ export class LimitGuard {
    * at once when this process leads again.
    */
   retryIfSlow(instance: Instance, id: string, run: () => Candidate): Candidate {
-    for (let attempts = 0; instance.tooSlow !== id; attempts++) {
+    for (let attempt = 1; attempt <= 2 && instance.tooSlow !== id; attempt++) {
       try {
         this.startDeadline()
         return run()
       } catch (error) {
         if (!this.isLate()) throw error
-        if (attempts > 0) instance.tooSlow = id
       }
     }
+    instance.tooSlow = id
     throw this.tooSlow('It')
   }
 

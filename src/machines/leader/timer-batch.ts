@@ -10,6 +10,7 @@ import { needsRevisions } from '../api/call.ts'
 import type { CommandContext } from '../api/definition.ts'
 import { refusePromise } from '../api/synchronous.ts'
 import { type DueTimer, dueTimer, retryTimer } from '../data/timers.ts'
+import { firesTimers } from '../replica/due-work.ts'
 import { type Change, encodeEffect, noResult, toOutcome } from '../replica/effect.ts'
 import type { Instance } from '../replica/instance.ts'
 import type { DraftState } from './draft-state.ts'
@@ -86,7 +87,7 @@ function nextTimer(draft: DraftState, entry: ApplyContext, skipped?: Set<Instanc
   let next: MachineTimer | null = null
   for (const instance of draft.instances.values()) {
     const rows = draft.rowsOf(instance)
-    if (skipped?.has(instance) === true || !instance.firesTimers(rows, entry.version)) continue
+    if (skipped?.has(instance) === true || !firesTimers(instance, rows, entry.version)) continue
     const timer = dueTimer(rows.store, entry, instance.retries.resumesAt)
     if (timer !== undefined && (next === null || timer.lateMs > next.lateMs)) next = { instance, ...timer }
   }

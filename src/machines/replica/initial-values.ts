@@ -16,7 +16,7 @@ export class InitialValuesWait {
   readonly #node: MachineHandle
   readonly #environment: NodeEnvironment
   /** For each machine, the latest term whose leader has responded. */
-  readonly #terms = new Map<string, Term>()
+  readonly #answeredTerms = new Map<string, Term>()
   /** The machines for which the leader's response is outstanding. */
   readonly #pending = new Set<string>()
 
@@ -32,7 +32,7 @@ export class InitialValuesWait {
    */
   admitQuery(name: string): void {
     const { term } = this.#environment.applier
-    if (this.#terms.get(name) === term) return
+    if (this.#answeredTerms.get(name) === term) return
     if (!this.#pending.has(name)) void this.#ask(name, term)
     throw new RefusedError('migrating', `The leader has not stored the initial values of ${name} yet`)
   }
@@ -44,10 +44,11 @@ export class InitialValuesWait {
     await new Promise<void>((resolve) => config.clock.defer(resolve))
     try {
       await this.#node.propose(upgradeStep(name), { priority: 'high' })
-      this.#terms.set(name, term)
+      this.#answeredTerms.set(name, term)
     } catch (error) {
       // `unknown-command` means that the leader lacks the machine. After any other error, a query asks again.
-      if (error instanceof RefusedError && error.reason === 'unknown-command') this.#terms.set(name, term)
+      if (error instanceof RefusedError && error.reason === 'unknown-command')
+        this.#answeredTerms.set(name, term)
     }
     this.#pending.delete(name)
     reads.retryWaiting()

@@ -84,14 +84,9 @@ function* rowsOf(
 
 function convertData<From, To>(event: EventWith<From>, convert: (data: From) => To): EventWith<To> {
   const { key, data, row, revision, timestamp, version } = event
-  return {
-    key,
-    data: convert(data),
-    row: row === undefined ? undefined : convert(row),
-    revision,
-    timestamp,
-    version,
-  }
+  const newData = convert(data)
+  const newRow = row === undefined ? undefined : convert(row)
+  return { key, data: newData, row: newRow, revision, timestamp, version }
 }
 
 function* batches<T>(items: Iterable<T>, sizeOf: (item: T) => number): Generator<T[]> {

@@ -1,0 +1,151 @@
+/**
+ * Turns the next step of a migration into an effect, for upgrade-step.ts. releases/steps.ts runs the
+ * application's code, and releases/migrations.ts defines the terms. A step ends in one of three ways:
+ *
+ * | Result      | Change                                                                  |
+ * |-------------|-------------------------------------------------------------------------|
+ * | `staged`    | Writes to the staged copy. A further step follows                       |
+ * | `published` | Writes to the staged copy, which then replaces the store                |
+ * | `failed`    | Discards the staged copy, and records the failure in the original store |
+ */
+
+import { timeSliceMs } from '../../common/clock.ts'
+import { quotaAdvice, RefusedError, withoutFix } from '../../common/errors.ts'
+import type { ApplyContext } from '../../common/state-machine.ts'
+import type { VersionedMigration } from '../api/migration.ts'
+import { wouldExceed } from '../data/quota.ts'
+import { usedInitialWrites } from '../releases/declarations.ts'
+import { declarationWrites, usageWrites } from '../releases/edits.ts'
+import { type Attempt, failureOf, failureWrites } from '../releases/migrations.ts'
+import { runStep, type StepLimits } from '../releases/steps.ts'
+import { type Change, noResult, toOutcome } from '../replica/effect.ts'
+import type { Instance } from '../replica/instance.ts'
+import type { DraftState } from './draft-state.ts'
+import { type Candidate, toCandidate } from './limit-guard.ts'
+
+/** Applying converted rows takes about as long as converting them, and every replica applies them. */
+const maxCharactersPerStep = 256 * 1024
+
+interface StepInput {
+  readonly draft: DraftState
+  readonly instance: Instance
+  readonly entry: ApplyContext
+  readonly due: VersionedMigration
+}
+
+/**
+ * Returns the next step of the migration, or its failure. The draft is not changed.
+ * @throws RefusedError if the members have yet to confirm the migration's version
+ */
+export function migrate(input: StepInput): Candidate {
+  const { draft, instance, entry, due } = input
+  const [version, { name }] = due
+  if (version > instance.upgrade.confirmedVersion(entry.term))
+    throw new RefusedError('version-not-active', `The members have yet to confirm version ${version}`)
+
+  // A failed migration may be corrected only under its name. Members with the faulty release confirm the same
+  // version, but could not run on the result of a migration with another name.
+  const failure = failureOf(draft.rowsOf(instance).store)
+  if (failure?.version === version && failure.name !== name) {
+    const problem = `it was started as ${JSON.stringify(failure.name)}, which the leader's release lacks`
+    return fail(instance, failure, { problem })
+  }
+
+  const attempt: Attempt = { version, name, term: entry.term }
+  try {
+    return draft.guard.retryIfSlow(instance, 'migration', () => attemptStep(input, attempt))
+  } catch (error) {
+    return fail(instance, { ...attempt, leavesEdit: false }, { error })
+  }
+}
+
+/**
+ * Runs the step. Returns a failure if its result leaves an edit (releases/edits.ts) or exceeds the quota.
+ * @throws whatever the migration throws, or HandlerError if the step is too slow or its effect is too large
+ */
+function attemptStep(input: StepInput, attempt: Attempt): Candidate {
+  const { draft, instance, entry, due } = input
+  const { guard } = draft
+  const { maxEffectBytes, maxDataBytes } = draft.limits
+  const { name, machine, initial } = instance
+  const [version, migration] = due
+  const limits = startStep(draft)
+
+  // The step sees the initial values of new fields. If those do not fit into an effect, the first step fails,
+  // while a rollback is still possible.
+  const rows = draft.rowsOf(instance)
+  const [store, initialWrites] = draft.withInitialValues(instance, entry, rows.staged ?? rows.store)
+  if (rows.staged === null)
+    guard.check(`The function state() of ${name}`, toCandidate(noResult, [name, 'write', initialWrites, []]))
+  const step = runStep(name, store, due, { ...entry, maxEffectBytes }, limits)
+
+  // The search for edits must know which fields a `step` function has used, because it may have moved their
+  // data. Row functions move nothing.
+  let declaration = 'step' in migration ? usageWrites(initial, store, step.usedFields) : []
+  const isLast = version >= machine.version
+  if (step.isDone && isLast) {
+    // The release has no further migration, so the data must match its `state()` now. If it does not, the
+    // migration fails rather than completes, so that a rollback is still possible.
+    const result = store.withWrites([...step.writes, ...declaration])
+    const edit = instance.findEdit(result)
+    if (edit !== undefined) {
+      // A step that is too slow may have been interrupted, so it is retried rather than judged.
+      guard.assertInTime()
+      return fail(instance, { ...attempt, leavesEdit: true }, { error: new Error(edit) })
+    }
+    declaration = declarationWrites(initial, result, version)
+  }
+
+  // A later migration may still fail, so an earlier one stores only the initial values that it has used.
+  const keptInitialWrites = isLast ? initialWrites : usedInitialWrites(initialWrites, step.usedFields)
+  const writes = [...keptInitialWrites, ...step.writes, ...declaration]
+  const candidate = step.isDone
+    ? toCandidate(toOutcome('published'), [name, 'publish', writes, []])
+    : toCandidate(toOutcome('staged'), [name, 'stage', writes, []])
+  guard.check(`The migration of ${name} to version ${version}`, candidate)
+  if (!exceedsQuota(input, candidate.change)) return candidate
+
+  const problem = `it would grow the data of the machines beyond the quota of ${maxDataBytes} bytes. ${quotaAdvice}`
+  const fix = 'It is converted once the members have restarted with a sufficient quota'
+  return fail(instance, attempt, { problem, fix })
+}
+
+/** Returns the limits of a step that starts now. */
+function startStep({ guard, limits: { clock, maxEffectBytes } }: DraftState): StepLimits {
+  const endsAt = clock.now() + timeSliceMs
+  // An effect escapes its rows, and a converted row may be larger than the original row.
+  const maxCharacters = Math.min(maxCharactersPerStep, maxEffectBytes / 16)
+  const isFull = (characters: number): boolean => characters > maxCharacters || clock.now() >= endsAt
+  return { onAccess: guard.assertInTime, isFull }
+}
+
+/**
+ * The last step may grow the data only up to the quota. An earlier step may grow it by about a whole quota,
+ * so that a migration can copy all rows before it deletes the originals. Without that second limit, a
+ * migration that multiplies the data would exhaust the heap of every member before its last step.
+ */
+function exceedsQuota({ draft, instance, entry }: StepInput, [, type, writes]: Change): boolean {
+  const { store, staged } = draft.rowsOf(instance)
+  const { maxDataBytes, maxEffectBytes } = draft.limits
+  const maxGrowth =
+    type === 'publish' ? draft.freeBytes() : Math.max(maxDataBytes, store.bytes) + maxEffectBytes
+  // The initial values do not count as growth.
+  const [before] = draft.withInitialValues(instance, entry)
+  return wouldExceed(staged ?? store, writes, before.bytes + maxGrowth)
+}
+
+/** An exception or a description of the problem, and the advice if it is not to correct the migration. */
+type Cause = { readonly error?: unknown; readonly problem?: string; readonly fix?: string }
+
+/** Logs the failure of a migration, keeps this process from trying it again, and returns `failed`. */
+function fail(instance: Instance, attempt: Attempt, { error, problem, fix }: Cause): Candidate {
+  const cause = problem ?? withoutFix(error).slice(0, 500)
+  const message = `The migration of ${instance.name} to version ${attempt.version} has failed: ${cause}`
+  const advice =
+    fix ??
+    `Deploy a corrected migration with the same version and the name ${JSON.stringify(attempt.name)}. It must store the same shape; another shape needs a further migration`
+  const rollback = 'You can also roll back, unless another migration of the release has completed'
+  instance.failedVersion = attempt.version
+  instance.logError(`${message}. The data is unchanged. ${advice}. ${rollback}`, error)
+  return toCandidate(toOutcome('failed'), [instance.name, 'discard', failureWrites(attempt, message), []])
+}
