@@ -14,8 +14,6 @@ import { encodeBackup } from './backup-format.ts'
 import type { Capture, SendingParts } from './outgoing-snapshots.ts'
 import type { Snapshotter } from './snapshotter.ts'
 
-type Options = Config<'id' | 'clock' | 'limits'>
-
 interface Parts extends Pick<SendingParts, 'lifecycle' | 'tasks' | 'core' | 'peers'> {
   readonly applier: Applier
   readonly identity: Pick<Identity, 'clusterId' | 'cluster'>
@@ -25,50 +23,50 @@ interface Parts extends Pick<SendingParts, 'lifecycle' | 'tasks' | 'core' | 'pee
 
 const incomplete = (cancellation: Cancellation): Error =>
   refusalError('The snapshot is not complete', cancellation)
+const ignore = (): void => {}
 
 /** Takes a copy once the known commit index is applied, and yields the chunks of the backup. */
 export async function* exportBackup(
-  options: Options,
+  options: Config<'id' | 'clock' | 'limits'>,
   parts: Parts,
   context: RequestContext,
 ): AsyncGenerator<Uint8Array> {
-  const { tasks, core, applier, identity, snapshotter, capture } = parts
+  const { lifecycle, tasks, core, peers, applier, identity, snapshotter, capture } = parts
   // After a restart, the node has the state of its last snapshot until it has replayed its log.
   const commit = Math.max(1, core.status().commit)
-  const isPossible = (): boolean => {
-    assertHasOrExpectsState(options, parts)
-    return capture.canTake() && applier.index >= commit
+  const canCopy = (): boolean => capture.isPossible() && applier.index >= commit
+  while (!canCopy()) {
+    if (willNeverHaveState(parts)) {
+      throw new RefusedError(
+        lifecycle.isRemoved ? 'removed' : 'shut-out',
+        `Cannot take a backup: node ${peers.nameOf(options.id)} has no committed state, and will receive none`,
+      )
+    }
+    await tasks.waitAsRequest(() => canCopy() || willNeverHaveState(parts), context, incomplete)
   }
-  while (!isPossible()) await tasks.waitAsRequest(isPossible, context, incomplete)
 
+  // The versions and the size are read at the same time as the copy, because later entries and snapshots
+  // change them.
   const { requiredVersion: version, formatLevel } = applier
-  const copy = capture.exclusively(async () => ({
-    ...(await snapshotter.takeCopy()),
-    bytes: snapshotter.lastSize,
-  }))
+  const copy = capture.exclusively(async () => {
+    const { index, term, data } = await snapshotter.takeCopy()
+    return { index, term, data, bytes: snapshotter.lastSize }
+  })
 
-  // Deletes the copy in the background, as soon as it has been stored. Only the first call has an effect.
-  let isDiscarded = false
-  const discardCopy = (): void => {
-    if (isDiscarded) return
-    isDiscarded = true
-    const discarded = copy.then(
-      ({ data }) => snapshotter.discard(data),
-      // A copy that has failed has no data to delete.
-      () => {},
-    )
-    void tasks.spawn(discarded)
-  }
-
-  // Closes the stream if it has been opened, and then deletes the copy.
+  // The copy may still be in progress. If it fails, it has no data to delete.
+  const discardCopy = (): void => void tasks.spawn(copy.then(({ data }) => snapshotter.discard(data), ignore))
   let chunks: AsyncGenerator<Uint8Array> | null = null
+  let isCleanedUp = false
+  // Closes `chunks` if the reading has begun, and then deletes the copy in the background.
   const cleanUp = (): void => {
+    if (isCleanedUp) return
+    isCleanedUp = true
     if (chunks === null) discardCopy()
     else void chunks.return(undefined).then(discardCopy, discardCopy)
   }
   // A reader that has aborted may never resume this generator, so `finally` alone would leave the copy on
   // disk.
-  const ignoreAbort = onAbort(context.signal, cleanUp)
+  const removeAbortListener = onAbort(context.signal, cleanUp)
 
   try {
     const { index, term, bytes, data } = await tasks.raceAsRequest(copy, context, incomplete)
@@ -84,21 +82,13 @@ export async function* exportBackup(
       yield next.value
     }
   } finally {
-    ignoreAbort()
+    removeAbortListener()
     cleanUp()
   }
 }
 
-/**
- * Refuses a backup on a node that has no state and has been removed or shut out. The backup would wait for a
- * leader forever.
- */
-function assertHasOrExpectsState({ id }: Options, { lifecycle, core, applier, peers }: Parts): void {
+/** Returns whether the node has no state, and will get none because it has been removed or shut out. */
+function willNeverHaveState({ lifecycle, core, applier }: Parts): boolean {
   const hasNoState = applier.index === 0 && core.status().commit === 0 && !applier.isBusy
-  if (hasNoState && lifecycle.isRunning && !lifecycle.isServing) {
-    throw new RefusedError(
-      lifecycle.isRemoved ? 'removed' : 'shut-out',
-      `Cannot take a backup: node ${peers.nameOf(id)} has no committed state, and will receive none`,
-    )
-  }
+  return hasNoState && lifecycle.isRunning && !lifecycle.isServing
 }

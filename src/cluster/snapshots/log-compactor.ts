@@ -1,5 +1,5 @@
 /**
- * Compacts the log after a snapshot (§7), for `snapshotter.ts`. Some entries before the snapshot are kept, so
+ * Compacts the log after a snapshot (§7), for `snapshots.ts`. Some entries before the snapshot are kept, so
  * that a lagging follower need not be sent the snapshot. The limits on those entries are in bytes, and the
  * storage does not report sizes, so this file estimates the size of the log from the bytes that are applied.
  */
@@ -49,7 +49,7 @@ export class LogCompactor {
     const { trailingEntries, everyBytes, maxRetainedBytes } = snapshots
     const firstIndex = storage.firstIndex()
     const averageSize = this.#bytesAfter(firstIndex - 1) / Math.max(1, index - firstIndex + 1)
-    // The trailing entries take at most about a quarter of `everyBytes`.
+    // The trailing entries take at most about a quarter of `everyBytes`. The 1 prevents a division by zero.
     const target = index - Math.min(trailingEntries, Math.floor(everyBytes / (4 * averageSize + 1)))
 
     // Up to `limit` bytes are retained for a follower. If the link is faster than the writes, the log grows

@@ -1,6 +1,6 @@
 /**
  * The snapshots that a leader is sending to its followers (§7). This file chooses the data to send, and
- * handles the outcome of each transfer. `snapshot-transfer.ts` moves the data over the network.
+ * handles the outcome of each transfer. `snapshot-sender.ts` moves the data over the network.
  *
  * The log's snapshot cannot be sent if it is unreadable, or a marker without data (`snapshotter.ts`). The
  * followers then share one copy of the current state, the follower copy, which is deleted once no follower
@@ -18,10 +18,10 @@ import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Applier } from '../state/applier.ts'
 import { logCompletion } from './log-completion.ts'
-import { type SendResult, SnapshotSender, type TransferOptions } from './snapshot-transfer.ts'
+import { type SendResult, sendSnapshot, type TransferOptions } from './snapshot-sender.ts'
 import type { Snapshotter } from './snapshotter.ts'
 
-type Options = TransferOptions & Config<'clock' | 'log'>
+type Options = TransferOptions & Config<'log'>
 
 export interface SendingParts {
   readonly lifecycle: Lifecycle
@@ -32,10 +32,10 @@ export interface SendingParts {
   readonly rpc: RpcClient
 }
 
-/** Lets one operation at a time capture the state. */
+/** Lets one operation at a time capture the state, that is, write it to a snapshot. */
 export interface Capture {
-  canTake(): boolean
-  /** Does not wait for its turn, so `canTake()` must be true. */
+  isPossible(): boolean
+  /** Does not wait for its turn, so `isPossible()` must be true. */
   exclusively<T>(operation: () => Promise<T>): Promise<T>
 }
 
@@ -47,7 +47,6 @@ export class OutgoingSnapshots {
   readonly #parts: SendingParts
   readonly #snapshotter: Snapshotter
   readonly #capture: Capture
-  readonly #sender: SnapshotSender
   /** The latest message for each follower that is being sent a snapshot. */
   readonly #outgoing = new Map<NodeId, MsgSnap>()
   /** The number of consecutive failed transfers to each follower. */
@@ -58,7 +57,6 @@ export class OutgoingSnapshots {
     this.#parts = parts
     this.#snapshotter = snapshotter
     this.#capture = capture
-    this.#sender = new SnapshotSender(options, snapshotter.store, parts.rpc)
   }
 
   isSendingTo(follower: NodeId): boolean {
@@ -67,51 +65,55 @@ export class OutgoingSnapshots {
 
   /** Transfers the data of a MsgSnap to the follower, and reports the outcome to the core. */
   async send(message: MsgSnap): Promise<void> {
-    const { to, term } = message
+    const { to } = message
     const { clock, electionTimeoutMs } = this.#options
-    const { lifecycle, tasks, core, peers } = this.#parts
-    // A transfer is obsolete once a later message has replaced it, or the core no longer waits for it.
-    const isNeeded = (): boolean => {
-      if (lifecycle.hasStopped() || this.#outgoing.get(to) !== message) return false
-      const { term: currentTerm, progress } = core.status()
-      return currentTerm === term && progress.some(({ id, state }) => id === to && state === 'StateSnapshot')
-    }
-
-    this.#outgoing.set(to, message)
+    const { tasks, core, peers, rpc } = this.#parts
+    const { store } = this.#snapshotter
+    const pause = (ms: number): Promise<boolean> => tasks.sleep(ms).then(() => this.#isNeeded(message))
     const startedAt = clock.now()
     const peer = peers.nameOf(to)
-    // The snapshot that is actually sent, which may be the follower copy.
+    this.#outgoing.set(to, message)
+
+    // Send the log's snapshot, or else the follower copy.
     let snapshot = message.snapshot
     let result: SendResult = { type: 'cancelled' }
     try {
-      const readable = await this.#readable(snapshot, isNeeded)
+      const readable = await this.#findReadable(message)
       if (readable !== null) {
         snapshot = readable
-        result = await this.#sender.send({ ...message, snapshot }, (ms) => tasks.sleep(ms).then(isNeeded))
+        result = await sendSnapshot(this.#options, { store, rpc }, { ...message, snapshot }, pause)
       }
     } catch (error) {
-      result = { type: 'failed', error }
+      result = { type: 'failed', error, isUnreadable: false }
     }
 
+    // Log the outcome, and report it to the core.
     if (result.type === 'sent') {
       this.#failedTransfers.delete(to)
       const { index } = snapshot
       const summary = `sent the snapshot at index ${index} to node ${peer}`
       logCompletion(this.#options, summary, { peer, index }, startedAt)
-    } else if ('error' in result && isNeeded()) {
+    } else if (result.type === 'failed' && this.#isNeeded(message)) {
       await this.#sendFailed(snapshot, to, result)
-      // The core retries after the next heartbeat, but the cause is likely to last longer.
+      // The core would retry at the first heartbeat after the report, but the cause is likely to last longer.
       await tasks.sleep(electionTimeoutMs)
     }
+    const status = result.type === 'sent' ? 'finish' : 'failure'
+    if (this.#isNeeded(message)) core.request((raw) => raw.reportSnapshot(to, status))
 
-    if (isNeeded())
-      core.request((raw) => raw.reportSnapshot(to, result.type === 'sent' ? 'finish' : 'failure'))
+    // End the transfer. The last transfer to end decides whether the follower copy is still needed.
     if (this.#outgoing.get(to) === message) this.#outgoing.delete(to)
-
-    // The last transfer to end decides whether the follower copy is still needed.
     if (this.#outgoing.size > 0) return
-    if ('error' in result && this.#mayNeedSnapshot(to)) this.#keepCopyFor(to)
+    if (result.type === 'failed' && this.#mayNeedSnapshot(to)) this.#keepCopyFor(to)
     else await this.#snapshotter.setFollowerCopy(null)
+  }
+
+  /** A transfer is obsolete once a later message has replaced it, or the core no longer waits for it. */
+  #isNeeded(message: MsgSnap): boolean {
+    const { lifecycle, core } = this.#parts
+    if (lifecycle.hasStopped() || this.#outgoing.get(message.to) !== message) return false
+    const { term, progress } = core.status()
+    return term === message.term && progress.find(({ id }) => id === message.to)?.state === 'StateSnapshot'
   }
 
   #mayNeedSnapshot(follower: NodeId): boolean {
@@ -139,7 +141,7 @@ export class OutgoingSnapshots {
   async #sendFailed(
     snapshot: Snapshot,
     follower: NodeId,
-    { type, error }: Extract<SendResult, { error: unknown }>,
+    { error, isUnreadable }: Extract<SendResult, { type: 'failed' }>,
   ): Promise<void> {
     const { log } = this.#options
     const { core, peers } = this.#parts
@@ -150,7 +152,7 @@ export class OutgoingSnapshots {
     const keepsFailing = this.#countFailedTransfer(follower) >= failuresBeforeWarning
 
     // A snapshot that a newer snapshot has replaced may be unreadable only because its data has been deleted.
-    const isDamaged = type === 'unreadable' && index >= (this.#snapshotter.latest?.index ?? 0)
+    const isDamaged = isUnreadable && index >= (this.#snapshotter.latest?.index ?? 0)
     if (!isDamaged && keepsFailing) return void log('warn', `${problem}; the transfer keeps failing`, fields)
     if (!isDamaged) return void log(error instanceof RefusedError ? 'info' : 'warn', problem, fields)
 
@@ -173,20 +175,20 @@ export class OutgoingSnapshots {
   }
 
   /**
-   * Returns a snapshot with data at or after the index of `snapshot`, and takes a copy if necessary. Returns
+   * Returns a snapshot with data at or after the index in `message`, and takes a copy if necessary. Returns
    * `null` if the transfer is no longer needed.
    */
-  async #readable(snapshot: Snapshot, isNeeded: () => boolean): Promise<Snapshot | null> {
+  async #findReadable(message: MsgSnap): Promise<Snapshot | null> {
     const { tasks, applier } = this.#parts
     const snapshotter = this.#snapshotter
-    const canCopy = (): boolean => this.#capture.canTake() && applier.index >= snapshot.index
+    const canCopy = (): boolean => this.#capture.isPossible() && applier.index >= message.snapshot.index
     for (;;) {
-      const readable = snapshotter.snapshotToSend(snapshot)
+      const readable = snapshotter.snapshotToSend(message.snapshot)
       if (readable !== null) return readable
       if (canCopy())
         await this.#capture.exclusively(async () => snapshotter.setFollowerCopy(await snapshotter.takeCopy()))
-      else await tasks.waitUntil(() => canCopy() || !isNeeded())
-      if (!isNeeded()) return null
+      else await tasks.waitUntil(() => canCopy() || !this.#isNeeded(message))
+      if (!this.#isNeeded(message)) return null
     }
   }
 }

@@ -167,8 +167,8 @@ export class Applier {
   }
 
   /**
-   * Whether the version with which the cluster starts is in effect. Requests wait for that. The node stores
-   * that version before its activation is applied.
+   * Whether the version with which the cluster starts is in effect. Requests wait for that. The identity
+   * records that version before its activation is applied, so until then the identity is ahead of the state.
    */
   get isInitialized(): boolean {
     return !exceeds(this.#identity, this.#published)
@@ -342,15 +342,15 @@ export class Applier {
     // that restores the snapshot would skip those commands as duplicates.
     const header = encodeHeader(this.#state)
 
-    // `resume` may be called more than once. By the second call, another operation may be using the state.
+    // `endCapture` may be called more than once. By the second call, another operation may use the state.
     let isCapturing = true
-    const resume = (): void => {
+    const endCapture = (): void => {
       if (isCapturing) this.#mode = 'idle'
       isCapturing = false
     }
 
     this.#mode = 'capturing'
-    return captureMachine(this.#machine, this.#context(), header, resume, (chunks) =>
+    return captureMachine(this.#machine, this.#context(), header, endCapture, (chunks) =>
       save(this.#timeSliced(chunks)),
     )
   }

@@ -33,7 +33,7 @@ export type BatchRunnerOptions = Config<
   'id' | 'stateMachine' | 'integration' | 'codecs' | 'clock' | 'limits' | 'observe' | 'version'
 >
 
-/** The entries applied in one time slice, and in one transaction of an on-disk state machine. */
+/** The entries that one call of `run` has applied. An on-disk state machine commits them together. */
 export interface AppliedBatch {
   readonly entries: Entry[]
   /** The sum of {@link operationCount} over the entries. */
@@ -59,8 +59,8 @@ export class BatchRunner {
   readonly observer: StateObserver<SystemState, Envelope> | undefined
   /** When the latest batch started. */
   startedAt = 0
-  /** When a long batch last yielded to the event loop, which shows that the batch was making progress. */
-  yieldedAt: number = -Infinity
+  /** When a long batch last paused for the event loop, which shows that the batch was making progress. */
+  yieldedAt: number = Number.NEGATIVE_INFINITY
   readonly #options: BatchRunnerOptions
   readonly #incarnation: number
   readonly #versions: VersionChanges
@@ -81,6 +81,16 @@ export class BatchRunner {
    * A batch ends only between entries. The applied index could not describe a state within an entry, so a
    * snapshot or a transaction that ended there would make a restarted node skip the remaining commands, or
    * apply the first ones again.
+   *
+   * Awaiting a promise does not let timers and I/O run, so a long batch also pauses until the next turn of
+   * the event loop. Both limits depend on whether an operation of the batch has returned a promise:
+   *
+   * | Batch        | Ends between entries after | Pauses between operations after |
+   * |--------------|----------------------------|---------------------------------|
+   * | Synchronous  | `timeSliceMs`              | 2 * `timeSliceMs` in one turn   |
+   * | Asynchronous | `maxAsyncBatchMs`          | `timeSliceMs` in one turn       |
+   *
+   * The factor of 2 lets a synchronous batch end without a pause, unless a single entry is slow.
    */
   *run(queue: EntryQueue, state: SystemState): Steps<AppliedBatch> {
     const { clock, limits } = this.#options
@@ -97,8 +107,9 @@ export class BatchRunner {
       checksumReports: [],
     }
     this.startedAt = batch.startedAt
-    // The clock is read once after each operation.
+    // When the latest operation ended. Both limits use this value, so each operation reads the clock once.
     let now = batch.startedAt
+    // When the batch started, or continued after its latest pause.
     let turnStartedAt = now
     // Whether an operation of this batch has returned a promise.
     let isAsync = false
@@ -115,9 +126,6 @@ export class BatchRunner {
         applyConfEntry(entry, state, batch)
       } else if (entry.data !== null && entry.data.length > 0) {
         for (const envelope of beginEntry(entry.data, state, batch)) {
-          // Awaiting a promise does not let timers and I/O run, so a long batch waits for the next turn of
-          // the event loop. A synchronous batch does so only after two time slices, because it usually ends
-          // after the first.
           if (now - turnStartedAt >= (isAsync ? 1 : 2) * timeSliceMs) {
             this.yieldedAt = now
             yield new Promise<void>((resolve) => clock.defer(resolve))

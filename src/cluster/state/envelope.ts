@@ -373,6 +373,7 @@ function readOperation(reader: ByteReader): Operation {
     case kinds.keyedCommand:
     case kinds.sessionCommand:
     case kinds.keyedSessionCommand: {
+      // Like the other optional fields, this is `undefined` if the command does not have it.
       const hasLegacyKey =
         kind === kinds.legacyKeyedCommand || kind === kinds.legacyKeyedSessionCommand || undefined
       const hasKey = kind !== kinds.command && kind !== kinds.sessionCommand

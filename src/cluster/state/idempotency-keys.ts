@@ -30,6 +30,8 @@ export class IdempotencyKeys {
   constructor(changes: RecordChanges | null, limits: Limits) {
     this.#limits = limits
     this.#outcomes = new KeyTable('outcomes', changes, limits)
+    // The records of `#results` have the type `keys` because the table once held every key. A large result
+    // has no minimum retention, since its summary remains.
     this.#results = new KeyTable('keys', changes, {
       ...limits,
       maxKeys: limits.maxKeyResults,

@@ -155,7 +155,6 @@ export function decodeMembership(json: string): Membership {
  */
 export function applyConfChange(before: Membership, { index, change }: ConfChangeEntry): Membership {
   const confState = changeConfig(before.confState, change).config
-  const ofMember = ([id]: readonly [NodeId, unknown]): boolean => isMember(confState, id)
   const context = decodeContext(change?.context ?? null)
   const { addresses = {}, names = {}, revoked = [], voterCount = before.voterCount } = context
   const changes = changesOf(change)
@@ -178,7 +177,7 @@ export function applyConfChange(before: Membership, { index, change }: ConfChang
     vacancies: vacanciesAfter(before, changes, context),
     rejoining: new Map(rejoining.slice(-maxRejoining)),
     addresses: new Map([...before.addresses, ...addressEntries(addresses)].filter(([id]) => isKept(id))),
-    names: new Map([...before.names, ...addressEntries(names)].filter(ofMember)),
+    names: new Map([...before.names, ...addressEntries(names)].filter(([id]) => isMember(confState, id))),
     storageIds: new Map([...before.storageIds].filter(([id]) => isKept(id))),
     evicted,
     removed: new Set(former.filter((id) => !isKept(id))),

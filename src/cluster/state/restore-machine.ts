@@ -1,4 +1,7 @@
-/** Passes the bytes of a snapshot to the state machine. */
+/**
+ * The two steps of the applier's restore that must read a snapshot to its end: `readVerified` to reach the
+ * checksum, and `restoreMachine` to learn whether the state machine has read everything.
+ */
 
 import { ChunkReader, concatChunks } from '../../common/chunks.ts'
 import { callStateMachine, StateMachineError } from '../../common/errors.ts'
@@ -14,6 +17,7 @@ export async function readVerified<T>(
   source: AsyncIterator<Uint8Array>,
   load: (reader: ChunkReader) => Promise<T>,
 ): Promise<T> {
+  // `load` may wrap or swallow an error of `source`, so that error is recorded here.
   let readFailure: { readonly error: unknown } | undefined
   const next = (): Promise<IteratorResult<Uint8Array>> =>
     source.next().catch((error: unknown) => {
@@ -32,6 +36,7 @@ export async function readVerified<T>(
 }
 
 /**
+ * Passes the chunks to the state machine's `restoreFrom`, or else joins them for its `restore`.
  * @throws StateMachineError if the state machine fails, or returns before it has read every byte. After a
  * forgotten `await`, the node would otherwise apply commands to a part of the state
  */
@@ -43,24 +48,28 @@ export async function restoreMachine(
   if (machine.restoreFrom === undefined)
     return callStateMachine('restore', async () => machine.restore?.(await concatChunks(chunks), context))
 
-  const progress = { hasReturned: false, hasUnreadBytes: false }
+  // A chunk that arrives after `restoreFrom` has returned is late. That includes a chunk that goes to a
+  // reader which the state machine has left running, so every read goes through `next`.
+  const restore = { hasReturned: false, hasLateChunk: false }
   async function next(): Promise<Uint8Array | null> {
     const { done, value } = (await chunks.next()) as IteratorResult<Uint8Array, undefined>
     if (done === true) return null
-    if (progress.hasReturned && value.length > 0) progress.hasUnreadBytes = true
+    if (restore.hasReturned && value.length > 0) restore.hasLateChunk = true
     return value
   }
-  // A `break` ends only this generator, so that the remaining chunks can still be read below.
+  // If the state machine breaks out of its loop, that closes only this generator, and not `chunks`.
   async function* forMachine(): AsyncGenerator<Uint8Array> {
     for (let chunk = await next(); chunk !== null; chunk = await next()) yield chunk
   }
 
   await callStateMachine('restore', async () => {
     await machine.restoreFrom?.(forMachine(), context)
-    progress.hasReturned = true
+    restore.hasReturned = true
   })
-  while ((await next()) !== null);
-  if (!progress.hasUnreadBytes) return
+
+  // The remaining chunks are read only so that `next` sees them.
+  while ((await next()) !== null) continue
+  if (!restore.hasLateChunk) return
   const message =
     '`restoreFrom` returned before it had read the whole snapshot; await the end of whatever reads the chunks, and also read those that you do not need'
   throw new StateMachineError('restore', new Error(message))

@@ -13,7 +13,7 @@
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { idRange } from '../../common/clock.ts'
 import type { Revision } from '../../common/state-machine.ts'
-import { defaultLimits, type Limits } from '../api/internals.ts'
+import type { Limits } from '../api/internals.ts'
 import type { RequestId, SessionId } from './envelope.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
 
@@ -62,11 +62,7 @@ export class SessionTable {
   #nextExpiry = 0
 
   /** @param changes - receives every change, unless it is `null` */
-  constructor(
-    records: readonly StateRecord[],
-    changes: RecordChanges | null,
-    limits: Limits = defaultLimits,
-  ) {
+  constructor(records: readonly StateRecord[], changes: RecordChanges | null, limits: Limits) {
     this.#changes = changes
     this.#limits = limits
     const sessions = recordsOfType(records, 'session').map(([[id = 0], value]): SessionState => {

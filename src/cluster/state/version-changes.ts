@@ -26,14 +26,11 @@ import type { Config } from '../runtime/config.ts'
 import type { Activation } from './envelope.ts'
 import type { SystemState } from './system-state.ts'
 
-/** The part of a node's identity that holds its stored version and format level. */
-export interface StoredVersion {
-  /**
-   * The stored version: the version that the cluster is known to require, or the version with which the
-   * initial members have agreed to start.
-   */
-  readonly version: number
-  readonly formatLevel: number
+/**
+ * The part of a node's identity that holds its stored version and format level. The stored version is the one
+ * that the cluster is known to require, or the one with which the initial members have agreed to start.
+ */
+export interface StoredVersion extends ClusterVersion {
   setVersion(version: ClusterVersion): Promise<void>
 }
 
@@ -92,7 +89,7 @@ export class VersionChanges {
     await this.storeAndCheck(target)
     state.formatLevel = Math.max(state.formatLevel, target.formatLevel)
     while (state.version < target.version) await this.#enter(state, state.version + 1)
-    // The version with which the cluster starts can never be reverted.
+    // Only the version with which the cluster starts has no `confIndex`. It can never be reverted.
     if (target.confIndex === null) this.#upgrade?.require(target.version)
   }
 
@@ -120,6 +117,7 @@ export class VersionChanges {
    * @throws the errors of {@link assertSupported}
    */
   async storeAndCheck({ version, formatLevel }: ClusterVersion): Promise<void> {
+    // Every release supports version 1, so that value neither raises the stored version nor fails the check.
     const required = { version: this.#upgrade === undefined ? version : 1, formatLevel }
     const identity = this.#identity
     if (exceeds(required, identity)) await identity.setVersion(highestOf(required, identity))

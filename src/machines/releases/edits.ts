@@ -1,13 +1,22 @@
 /**
- * Finds edits: the changes in a release with which a machine would misread its data, unless a migration
- * carries them out. An edit is a field or a machine that looks renamed, or a property that `state()` has
- * added inside a stored field. A machine with an edit is paused. `initial` is a store with the result of
- * `state()`.
+ * Finds **edits**: the changes in a release with which a machine would misread its data, unless a migration
+ * carries them out. A machine with an edit is paused. There are three kinds:
  *
- * The data alone does not tell which release has caused a difference. The leader therefore records the
- * {@link Declaration} of its release in the row `declaration` of `meta`, once that release has no such edit.
- * A release is compared only with that record, so the differences that earlier releases have left do not
- * count. Data without a record accepts any release.
+ * | Previous release      | This release                    | Without a migration                   |
+ * |-----------------------|---------------------------------|---------------------------------------|
+ * | The field `users`     | The field `accounts` instead    | `accounts` would start empty          |
+ * | The machine `shop`    | The machine `store` instead     | `store` would start empty             |
+ * | `totals: { sold: 0 }` | `totals: { sold: 0, lost: 0 }`  | `totals.lost` would be `undefined`    |
+ *
+ * The first two only look like a rename. The member's option `droppedNames` lists the fields and machines
+ * that the application drops on purpose.
+ *
+ * The data alone does not tell which release has caused a difference. Once a release has no edit, the leader
+ * therefore records its {@link Declaration} in the row `declaration` of `meta`. The next release is compared
+ * only with that record, so the differences that earlier releases have left do not count. Data without a
+ * record accepts any release.
+ *
+ * In this file, `initial` is a store with the result of `state()`, and `store` has the machine's data.
  */
 
 import { parseValue } from '../../common/codecs.ts'
@@ -25,21 +34,18 @@ interface Declaration {
    * return to each of those releases, so these names are never new.
    */
   readonly known: readonly string[]
-  /** The fields that the steps of later migrations have read, assigned or deleted. */
+  /**
+   * The fields that migrations have read, assigned or deleted since this declaration was recorded. They show
+   * whether a migration has moved the data of a renamed field.
+   */
   readonly used: readonly string[]
-}
-
-/** A machine of this member's release. */
-interface Release {
-  readonly name: string
-  /** The result of `state()`. */
-  readonly initial: Store
 }
 
 function declarationOf(store: Store): Declaration | null {
   return JSON.parse(store.rows('meta').get('declaration') ?? 'null') as Declaration | null
 }
 
+/** Returns the write of the declaration, or no write if the stored declaration is the same. */
 function toWrites(store: Store, declaration: Declaration): Write[] {
   const text = JSON.stringify(declaration)
   return text === store.rows('meta').get('declaration') ? [] : [['meta', 'declaration', text]]
@@ -74,19 +80,20 @@ export function fieldsInUse(store: Store): string[] {
 
 /** Describes an edit since the recorded release that no migration has carried out on the data. */
 export function findEdit(
-  release: Release,
+  { name, initial }: { readonly name: string; readonly initial: Store },
   store: Store,
   droppedNames: readonly string[],
 ): string | undefined {
   const previous = declarationOf(store)
   if (previous === null) return undefined
-  return (
-    findRenamedField(release, store, previous, droppedNames) ?? findAddedProperty(release, store, previous)
-  )
+  const renamed = findRenamedField(name, initial, store, previous, droppedNames)
+  return renamed ?? findAddedProperty(initial, store, previous)
 }
 
+/** A field looks renamed if the release drops it, adds another field, and no migration has moved its data. */
 function findRenamedField(
-  { name, initial }: Release,
+  name: string,
+  initial: Store,
   store: Store,
   { known, used }: Declaration,
   droppedNames: readonly string[],
@@ -95,8 +102,8 @@ function findRenamedField(
   const added = declared.filter((field) => !known.includes(field))
   if (added.length === 0) return undefined
 
-  // An old field counts as moved if a migration has used both it and an added field, even if the old field
-  // is still stored. If it has no rows, the migration had no reason to use the added field.
+  // A migration that copies `users` to `accounts` uses both fields, and need not delete `users`. If `users`
+  // is an empty table, there is nothing to copy, so that migration uses only `users`.
   const isEmpty = (field: string): boolean => isTable(store, field) && store.rows(`state.${field}`).size === 0
   const isMoved = (field: string): boolean =>
     used.includes(field) && (isEmpty(field) || added.some((one) => used.includes(one)))
@@ -111,7 +118,8 @@ function findRenamedField(
   )
 }
 
-function findAddedProperty({ initial }: Release, store: Store, previous: Declaration): string | undefined {
+/** A property is added if no recorded release has declared it, and its stored field lacks it. */
+function findAddedProperty(initial: Store, store: Store, previous: Declaration): string | undefined {
   const known = new Set(previous.known)
   const missingPaths = (path: string, declared: unknown, stored: unknown): string[] => {
     // No migration could set a property of a value that a command has replaced, for example with `null`.

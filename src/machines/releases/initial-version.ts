@@ -1,16 +1,23 @@
 /**
- * Keeps migrations from converting initial values that already have the new shape or unit. When a member
- * starts, it tries the migrations on `initial`, the store with the result of `state()`, to find out which
- * fields they change.
+ * Keeps migrations from converting initial values that already have the new shape or unit. A definition's
+ * `initialVersion` says which version the result of `state()` has. Suppose that migration 2 converts a field
+ * from euros to cents, and `state()` now returns cents. There are two ways to multiply the value twice:
+ *
+ * - The definition omits `initialVersion: 2`, so a new cluster runs migration 2 on the cents.
+ *   {@link assertInitialVersion} refuses that definition.
+ * - A cluster at version 1 does not have the field yet, so it initializes the field in cents and then runs
+ *   migration 2. {@link findEarlyField} reports that field.
+ *
+ * To learn which fields the migrations change, a starting member tries them on `initial`, the store with the
+ * result of `state()`.
  */
 
 import { OptionsError } from '../../base/errors.ts'
 import type { ResolvedMachine } from '../api/definition.ts'
-import type { VersionedMigration } from '../api/migration.ts'
-import type { Store, Write } from '../data/store.ts'
+import type { Store } from '../data/store.ts'
 import { fieldsOf, hasField } from '../data/transaction.ts'
 import { hasInitialized } from './declarations.ts'
-import { noEntry } from './initialization.ts'
+import { copyWrites, noEntry } from './initialization.ts'
 import { dataVersion, hasData } from './migrations.ts'
 import { tryMigration } from './steps.ts'
 
@@ -18,11 +25,11 @@ import { tryMigration } from './steps.ts'
 export function assertInitialVersion(name: string, machine: ResolvedMachine, initial: Store): void {
   if (machine.initialVersion !== undefined) return
   for (const [version, migration] of machine.migrations) {
-    const result = migrated(name, initial, [version, migration])
+    const result = tryMigration(name, initial, [version, migration], noEntry)?.store
     // The migration has failed. A new cluster reports that, and runs no later migration.
-    if (result === null) return
-    if ([...fieldsOf(initial), ...fieldsOf(result)].every((field) => isEqual(initial, result, field)))
-      continue
+    if (result === undefined) return
+    const fields = [...fieldsOf(initial), ...fieldsOf(result)]
+    if (fields.every((field) => isEqual(initial, result, field))) continue
     throw new OptionsError(
       'initialVersion',
       `declared in the machine ${name}, because its migration ${version} changes the value of state()`,
@@ -34,19 +41,23 @@ export function assertInitialVersion(name: string, machine: ResolvedMachine, ini
 
 /**
  * Returns the fields whose initial values a migration up to `initialVersion` would convert a second time,
- * each with the version of the latest such migration. A migration that only assigns a field is harmless. To
+ * each with the version of the latest such migration.
+ *
+ * A conversion, such as `price *= 100`, does harm, but an assignment, such as `price = 500`, does not. To
  * tell the two apart, the migration runs again on its own result, which only a conversion changes further.
  */
 export function convertedFields(name: string, machine: ResolvedMachine, initial: Store): Map<string, number> {
   const fields = new Map<string, number>()
   for (const [version, migration] of machine.migrations) {
     if (version > (machine.initialVersion ?? 1)) break
-    const once = migrated(name, initial, [version, migration])
-    if (once === null) continue
+    const once = tryMigration(name, initial, [version, migration], noEntry)?.store
+    if (once === undefined) continue
     for (const field of fieldsOf(initial)) {
       if (isEqual(initial, once, field)) continue
-      const twice = migrated(name, withField(initial, once, field), [version, migration])
-      if (twice !== null && !isEqual(once, twice, field)) fields.set(field, version)
+      // The second run starts from `initial` with only this field migrated. The first write clears its rows.
+      const input = initial.withWrites([[`state.${field}`], ...copyWrites(once, field)])
+      const twice = tryMigration(name, input, [version, migration], noEntry)?.store
+      if (twice !== undefined && !isEqual(once, twice, field)) fields.set(field, version)
     }
   }
   return fields
@@ -68,19 +79,6 @@ export function findEarlyField(converted: ReadonlyMap<string, number>, store: St
     }
   }
   return undefined
-}
-
-/** Returns a copy of the store after the migration, or `null` if the migration fails. */
-function migrated(name: string, store: Store, migration: VersionedMigration): Store | null {
-  const copy = store.clone()
-  return tryMigration(name, copy, migration, noEntry) === null ? null : copy
-}
-
-/** Returns a copy of `store` that has the field of `source`. */
-function withField(store: Store, source: Store, field: string): Store {
-  const table = `state.${field}`
-  const rows = Array.from(source.rows(table).entries(), ([key, text]): Write => [table, key, text])
-  return store.withWrites([['fields', field, source.rows('fields').get(field) ?? null], [table], ...rows])
 }
 
 function isEqual(a: Store, b: Store, field: string): boolean {

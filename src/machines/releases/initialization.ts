@@ -8,10 +8,10 @@ import type { ResolvedMachine } from '../api/definition.ts'
 import { refusePromise } from '../api/synchronous.ts'
 import { Store, type Write } from '../data/store.ts'
 import type { TimerEntry } from '../data/timers.ts'
-import { hasField, Transaction } from '../data/transaction.ts'
+import { fieldsOf, hasField, Transaction } from '../data/transaction.ts'
 import { hasInitialized, initializedWrite, usedInitialWrites } from './declarations.ts'
-import { dataVersion, hasData, metaWrite, nextMigration, storedVersion, versionWrites } from './migrations.ts'
-import { tryMigration } from './steps.ts'
+import { dataVersion, hasData, metaWrite, storedVersion, versionWrites } from './migrations.ts'
+import { type Step, tryMigration } from './steps.ts'
 
 /** Takes the place of the log entry if the writes will not be stored. */
 export const noEntry: TimerEntry = { timestamp: 0, elapsed: 0, maxEffectBytes: Infinity }
@@ -31,7 +31,11 @@ export function initialStore(name: string, machine: ResolvedMachine): Store {
 /**
  * Returns a copy of the store with the initial values of the fields that have never existed, and the writes
  * that produce the copy. A stored field always takes precedence, or else an edit of `state()` would change
- * data. For a machine without data, the copy is also migrated.
+ * data.
+ *
+ * For a machine without data, the copy is also migrated. Suppose that `initialVersion` is 2, version 3 is
+ * active, and the machine has the migrations 2, 3 and 4. Migration 2 is then recorded without running,
+ * because `state()` already has its result. Migration 3 runs now, and migration 4 waits for its activation.
  * @param recordableVersion - see `MachineUpgrade.recordableVersion`
  */
 export function addInitialValues(
@@ -40,64 +44,58 @@ export function addInitialValues(
   activeVersion: number,
   recordableVersion: number,
   entry: TimerEntry,
-): [Store, Write[]] {
-  const store = stored.clone()
-  const fieldWrites = addMissingFields(store, initial)
+): [copy: Store, writes: Write[]] {
+  const fieldWrites = missingFieldWrites(stored, initial)
+  let store = stored.withWrites(fieldWrites)
   if (hasData(store)) return [store, fieldWrites]
 
-  // The initial values already have `initialVersion`, so the migrations up to it are recorded as complete.
-  const migrationWrites: Write[] = []
-  const { initialVersion = 1 } = machine
-  applyAndCollect(store, versionWrites(initialVersion), migrationWrites)
-  for (const [version, migration] of machine.migrations)
-    if (version <= initialVersion)
-      applyAndCollect(store, [metaWrite(`migration/${version}`, migration.name)], migrationWrites)
+  const { initialVersion = 1, minVersion, migrations } = machine
+  const startWrites = versionWrites(initialVersion)
+  for (const [version, migration] of migrations)
+    if (version <= initialVersion) startWrites.push(metaWrite(`migration/${version}`, migration.name))
+  store.apply(startWrites)
 
-  // The later migrations run now. There is no earlier data to protect, so those up to `minVersion` need not
-  // wait for an activation.
-  const targetVersion = Math.max(activeVersion, machine.minVersion)
-  const usedFields = new Set<string>()
-  for (;;) {
-    const next = nextMigration(machine, store, targetVersion)
-    if (next === null) break
-
-    const steps = tryMigration(name, store.clone(), next, entry)
-    if (steps === null) {
-      // The migration has failed. If the release can serve without it, its commands need all fields.
-      // Otherwise the writes omit the unused fields, although the copy has them.
-      const canServe = dataVersion(store) >= machine.minVersion
+  // There is no earlier data to protect, so the migrations up to `minVersion` need no activation.
+  const targetVersion = Math.max(activeVersion, minVersion)
+  const steps: Step[] = []
+  for (const [version, migration] of migrations) {
+    if (version <= initialVersion || version > targetVersion) continue
+    const migrated = tryMigration(name, store, [version, migration], entry)
+    if (migrated === null) {
+      // The migration has failed. A release that can serve without it needs all fields for its commands. Any
+      // other release stores only the fields that the completed migrations have used.
+      const canServe = dataVersion(store) >= minVersion
+      const usedFields = new Set(steps.flatMap((step) => [...step.usedFields]))
       const keptFieldWrites = canServe ? fieldWrites : usedInitialWrites(fieldWrites, usedFields)
-      return [store, [...keptFieldWrites, ...migrationWrites]]
+      return [store, [...keptFieldWrites, ...startWrites, ...writesOf(steps)]]
     }
-
-    // All steps become part of one effect, whose size is limited and which needs no cursors.
-    for (const step of steps) {
-      const withoutCursor = step.writes.filter(([table, key]) => table !== 'meta' || key !== 'progress')
-      applyAndCollect(store, withoutCursor, migrationWrites)
-      for (const field of step.usedFields) usedFields.add(field)
-    }
+    store = migrated.store
+    steps.push(...migrated.steps)
   }
 
-  applyAndCollect(store, versionWrites(Math.max(storedVersion(store), recordableVersion)), migrationWrites)
-  return [store, [...fieldWrites, ...migrationWrites]]
+  const endWrites = versionWrites(Math.max(storedVersion(store), recordableVersion))
+  store.apply(endWrites)
+  return [store, [...fieldWrites, ...startWrites, ...writesOf(steps), ...endWrites]]
 }
 
-/** Initializes the fields of `initial` that `store` has never initialized, and returns the writes. */
-function addMissingFields(store: Store, initial: Store): Write[] {
-  const writes: Write[] = []
-  for (const [field, text] of initial.rows('fields').entries()) {
-    if (hasInitialized(store, field)) continue
-    const table = `state.${field}`
-    const rows = Array.from(initial.rows(table).entries(), ([key, row]): Write => [table, key, row])
+/** Returns the writes that initialize the fields of `initial` that `store` has never initialized. */
+function missingFieldWrites(store: Store, initial: Store): Write[] {
+  return fieldsOf(initial).flatMap((field) => {
+    if (hasInitialized(store, field)) return []
     // A command or a migration may have assigned the field before `state()` declared it.
-    if (!hasField(store, field)) applyAndCollect(store, [['fields', field, text], ...rows], writes)
-    applyAndCollect(store, [initializedWrite(store, field)], writes)
-  }
-  return writes
+    if (hasField(store, field)) return [initializedWrite(store, field)]
+    return copyWrites(initial, field).concat([initializedWrite(initial, field)])
+  })
 }
 
-function applyAndCollect(store: Store, writes: readonly Write[], collected: Write[]): void {
-  store.apply(writes)
-  // Spreading the rows of a large table into `push` would overflow the stack.
-  for (const write of writes) collected.push(write)
+/** Returns the writes that copy a field from `source`, with its rows if it is a table. */
+export function copyWrites(source: Store, field: string): Write[] {
+  const table = `state.${field}`
+  const rows = Array.from(source.rows(table).entries(), ([key, text]): Write => [table, key, text])
+  return [['fields', field, source.rows('fields').get(field) ?? null], ...rows]
+}
+
+/** Omits the cursors, because all steps become part of one effect, whose size is limited. */
+function writesOf(steps: readonly Step[]): Write[] {
+  return steps.flatMap((step) => step.writes).filter(([table, key]) => table !== 'meta' || key !== 'progress')
 }

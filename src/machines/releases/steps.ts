@@ -1,7 +1,7 @@
 /**
  * Runs the code of a migration in steps, so that a migration of any size stays within the limits of a
  * command. A step returns writes and changes no store. Its writes include a cursor, from which the next step
- * continues. The leader makes an effect of each step (leader/upgrade-step.ts).
+ * continues. The leader makes an effect of each step (leader/migration-step.ts).
  */
 
 import { describeValue } from '../../base/errors.ts'
@@ -42,6 +42,7 @@ type Conversion = Omit<Step, 'isDone'> & { readonly cursor: unknown }
 
 /**
  * Runs the next step of a migration.
+ * @param entry - the log entry that will store the writes
  * @throws whatever the migration throws
  */
 export function runStep(
@@ -128,17 +129,18 @@ function convertRows(store: Store, converters: RowConverters, { isFull }: StepLi
 }
 
 /**
- * Runs a migration to its end on `store`, which it changes, and returns the steps. This function is for
+ * Runs a migration to its end, and returns a migrated copy of the store with the steps. This function is for
  * initial values only. Returns `null` if the migration throws, or has too many steps or accesses: a migration
  * that never ends would block the event loop. The leader then runs the migration again like any other, so
  * that its progress or its failure shows in the status.
  */
 export function tryMigration(
   name: string,
-  store: Store,
+  original: Store,
   migration: VersionedMigration,
   entry: TimerEntry,
-): Step[] | null {
+): { readonly store: Store; readonly steps: readonly Step[] } | null {
+  const store = original.clone()
   const steps: Step[] = []
   let accesses = 0
   const onAccess = (): void => {
@@ -146,10 +148,11 @@ export function tryMigration(
   }
   try {
     while (steps.length < maxSteps) {
+      // The term matters only in a stored record of progress, and these steps are stored all at once.
       const step = runStep(name, store, migration, { ...entry, term: 0 }, { onAccess, isFull: () => false })
       store.apply(step.writes)
       steps.push(step)
-      if (step.isDone) return steps
+      if (step.isDone) return { store, steps }
     }
     return null
   } catch {

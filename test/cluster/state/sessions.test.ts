@@ -63,11 +63,11 @@ clusterTest('a request in a closed or unknown session is not applied', async (cl
 
 test('a session caches its last 1,000 results', () => {
   const changes: RecordChanges = new Map()
-  const original = new SessionTable([], changes)
+  const original = new SessionTable([], changes, defaultLimits)
   original.open(0, 0, 0)
   for (const i of range(1001)) execute(original, 1, i + 1, first)
   expect(new Map(stored(changes))).toEqual(new Map(original.records()))
-  const copy = new SessionTable(stored(changes), null)
+  const copy = new SessionTable(stored(changes), null, defaultLimits)
   expect([1, 2].map((sequence) => execute(copy, 1, sequence, second))).toEqual(['session-expired', first])
   original.close(1)
   expect(stored(changes)).toEqual([])
@@ -75,10 +75,10 @@ test('a session caches its last 1,000 results', () => {
 
 test('the least recently used session is evicted, in the same order after a restart', () => {
   const changes: RecordChanges = new Map()
-  const original = new SessionTable([], changes)
+  const original = new SessionTable([], changes, defaultLimits)
   const ids = range(10_000).map((i) => original.open(i, 0, 0))
   execute(original, 1, 1, first)
-  for (const sessions of [new SessionTable(stored(changes), null), original]) {
+  for (const sessions of [new SessionTable(stored(changes), null, defaultLimits), original]) {
     sessions.open(++lastIndex, 0, 0)
     expect(ids.slice(0, 3).map((id) => execute(sessions, id, 1, second))).toEqual([
       first,
@@ -90,11 +90,11 @@ test('the least recently used session is evicted, in the same order after a rest
 
 test('the oldest results beyond 8 MiB are discarded, and their commands are not applied again', () => {
   const changes: RecordChanges = new Map()
-  const original = new SessionTable([], changes)
+  const original = new SessionTable([], changes, defaultLimits)
   const ids = range(10).map((i) => original.open(i, 0, 0))
   const large = new Uint8Array(1_000_000)
   for (const id of ids.slice(0, 9)) execute(original, id, 2, large)
-  for (const sessions of [new SessionTable(stored(changes), null), original]) {
+  for (const sessions of [new SessionTable(stored(changes), null, defaultLimits), original]) {
     execute(sessions, ids[9]!, 2, large)
     const retries = ids.map((id) => execute(sessions, id, 2, first))
     expect(retries.slice(0, 2)).toEqual(['session-expired', 'session-expired'])
