@@ -97,6 +97,26 @@ test('a migration cannot be numbered by date', () => {
     expect(() => machine({ [version]: plan })).toThrow(`keys are integers from 2 to 10000, got "${version}"`)
 })
 
+clusterTest('migrations with padded numbers all run, in the order of their numbers', async (cluster) => {
+  const append = (version: number): Migration<{ seen: number[] }> => ({
+    name: `append ${version}`,
+    step: ({ state }) => void state.seen.push(version),
+  })
+  const history = defineMachine({
+    state: () => ({ seen: [] as number[] }),
+    commands: {},
+    queries: { seen: ({ state }) => state.seen },
+    initialVersion: 1,
+    migrations: Object.fromEntries([
+      ['02', append(2)],
+      ['3', append(3)],
+    ]),
+  })
+  await cluster.bootstrap(1, running({ history }))
+  const { machines } = cluster.node(1) as unknown as MachineNode<{ history: typeof history }>
+  expect(await machines.history.seen()).toEqual([2, 3])
+})
+
 clusterTest('the limit of versions also applies to a state machine and to `holdVersion`', async (cluster) => {
   const stateMachine = { version: 10_001, apply() {}, snapshot: () => new Uint8Array(), restore() {} }
   await cluster.bootstrap(1)
