@@ -25,9 +25,8 @@ interface Parts {
  */
 export async function describeInitialState(applier: Applier): Promise<string> {
   const checksum = await applier.checksum()
-  return applier.versions.initialVersion === 1
-    ? checksum
-    : `${checksum} at version ${applier.versions.initialVersion}`
+  const { initialVersion } = applier.versions
+  return initialVersion === 1 ? checksum : `${checksum} at version ${initialVersion}`
 }
 
 /**
@@ -50,12 +49,11 @@ export function assertCanCreate({ applier, identity }: Parts, cluster: Cluster):
  * state.
  */
 export async function bootstrap(
-  options: Config<'log' | 'storage'>,
+  { log, storage }: Config<'log' | 'storage'>,
   parts: Parts,
   handshake: Handshake,
   voters: readonly InitialMember[],
 ): Promise<void> {
-  const { log, storage } = options
   const { applier, identity, snapshots } = parts
   await verifyInitialState(parts, handshake)
   log('info', 'bootstrapping a new cluster', { clusterId: identity.clusterId })

@@ -1,6 +1,9 @@
 /**
  * Finds out which cluster runs at the configured addresses. Unlike a hello, discovery needs no node ids. A
  * seed is an address from the `members` or `join` option, and may resolve to several nodes.
+ *
+ * `discover` asks each of those nodes, and `describeCluster` answers: with a `Description` on a running
+ * member, and with a `NonMember` on any other node.
  */
 
 import { describeCause } from '../../base/errors.ts'
@@ -44,6 +47,7 @@ export interface Description {
 
 /** The response of a node that is not a running member. */
 interface NonMember {
+  /** The node's own address. The presence of this field tells the response from a `Description`. */
   readonly advertised: string | null
   /** The node's id, if the node has joined a cluster but has not received the membership yet. */
   readonly joinedAs?: NodeId | undefined
@@ -56,12 +60,23 @@ interface NonMember {
 export interface Discovery {
   /** The responses of running members. Members that know a leader come first. */
   readonly responses: readonly (Description & { readonly address: string })[]
-  readonly nonMembers: readonly (NonMember & { readonly address: string })[]
+  readonly nonMembers: readonly NonMember[]
   /** Describes the addresses without a running member. */
   readonly problems: string
   /** Whether any node responded, even a node that is not a member yet. */
   readonly isReachable: boolean
 }
+
+/** The result of asking one address. This node may itself be among the addresses, under any name. */
+type Outcome = { readonly address: string } & (
+  | ({ readonly kind: 'member' } & Description)
+  | { readonly kind: 'other-cluster' }
+  | ({ readonly kind: 'non-member' } & NonMember)
+  | ({ readonly kind: 'self' } & NonMember)
+  | { readonly kind: 'failure'; readonly error: unknown }
+)
+
+type Options = Config<'transport' | 'clock' | 'electionTimeoutMs'>
 
 interface DiscoveryOptions {
   /** Selects the responses that count. Any other response is reported as that of another cluster. */
@@ -84,19 +99,17 @@ const maxRequestsPerSeed = 4
 
 /** Returns this node's response to `ClusterTransport.discover`. */
 export function describeCluster({ transport }: Config<'transport'>, parts: Parts): Uint8Array {
-  const {
-    lifecycle,
-    applier: { membership },
-    identity: { id, cluster, initialMembers },
-    liveness,
-  } = parts
+  const { lifecycle, liveness } = parts
+  const { membership } = parts.applier
+  const { id, cluster, initialMembers } = parts.identity
   const addresses = new Map(membership.addresses)
   // The node records its address only after it has started.
   if (typeof transport.advertisedAddress === 'string') addresses.set(id, transport.advertisedAddress)
   const members = membersOf({ ...membership, addresses })
-  const staysOut = lifecycle.isRemoved || lifecycle.shutOut !== null
-  const isRunning = lifecycle.hasCore && !staysOut && !lifecycle.hasStopped()
-  if (isRunning && cluster !== null && members.length > 0) {
+  const isExcluded = lifecycle.isRemoved || lifecycle.shutOut !== null
+  const takesPart = cluster !== null && lifecycle.hasCore && !isExcluded && !lifecycle.hasStopped()
+  // A node that has just joined knows no members until it receives the log.
+  if (takesPart && members.length > 0) {
     const leader = liveness.activeLeader
     const listed = listMembers(id, members, cluster, leader)
     return encodeResponse({ id, leader, cluster, members: listed } satisfies Description)
@@ -104,7 +117,7 @@ export function describeCluster({ transport }: Config<'transport'>, parts: Parts
 
   return encodeResponse({
     advertised: transport.advertisedAddress ?? null,
-    joinedAs: isRunning && cluster !== null ? id : undefined,
+    joinedAs: takesPart ? id : undefined,
     initialMembers: cluster === null ? initialMembers : null,
     inviter: parts.formation.inviter,
   } satisfies NonMember)
@@ -140,78 +153,87 @@ function listMembers(
  * @throws JoinError if a peer rejects this node permanently, and no other peer responds
  */
 export async function discover(
-  { transport, clock, electionTimeoutMs }: Config<'transport' | 'clock' | 'electionTimeoutMs'>,
+  config: Options,
   seeds: readonly string[],
-  { accepts = () => true, isInvitation = false }: DiscoveryOptions = {},
+  options: DiscoveryOptions = {},
 ): Promise<Discovery> {
-  const responses: (Description & { readonly address: string })[] = []
-  const nonMembers: Discovery['nonMembers'][number][] = []
-  const problems: string[] = []
-  const rejections: { readonly problem: string; readonly error: unknown }[] = []
-  let isReachable = false as boolean
-  const timeoutMs = Math.max(2000, 3 * electionTimeoutMs)
+  const { transport, clock } = config
+  const outcomes: Outcome[] = []
 
-  const ask = async (address: string): Promise<void> => {
-    const controller = new AbortController()
-    const cancel = clock.setTimer(timeoutMs, () => controller.abort(new Error(`timed out, ${timeoutHint}`)))
-    const explain = (problem: string): string =>
-      problem.includes(address) ? problem : `${address}: ${problem}`
-
-    try {
-      const bytes = await promiseTry(
-        () => transport.discover?.(address, controller.signal, isInvitation) as Promise<Uint8Array>,
-      )
-      const description = decodeResponse(bytes, address, isDescription) as Description | NonMember
-      // This node may be among the addresses, under any name.
-      const isSelf = 'advertised' in description && description.advertised === transport.advertisedAddress
-      isReachable ||= !isSelf
-      if (!('advertised' in description)) {
-        if (accepts(description)) responses.push({ ...description, address })
-        else problems.push(`${address} belongs to another cluster`)
-        return
-      }
-      nonMembers.push({ ...description, address })
-      if (!isSelf) problems.push(`${address} is not a member of a running cluster`)
-    } catch (error) {
-      problems.push(explain(withoutFix(error)))
-      if ((error as { readonly isPermanent?: unknown } | null)?.isPermanent === true)
-        rejections.push({ problem: explain(describeCause(error)), error })
-    } finally {
-      cancel()
-    }
-  }
-
-  const askAll = async (seed: string): Promise<void> => {
+  const askSeed = async (seed: string): Promise<void> => {
+    // If the seed cannot be resolved in time, it is asked as it is, and that request reports the cause.
     let addresses: readonly string[] = []
-    // After a failure, `discover` reports why the name cannot be resolved.
     if (transport.resolve !== undefined) {
-      const resolved = promiseTry(async () => {
-        addresses = (await transport.resolve?.(seed)) ?? []
-      })
-      await settlesWithin(clock, timeoutMs, resolved)
+      const resolved = promiseTry(async () => (addresses = (await transport.resolve?.(seed)) ?? []))
+      await settlesWithin(clock, timeoutOf(config), resolved)
     }
     const queue = addresses.length > 0 ? [...addresses] : [seed]
-    const askNext = async (): Promise<void> => {
-      while (queue.length > 0) await ask(queue.shift() as string)
+    const drainQueue = async (): Promise<void> => {
+      while (queue.length > 0) outcomes.push(await ask(config, queue.shift() as string, options))
     }
-    await Promise.all(Array.from({ length: maxRequestsPerSeed }, askNext))
+    await Promise.all(Array.from({ length: maxRequestsPerSeed }, drainQueue))
   }
 
-  await Promise.all(Array.from(new Set(seeds), askAll))
-  const [rejection] = rejections
-  if (rejection !== undefined && !isReachable)
-    throw new JoinError('rejected', rejection.problem, rejection.error)
+  await Promise.all(Array.from(new Set(seeds), askSeed))
+  return summarize(outcomes)
+}
 
-  responses.sort((a, b) => Number(a.leader === null) - Number(b.leader === null))
+/** Asks one address. Never rejects. */
+async function ask(config: Options, address: string, options: DiscoveryOptions): Promise<Outcome> {
+  const { transport, clock } = config
+  const { accepts = () => true, isInvitation = false } = options
+  const controller = new AbortController()
+  const abort = (): void => controller.abort(new Error(`timed out, ${timeoutHint}`))
+  const cancelTimer = clock.setTimer(timeoutOf(config), abort)
+  try {
+    const bytes = await promiseTry(() => transport.discover?.(address, controller.signal, isInvitation))
+    const response = decodeResponse(bytes as Uint8Array, address, isResponse) as Description | NonMember
+    if (!('advertised' in response))
+      return accepts(response) ? { ...response, address, kind: 'member' } : { address, kind: 'other-cluster' }
+    const isSelf = response.advertised === transport.advertisedAddress
+    return { ...response, address, kind: isSelf ? 'self' : 'non-member' }
+  } catch (error) {
+    return { address, kind: 'failure', error }
+  } finally {
+    cancelTimer()
+  }
+}
+
+function timeoutOf({ electionTimeoutMs }: Options): number {
+  return Math.max(2000, 3 * electionTimeoutMs)
+}
+
+/** @throws JoinError if a peer has rejected this node permanently, and no other peer has responded */
+function summarize(outcomes: readonly Outcome[]): Discovery {
+  const isReachable = outcomes.some(({ kind }) => kind !== 'failure' && kind !== 'self')
+  const failures = outcomes.filter((one) => one.kind === 'failure')
+  const rejection = failures.find(({ error }) => (error as Fields | null)?.['isPermanent'] === true)
+  if (rejection !== undefined && !isReachable) {
+    const { address, error } = rejection
+    throw new JoinError('rejected', withAddress(address, describeCause(error)), error)
+  }
+
+  const responses = outcomes.filter((one) => one.kind === 'member')
   return {
-    responses,
-    nonMembers,
-    problems: problems.sort().join('; ') || "the only address is this node's own",
+    responses: responses.sort((a, b) => Number(a.leader === null) - Number(b.leader === null)),
+    nonMembers: outcomes.filter((one) => one.kind === 'non-member' || one.kind === 'self'),
+    problems: outcomes.flatMap(problemsOf).sort().join('; ') || "the only address is this node's own",
     isReachable,
   }
 }
 
-function isDescription(value: unknown): boolean {
+function problemsOf(outcome: Outcome): readonly string[] {
+  const { kind, address } = outcome
+  if (kind === 'failure') return [withAddress(address, withoutFix(outcome.error))]
+  if (kind === 'other-cluster') return [`${address} belongs to another cluster`]
+  return kind === 'non-member' ? [`${address} is not a member of a running cluster`] : []
+}
+
+function withAddress(address: string, problem: string): string {
+  return problem.includes(address) ? problem : `${address}: ${problem}`
+}
+
+function isResponse(value: unknown): boolean {
   const { id, leader, cluster, members, advertised, initialMembers, inviter } = (value ?? {}) as Fields
   if (advertised !== undefined) {
     return (

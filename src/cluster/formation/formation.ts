@@ -1,16 +1,18 @@
 /**
- * Takes a node from `opening` to `catching-up`: finds the node's cluster, in the storage or through hellos,
- * and then loads the state. If the node does not find its cluster, this class tells the user why.
+ * Takes a node through the first states of its start, which `runtime/states.ts` explains:
  *
- * `runtime/states.ts` describes the protocol and its states. `hellos.ts` exchanges the hellos, `handshake.ts`
- * draws the conclusions from them, and `bootstrap.ts` writes the first snapshot of a new cluster.
+ * 1. `opening`: `open` looks for the node's cluster in the storage.
+ * 2. `bootstrapping` or `joining`: if the storage has none, `advance` greets peers (`hellos.ts`) until their
+ *    hellos yield a cluster (`handshake.ts`). Meanwhile the node may have to take a new id.
+ * 3. `loading`: `#load` records the cluster and loads the state. The node is then `catching-up`.
+ *
+ * If the node does not find its cluster, this class tells the user why.
  */
 
 import { isSoleVoter } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import { assertSupported } from '../api/cluster-version.ts'
 import type { EventQueue } from '../api/events.ts'
-import type { InitialMember } from '../api/members.ts'
 import { adoptMembership } from '../peers/configuration.ts'
 import type { Monitor } from '../peers/health/monitor.ts'
 import type { Cluster } from '../peers/identity/cluster-record.ts'
@@ -69,17 +71,18 @@ export class Formation {
     const { lifecycle, applier, identity, peers } = this.#parts
     assertSupported(identity, version)
 
-    // After an interrupted restore, the database's contents are invalid.
+    // An on-disk state machine continues from its database, unless an interrupted restore has invalidated it.
     const stored = identity.isRestoring ? null : await applier.database?.load(storage)
     if (stored !== null && stored !== undefined) applier.resume(stored)
     if (identity.cluster !== null) return this.#load()
 
     const { initialMembers } = identity
     lifecycle.enter(initialMembers === null ? 'joining' : 'bootstrapping')
-    // The hellos carry the initial state, except where it cannot matter: a sole initial member has nobody to
-    // compare it with, and a named node that joins gets its state from the leader.
-    const comparesState = initialMembers === null ? name === null : initialMembers.length > 1
-    if (comparesState) this.#handshake.setInitialState(await describeInitialState(applier))
+    // The hellos carry a checksum of the initial state, except where that state cannot matter.
+    const getsStateFromLeader = initialMembers === null && name !== null
+    const isSoleInitialMember = initialMembers?.length === 1
+    if (!getsStateFromLeader && !isSoleInitialMember)
+      this.#handshake.setInitialState(await describeInitialState(applier))
     const cluster = this.#handshake.decide(clock.now())
     if (cluster !== null) return this.#load(cluster)
     peers.update(initialMembership(initialMembers ?? []))
@@ -93,9 +96,9 @@ export class Formation {
     const { lifecycle, tasks, incarnations } = this.#parts
     if (!this.#isSeekingCluster || lifecycle.isRemoved) return
 
-    // The hello that confirms this node's admission also tells which processes its sender accepts. Without
-    // that report, a new member would accept a copy of its leader whose hello arrives first, and shut out the
-    // original.
+    // The hello that confirms this node's admission also tells which process of each member is the original
+    // (`peers/health/incarnations.ts`). Without that report, a new member would accept a copy of its leader
+    // whose hello arrives first, and shut out the original.
     const confirmation = this.#handshake.confirmationOfAdmission()
     if (confirmation !== null) incarnations.recordReport(confirmation.peer, confirmation.hello.incarnations)
 
@@ -134,17 +137,15 @@ export class Formation {
     const { lifecycle, tasks } = this.#parts
     if (this.#options.name === null || !this.#isSeekingCluster || !lifecycle.handlesInput) return
     this.#inviter = inviter
-    if (lifecycle.state === 'bootstrapping') {
-      void tasks.spawn(
-        this.takeNewId(`the recovered or restored cluster at ${inviter} has invited this node`),
-      )
-    }
+    const reason = `the recovered or restored cluster at ${inviter} has invited this node`
+    if (lifecycle.state === 'bootstrapping') void tasks.spawn(this.takeNewId(reason))
   }
 
   /** Carries out `loading`. Records `newCluster` first, unless the storage already has its cluster. */
   async #load(newCluster?: Cluster): Promise<void> {
     const { lifecycle, tasks, core, applier, identity, snapshots } = this.#parts
     lifecycle.enter('loading')
+    // The handshake forgets these peers when it records the cluster.
     const peersWithCluster = this.#handshake.peersWithCluster()
     if (newCluster !== undefined) {
       applier.versions.checkRelease(newCluster)
@@ -176,13 +177,7 @@ export class Formation {
 
   // Diagnostics.
 
-  /** Reports a mismatch between an initial member's `members` option and this node's `members` option. */
-  compareMembers(peer: NodeId, theirs: readonly InitialMember[]): void {
-    const mismatch = this.#handshake.compareMembers(peer, theirs)
-    if (mismatch !== null) this.reportMismatch(peer, mismatch)
-  }
-
-  /** Reports that a peer belongs to another cluster. */
+  /** Reports that a peer belongs to another cluster, or would create another one. */
   reportMismatch(peer: NodeId, message: string): void {
     const { events, core } = this.#parts
     if (core.leader === null) this.#conflict = message
@@ -201,9 +196,6 @@ export class Formation {
   }
 
   /** Returns the likely cause of a timeout, if one is known. */
-  readonly explainDelay = (): string | null => {
-    if (this.#conflict !== null) return this.#conflict
-    if (this.#isSeekingCluster) return 'this node has not bootstrapped or joined a cluster'
-    return null
-  }
+  readonly explainDelay = (): string | null =>
+    this.#conflict ?? (this.#isSeekingCluster ? 'this node has not bootstrapped or joined a cluster' : null)
 }

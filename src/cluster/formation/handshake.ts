@@ -5,6 +5,14 @@
  *
  * - A new node has not recorded a cluster in its storage.
  * - A node's origin is the initial members and the initial state with which its cluster began or would begin.
+ * - The storage id is a random number that identifies a storage. A cluster binds each member to one.
+ *
+ * A new node keeps the latest hello of each peer, until those hellos give it a cluster in one of two ways:
+ *
+ * - Agreement: all initial members are new and have the same origin. Each of them then derives the same
+ *   cluster from the storage ids in their hellos.
+ * - Admission: a peer has a cluster that binds this node to its present storage. The peer may be an initial
+ *   member that saw the agreement first, or a member of a cluster to which this node has been added.
  */
 
 import { invariant } from '../../base/errors.ts'
@@ -69,6 +77,10 @@ export class Handshake {
     this.#initialState = checksum
   }
 
+  /**
+   * Returns this node's hello. Its field `recipient` tells the peer what this node's cluster knows about it.
+   * @param hasRun - whether the peer is known to have recorded its cluster
+   */
   hello(peer: NodeId, membership: Membership, incarnations: IncarnationReport, hasRun = false): Hello {
     return {
       incarnations,
@@ -86,9 +98,9 @@ export class Handshake {
     }
   }
 
-  /** Compares a peer's identity with this node's. */
+  /** Judges a peer's hello. What is compared depends on which of the two nodes is new. */
   async receive(peer: NodeId, hello: Hello, membership: Membership): Promise<Verdict> {
-    const cluster = this.#identity.cluster
+    const { cluster } = this.#identity
     if (cluster === null) {
       const verdict = this.#receiveAsNewNode(peer, hello)
       // The peer's report of the wipe is stored, so that this node also refuses to start while that peer is
@@ -99,25 +111,67 @@ export class Handshake {
 
     if (hello.cluster === null) return this.#judgeNewPeer(peer, hello, cluster, membership)
 
-    const verdict = compareClusters(peer, cluster, hello.cluster)
+    const difference = describeDifference(cluster, hello.cluster)
+    if (difference !== null) {
+      return mismatch(
+        `node ${peer} (cluster ${formatClusterId(hello.cluster)}) and this node (cluster ${formatClusterId(cluster)}) have separate histories: ${difference}`,
+      )
+    }
     // A peer that has been removed itself is not believed about this node's removal.
-    if (verdict.type === 'mismatch' || membership.removed.has(peer)) return verdict
-    return hello.recipient.isRemoved ? { type: 'removed' } : compatible
+    return hello.recipient.isRemoved && !membership.removed.has(peer) ? { type: 'removed' } : compatible
   }
+
+  /** Judges the hello of a new node, if this node has a cluster. */
+  #judgeNewPeer(peer: NodeId, hello: Hello, cluster: Cluster, membership: Membership): Verdict {
+    const boundStorageId = this.#storageIdOf(peer, membership)
+    // A removed peer learns of its removal from this node's hello.
+    if (membership.removed.has(peer) || boundStorageId === hello.storageId) return compatible
+    if (boundStorageId !== null) {
+      return mismatch(
+        membership.names.has(peer)
+          ? `node ${membership.names.get(peer)} has lost its storage; it will rejoin under a new id`
+          : `node ${peer} has lost its storage; remove it and add it under a new id`,
+      )
+    }
+    // `bootstrap` holds the initial members in the peer's options, so this peer expects to create a cluster.
+    if (hello.bootstrap !== null)
+      return compareOrigins(peer, cluster, { ...hello, initialMembers: hello.bootstrap })
+    return isMember(membership.confState, peer) ? { type: 'peer-needs-admission' } : compatible
+  }
+
+  /** Judges any hello while this node is new, and keeps the hello for {@link Handshake.decide}. */
+  #receiveAsNewNode(peer: NodeId, hello: Hello): Verdict {
+    const { storageId, isRemoved, hasRun } = hello.recipient
+    // A new named node may have derived the id of a replaced member from its `members` option. It can go on
+    // under another id, as if it had been wiped.
+    if (isRemoved) return { type: this.#options.name === null ? 'removed' : 'wiped' }
+    if (storageId !== null && storageId !== this.#identity.storageId) return { type: 'wiped' }
+    // The peer has seen this node with a cluster. The storage was thus rolled back, and may have lost a vote.
+    if (hasRun && this.#options.name !== null) return { type: 'wiped' }
+    this.#hellos.set(peer, hello)
+    return this.#judgeOrigin(peer, hello)
+  }
+
+  /** Compares a peer's origin with that of this node, which is new. */
+  #judgeOrigin(peer: NodeId, { cluster, bootstrap, initialState, voterCount }: Hello): Verdict {
+    const ours = this.#identity.initialMembers
+    const theirs = cluster ?? (bootstrap && { initialMembers: bootstrap, initialState })
+    if (ours === null || theirs === null) return compatible
+    const verdict = compareOrigins(peer, { initialMembers: ours, initialState: this.#initialState }, theirs)
+    // Once the cluster exists, the cluster's `voterCount` applies instead of the option.
+    if (verdict.type === 'mismatch' || cluster !== null || voterCount === this.#options.voterCount)
+      return verdict
+    const name = ours.find((initial) => initial.id === peer)?.name ?? peer
+    return mismatch(
+      `node ${name} has the \`voterCount\` ${voterCount}, but this node has ${this.#options.voterCount}; it must be the same on all initial members`,
+    )
+  }
+
+  // How a new node finds its cluster.
 
   /** Forgets the hello of a peer that no longer responds. */
   unreachable(peer: NodeId): void {
     this.#hellos.delete(peer)
-  }
-
-  /**
-   * Compares the `members` option of an initial member with this node's option, and returns the mismatch, if
-   * any. A hello cannot reveal the mismatch if the two options give that member different ids.
-   */
-  compareMembers(peer: NodeId, theirs: readonly InitialMember[]): string | null {
-    const ours = { initialMembers: this.#identity.initialMembers ?? [], initialState: null }
-    const verdict = compareOrigins(peer, ours, { ...ours, initialMembers: theirs })
-    return verdict.type === 'mismatch' ? verdict.message : null
   }
 
   /** Returns the peers that a node without a cluster should contact. */
@@ -185,51 +239,7 @@ export class Handshake {
     this.#hellos.clear()
   }
 
-  /** Judges the hello of a new node, if this node has a cluster. */
-  #judgeNewPeer(peer: NodeId, hello: Hello, cluster: Cluster, membership: Membership): Verdict {
-    const known = this.#storageIdOf(peer, membership)
-    // A removed peer learns of its removal from this node's hello.
-    if (membership.removed.has(peer) || known === hello.storageId) return compatible
-    if (known !== null) {
-      return mismatch(
-        membership.names.has(peer)
-          ? `node ${membership.names.get(peer)} has lost its storage; it will rejoin under a new id`
-          : `node ${peer} has lost its storage; remove it and add it under a new id`,
-      )
-    }
-    if (hello.bootstrap !== null)
-      return compareOrigins(peer, cluster, { ...hello, initialMembers: hello.bootstrap })
-    return isMember(membership.confState, peer) ? { type: 'peer-needs-admission' } : compatible
-  }
-
-  /** Judges any hello while this node is new, and keeps the hello for {@link Handshake.decide}. */
-  #receiveAsNewNode(peer: NodeId, hello: Hello): Verdict {
-    const { storageId, isRemoved, hasRun } = hello.recipient
-    // A named node has derived its id from `members`, but that member was replaced, so the node must join
-    // under another id.
-    if (isRemoved) return { type: this.#options.name === null ? 'removed' : 'wiped' }
-    if (storageId !== null && storageId !== this.#identity.storageId) return { type: 'wiped' }
-    // The storage was rolled back to a time before it had a cluster, and the member may have voted since.
-    if (hasRun && this.#options.name !== null) return { type: 'wiped' }
-    this.#hellos.set(peer, hello)
-    return this.#judgeOrigin(peer, hello)
-  }
-
-  /** Compares a peer's origin with that of this node, which is new. */
-  #judgeOrigin(peer: NodeId, { cluster, bootstrap, initialState, voterCount }: Hello): Verdict {
-    const ours = this.#identity.initialMembers
-    const theirs = cluster ?? (bootstrap && { initialMembers: bootstrap, initialState })
-    if (ours === null || theirs === null) return compatible
-    const verdict = compareOrigins(peer, { initialMembers: ours, initialState: this.#initialState }, theirs)
-    // Once the cluster exists, the cluster's `voterCount` applies instead of the option.
-    if (verdict.type === 'mismatch' || cluster !== null || voterCount === this.#options.voterCount)
-      return verdict
-    const name = ours.find((initial) => initial.id === peer)?.name ?? peer
-    return mismatch(
-      `node ${name} has the \`voterCount\` ${voterCount}, but this node has ${this.#options.voterCount}; it must be the same on all initial members`,
-    )
-  }
-
+  /** Derives the cluster from the agreement. It starts at the latest version that all members allow. */
   #newCluster(initialMembers: readonly InitialMember[]): Cluster {
     const own = { ...this.#identity.initialVersion, storageId: this.#identity.storageId }
     const helloOf = ({ id }: InitialMember) =>
@@ -239,19 +249,12 @@ export class Handshake {
     return newCluster(records, this.#initialState, version, this.#options.voterCount)
   }
 
+  /** Returns the storage id to which this node's cluster binds a peer, if any. */
   #storageIdOf(peer: NodeId, membership: Membership): number | null {
-    const initial =
-      this.#identity.cluster === null ? undefined : initialMemberOf(this.#identity.cluster, peer)
+    const { cluster } = this.#identity
+    const initial = cluster === null ? undefined : initialMemberOf(cluster, peer)
     return initial?.storageId ?? membership.storageIds.get(peer) ?? null
   }
-}
-
-function compareClusters(peer: NodeId, ours: Cluster, theirs: Cluster): Verdict {
-  const difference = describeDifference(ours, theirs)
-  if (difference === null) return compatible
-  return mismatch(
-    `node ${peer} (cluster ${formatClusterId(theirs)}) and this node (cluster ${formatClusterId(ours)}) have separate histories: ${difference}`,
-  )
 }
 
 type Origin = Pick<Cluster, 'initialState'> & { readonly initialMembers: readonly InitialMember[] }
@@ -260,7 +263,7 @@ type Origin = Pick<Cluster, 'initialState'> & { readonly initialMembers: readonl
  * Each initial member starts from its own state, so equal logs lead to equal replicas only if those states
  * are equal (§2).
  */
-function compareOrigins(peer: NodeId, ours: Origin, theirs: Origin): Verdict {
+export function compareOrigins(peer: NodeId, ours: Origin, theirs: Origin): Verdict {
   const name = [...ours.initialMembers, ...theirs.initialMembers].find(({ id }) => id === peer)?.name
   if (!haveSameMembers(ours.initialMembers, theirs.initialMembers)) {
     return mismatch(

@@ -4,7 +4,8 @@
  * find its cluster. A member greets a peer whenever the identity of either is in doubt.
  *
  * A hello also names the sender's incarnation, that is, its process. `peers/health/incarnations.ts` decides
- * whether that process is the member itself, or a copy that runs on cloned or rolled-back data.
+ * whether that process is the member itself, or a copy that runs on cloned or rolled-back data. A stranger is
+ * a peer that is not in this node's membership.
  */
 
 import { promiseTry } from '../../common/async.ts'
@@ -64,8 +65,8 @@ export class Hellos {
   readonly #handshake: Handshake
   readonly #conflicts: ConflictHandler
   /**
-   * The earliest time for the next hello to each peer. At most one hello is in flight per peer, and a pause
-   * follows each exchange.
+   * The earliest time for the next hello to each peer: `Infinity` while a hello is in flight, and then the
+   * end of a pause.
    */
   readonly #nextHelloAt = new Map<NodeId, number>()
   /** The earliest time at which the timer next greets any peers. */
@@ -111,6 +112,12 @@ export class Hellos {
       void tasks.spawn(this.#exchangeHellos(peer))
   }
 
+  /** Exchanges hellos with a peer, even if an exchange with that peer is in flight or has just ended. */
+  greetAgain(peer: NodeId): void {
+    this.#nextHelloAt.delete(peer)
+    this.greet(peer)
+  }
+
   /** Handles a peer's hello, and returns this node's hello. */
   async respond(peer: NodeId, hello: Hello): Promise<Hello> {
     const { lifecycle, tasks } = this.#parts
@@ -121,7 +128,8 @@ export class Hellos {
 
   /**
    * Returns whether a member is known to have stored its cluster, after which it may have voted or
-   * acknowledged entries.
+   * acknowledged entries. Any of these is proof: this node has accepted a process of the member, the member
+   * has been admitted and is a voter, or it has acknowledged an entry to this leader.
    */
   hasRun(member: NodeId): boolean {
     const { core, applier, incarnations } = this.#parts
@@ -151,15 +159,10 @@ export class Hellos {
     // Unlike the core's leader, this is `null` on the copy of a sole voter, which no peer has accepted.
     const { leader } = incarnations
     if (lifecycle.isRemoved || now < this.#nextPeriodicHelloAt) return
-    if (leader !== null && !incarnations.isInDoubt) return
+    const needsHellos = leader === null || incarnations.isInDoubt
+    if (!needsHellos) return
     this.#nextPeriodicHelloAt = now + periodicHelloTimeouts * electionTimeoutMs
     for (const peer of leader === null ? memberIds(applier.membership.confState) : [leader]) this.greet(peer)
-  }
-
-  /** Exchanges hellos with a peer, even if an exchange with that peer is in flight or has just ended. */
-  greetAgain(peer: NodeId): void {
-    this.#nextHelloAt.delete(peer)
-    this.greet(peer)
   }
 
   #hello(peer: NodeId): Hello {
@@ -174,25 +177,34 @@ export class Hellos {
     const request = { type: 'hello', hello: this.#hello(peer) } as const
     const hello = await rpc.request(peer, request, helloTimeouts * electionTimeoutMs).catch(() => null)
     this.#nextHelloAt.set(peer, clock.now() + heartbeatIntervalMs)
-    // The response is about an id that this node has given up since.
+    // If this node has taken a new id during the request, the response is about the old one.
     if (id !== this.#options.id) return
     if (hello === null) return this.#handshake.unreachable(peer)
     if (!lifecycle.hasStopped()) return this.#receiveHello(peer, hello, 'response')
   }
 
+  /**
+   * Compares the sender of a hello with the member's accepted process, and returns whether the hello counts.
+   * A stranger or a copy is ignored, since it could otherwise tell this node that it has been removed.
+   */
+  #screenSender(peer: NodeId, hello: Hello, kind: 'request' | 'response'): boolean {
+    const { identity, strangers, incarnations } = this.#parts
+    const { cluster } = identity
+    // Processes are known only within a cluster. The handshake alone judges any other hello.
+    if (cluster === null || hello.cluster === null || !isSameCluster(cluster, hello.cluster)) return true
+    if (!strangers.accepts(peer)) return false
+    const sender = incarnations.observe(peer, hello.incarnations.lineage, kind === 'response')
+    // A challenger may be the member's next process, and proves it by answering a hello. That hello must not
+    // wait for the timeout of a hello to the previous process.
+    if (sender === 'challenger') this.greetAgain(peer)
+    return sender === 'accepted'
+  }
+
+  /** Has the handshake judge a hello, and acts on the verdict. */
   async #receiveHello(peer: NodeId, hello: Hello, kind: 'request' | 'response'): Promise<void> {
     const { id, name } = this.#options
-    const { lifecycle, tasks, core, applier, identity, peers, strangers, incarnations } = this.#parts
-    const { cluster } = identity
-    // A stranger or a copy is ignored, since it could otherwise tell this node that it has been removed.
-    if (cluster !== null && hello.cluster !== null && isSameCluster(cluster, hello.cluster)) {
-      if (!strangers.accepts(peer)) return
-      const senderStatus = incarnations.observe(peer, hello.incarnations.lineage, kind === 'response')
-      // The sender may be the member's next process, and proves it by answering a hello. That hello must not
-      // wait for the timeout of a hello to the previous process.
-      if (senderStatus === 'challenger') this.greetAgain(peer)
-      if (senderStatus !== 'accepted') return
-    }
+    const { lifecycle, tasks, core, applier, identity, peers, incarnations } = this.#parts
+    if (!this.#screenSender(peer, hello, kind)) return
 
     const verdict = await this.#handshake.receive(peer, hello, applier.membership)
     switch (verdict.type) {
@@ -202,6 +214,7 @@ export class Hellos {
           `node ${peers.nameOf(peer)} knows id ${id} as a current or former member`,
         )
       case 'compatible':
+        // Two members of one cluster also compare which processes they accept.
         if (hello.cluster !== null && identity.cluster !== null && !applier.membership.removed.has(peer))
           await incarnations.merge(peer, hello.incarnations)
         break

@@ -1,8 +1,11 @@
 /**
- * Keeps a cluster of one from running beside another cluster: the one that its options name, as after
- * restoring a backup on every member, or the one that it belonged to before it lost its disk.
+ * Keeps a cluster of one from running beside another cluster. `operations/start.ts` makes one of two checks,
+ * depending on whether the node's options list peers:
  *
- * A standalone node is a named node that creates a cluster alone, and whose options list no peers.
+ * - They list none. A named node that creates a cluster alone with such options is called standalone. It must
+ *   not have peers either (`assertNoPeers`).
+ * - They list peers, but the node is the only member of its cluster, as after restoring a backup on every
+ *   member. Those peers must not belong to another cluster (`soleMemberCluster`, `assertNoOtherCluster`).
  */
 
 import { OptionsError } from '../../base/errors.ts'
@@ -14,7 +17,7 @@ import type { ConfState } from '../../core/types.ts'
 import type { ResolvedNodeOptions } from '../api/resolve-options.ts'
 import { type Cluster, formatClusterId, isSameCluster } from '../peers/identity/cluster-record.ts'
 import type { Identity } from '../peers/identity/identity.ts'
-import { discover } from './discovery.ts'
+import { type Description, discover } from './discovery.ts'
 
 export const growthGuide = 'quorate-raft/docs/guide/operations.md#growing-a-cluster-of-one'
 
@@ -65,8 +68,9 @@ export async function assertNoOtherCluster(
   { isRenewed }: Identity,
 ): Promise<void> {
   const discovery = await discover(options, options.seeds).catch(() => null)
+  const mayLead = ({ leader, members }: Description): boolean => leader !== null || members.length === 1
   const others = discovery?.responses.filter((response) => !isSameCluster(cluster, response.cluster))
-  const other = others?.find(({ leader, members }) => !isRenewed || leader !== null || members.length === 1)
+  const other = isRenewed ? others?.find(mayLead) : others?.[0]
   if (other !== undefined) {
     throw new JoinError(
       'other-cluster',
@@ -77,7 +81,7 @@ export async function assertNoOtherCluster(
 
 /**
  * Returns the configuration after all changes in the log, using a temporary RawNode that treats them as
- * applied.
+ * applied. The result does not depend on the id of that RawNode.
  */
 export function finalConfState(storage: LogReader): ConfState {
   return new RawNode({ id: 1, storage, applied: storage.lastIndex() }).status().confState

@@ -12,23 +12,27 @@ import {
   RefusedError,
   withoutFix,
 } from '../../common/errors.ts'
-import { type RequestContext, unknownOutcomeError } from '../../common/waiters.ts'
+import { type Cancellation, type RequestContext, unknownOutcomeError } from '../../common/waiters.ts'
 import { isMember } from '../../core/conf-state.ts'
 import type { LogIndex, NodeId, Term } from '../../core/types.ts'
 import { isMemberName, type Member, withKnownRole } from '../api/members.ts'
 import { LostRequestError } from '../peers/rpc/rpc-client.ts'
+import type { RpcRequest, RpcResponses } from '../peers/rpc/rpc.ts'
 import type { RequestedChange } from '../state/membership-change.ts'
 import { anyConfIndex, type ChangeResult, incomplete, type LeaderAdmin } from './leader-admin.ts'
 import { waitOrRefuse } from './leader-checks.ts'
 import { transferAsLeader } from './leader-transfer.ts'
 import type { NodeParts } from './node-parts.ts'
 
-interface LeaderOperation<T> {
+/** An operation in its two forms: a call if this node is the leader, and otherwise a request. */
+interface LeaderOperation<Request extends RpcRequest> {
   /** Whether the operation may be sent to a new leader while the old leader has not responded. */
   readonly isIdempotent: boolean
-  readonly local: () => Promise<T>
-  readonly remote: (leader: NodeId, term: Term, timeoutMs: number) => Promise<T>
+  readonly local: () => Promise<Result<Request>>
+  readonly request: (term: Term, timeoutMs: number) => Request
 }
+
+type Result<Request extends RpcRequest> = RpcResponses[Request['type']]
 
 export class Admin {
   readonly #parts: NodeParts
@@ -61,7 +65,6 @@ export class Admin {
     expectedConfIndex: LogIndex | null,
     context: RequestContext,
   ): Promise<readonly Member[]> {
-    const { rpc } = this.#parts
     // The error of the latest attempt that has carried out some of the steps.
     let partial: IncompleteChangeError | null = null
     for (;;) {
@@ -72,12 +75,8 @@ export class Admin {
         const result = await this.#onLeader(context, {
           isIdempotent: false,
           local: () => this.#leaderAdmin.change(change, expected, context),
-          remote: (leader, term, timeoutMs) =>
-            rpc.request(
-              leader,
-              { type: 'changeMembership', term, change, expectedConfIndex: expected, timeoutMs },
-              context.timeoutMs,
-            ),
+          request: (term, timeoutMs) =>
+            ({ type: 'changeMembership', term, change, expectedConfIndex: expected, timeoutMs }) as const,
         })
         await this.#awaitLocally(result, context)
         return result.members.map(withKnownRole)
@@ -97,21 +96,15 @@ export class Admin {
     const { lifecycle, tasks, applier } = this.#parts
     const { id } = this.#parts.config
     if (!isMember(confState, id)) {
-      // A node that has left during the call may rejoin, so it is not removed for good.
+      // A named node that has called `leave` meanwhile was evicted, and not removed for good: it may rejoin.
       const { evicted, names } = applier.membership
       const hasLeft = evicted.has(id) || (lifecycle.departure === 'leaving' && names.has(id))
       if (!hasLeft) lifecycle.markRemoved()
       return
     }
-    await tasks.waitAsRequest(
-      () => applier.index >= index,
-      context,
-      ({ message, cause }) =>
-        new OutcomeUnknownError(
-          `The change is committed, but this node has not applied it: ${message}`,
-          cause,
-        ),
-    )
+    const toError = ({ message, cause }: Cancellation): Error =>
+      new OutcomeUnknownError(`The change is committed, but this node has not applied it: ${message}`, cause)
+    await tasks.waitAsRequest(() => applier.index >= index, context, toError)
   }
 
   /** Revokes a name, and removes the member that has it. */
@@ -136,12 +129,7 @@ export class Admin {
     return this.#onLeader(context, {
       isIdempotent: target !== null,
       local: () => transferAsLeader(this.#parts, target, context),
-      remote: (leader, term, timeoutMs) =>
-        this.#parts.rpc.request(
-          leader,
-          { type: 'transferLeadership', term, target, timeoutMs },
-          context.timeoutMs,
-        ),
+      request: (term, timeoutMs) => ({ type: 'transferLeadership', term, target, timeoutMs }) as const,
     })
   }
 
@@ -152,7 +140,10 @@ export class Admin {
    * - `lost`: the request has not reached the leader.
    * - `unanswered`: the leader was replaced before it responded, and may have carried out the operation.
    */
-  async #onLeader<T>(context: RequestContext, operation: LeaderOperation<T>): Promise<T> {
+  async #onLeader<R extends RpcRequest>(
+    context: RequestContext,
+    operation: LeaderOperation<R>,
+  ): Promise<Result<R>> {
     const { clock, tickMs } = this.#parts.config
     const { core, rpc } = this.#parts
     let mayHaveRun = false
@@ -169,7 +160,7 @@ export class Admin {
         if (typeof result === 'object') return result.value
 
         mayHaveRun ||= result === 'unanswered'
-        // The delay after a lost request applies only as long as the leader is the same.
+        // Every retry waits for a tick. After a lost request it waits longer, unless the leader changes.
         const retryAt = clock.now() + tickMs
         const resendAt = clock.now() + (result === 'lost' ? rpc.resendDelayMs(resends++) : 0)
         const mayRetry = (): boolean =>
@@ -186,30 +177,30 @@ export class Admin {
   }
 
   /** Returns `unanswered` if the leader was replaced before it responded to an idempotent operation. */
-  async #attempt<T>(
+  async #attempt<R extends RpcRequest>(
     leader: NodeId,
-    operation: LeaderOperation<T>,
+    operation: LeaderOperation<R>,
     context: RequestContext,
-  ): Promise<{ readonly value: T } | 'unanswered'> {
+  ): Promise<{ readonly value: Result<R> } | 'unanswered'> {
     const { id, clock } = this.#parts.config
-    const { tasks, core, peers } = this.#parts
+    const { tasks, core, peers, rpc } = this.#parts
     if (leader === id) return { value: await operation.local() }
 
     // The leader times out first, so that its response still arrives. JSON cannot represent Infinity.
     const timeoutMs = Math.min(Math.max(1, 0.9 * (context.deadline - clock.now())), 1e9)
+    const request = operation.request(core.status().term, timeoutMs)
     let hasResponded = false
-    const response = operation.remote(leader, core.status().term, timeoutMs).finally(() => {
+    const response = rpc.request(leader, request, context.timeoutMs).finally(() => {
       hasResponded = true
       tasks.wake()
     })
     response.catch(() => {})
 
     const isReplaced = (): boolean => operation.isIdempotent && (core.leader ?? leader) !== leader
-    await tasks.waitAsRequest(
-      () => hasResponded || isReplaced(),
-      context,
-      (cancellation) =>
-        unknownOutcomeError(`The request was forwarded to node ${peers.nameOf(leader)}`, cancellation),
+    const forwarded = `The request was forwarded to node ${peers.nameOf(leader)}`
+    const hasEnded = (): boolean => hasResponded || isReplaced()
+    await tasks.waitAsRequest(hasEnded, context, (cancellation) =>
+      unknownOutcomeError(forwarded, cancellation),
     )
     return (hasResponded as boolean) ? { value: await response } : 'unanswered'
   }

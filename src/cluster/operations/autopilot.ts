@@ -1,7 +1,8 @@
 /**
  * The leader's management of the membership (ADR 0016). The autopilot carries out the plan of
  * `voter-plan.ts`, evicts dead learners, and answers the requests for a clearance: a member's permission to
- * become ready or to leave (`clearance.ts`).
+ * become ready, or to leave. A member that leaves asks for `leave` until it no longer votes, and then for its
+ * `eviction` (`clearance.ts`).
  *
  * The autopilot works in rounds, one at a time. A round first confirms the leadership and the configuration,
  * then asks every live member for a new report, and only then plans. Earlier reports are not enough: a change
@@ -28,6 +29,23 @@ interface Request {
   readonly member: NodeId
   readonly clearance: Clearance
   readonly answer: Deferred<boolean>
+}
+
+/**
+ * How a round treats a request:
+ *
+ * - `grant`: the request is granted at once.
+ * - `evict`: the request is granted once the round has evicted the member.
+ * - `wait`: the request is denied, unless the round makes a change. It then passes to the next round, whose
+ *   plan may allow it.
+ */
+type Decision = 'grant' | 'evict' | 'wait'
+
+function decide({ member, clearance }: Request, { cleared }: VoterPlan, confState: ConfState): Decision {
+  // A node that is no longer a member has nothing to give up.
+  if (!isMember(confState, member)) return clearance === 'start' ? 'wait' : 'grant'
+  if (clearance === 'eviction') return cleared.leave.includes(member) ? 'evict' : 'wait'
+  return cleared[clearance].includes(member) ? 'grant' : 'wait'
 }
 
 export class Autopilot {
@@ -97,9 +115,8 @@ export class Autopilot {
    * further messages.
    */
   #seemsToHaveWork(): boolean {
-    const { next, successors } = planVoters(
-      clusterFacts(this.#parts, (id) => this.#parts.liveness.recentReport(id)),
-    )
+    const facts = clusterFacts(this.#parts, (id) => this.#parts.liveness.recentReport(id))
+    const { next, successors } = planVoters(facts)
     return next !== null || successors.length > 0 || deadLearners(this.#parts).size > 0
   }
 
@@ -115,14 +132,19 @@ export class Autopilot {
 
     liveness.observe()
     const plan = planVoters(clusterFacts(this.#parts, (id) => responses.get(id) ?? null))
-    const remaining = this.#grantClearedRequests(requests, plan, confState)
+    const decided = requests.map((request) => ({ ...request, decision: decide(request, plan, confState) }))
+    for (const { decision, answer } of decided) if (decision === 'grant') answer.resolve(true)
 
-    const leaving = plan.cleared.leave.filter((id) =>
-      requests.some(({ member, clearance }) => member === id && clearance === 'eviction'),
-    )
+    const evictions = decided.filter(({ decision }) => decision === 'evict')
+    const leaving = plan.cleared.leave.filter((id) => evictions.some(({ member }) => member === id))
     const hasChanged = (await this.#evict(leaving, confIndex)) || (await this.#moveVotes(plan, confIndex))
 
-    this.#answerRemainingRequests(remaining, leaving, hasChanged)
+    for (const { member, clearance, decision, answer } of decided) {
+      if (decision === 'evict') answer.resolve(true)
+      if (decision !== 'wait') continue
+      if (hasChanged) this.clear(member, clearance).then(answer.resolve, answer.reject)
+      else answer.resolve(false)
+    }
     return hasChanged
   }
 
@@ -143,40 +165,6 @@ export class Autopilot {
       liveness.isActive(id) || requests.some(({ member }) => member === id)
     const others = memberIds(applier.membership.confState).filter((id) => id !== self)
     return reports.poll(others.filter(isLive), electionTimeoutMs)
-  }
-
-  /**
-   * Grants the requests that need no change, and returns the others. The plan decides whether a member may
-   * start or leave, but a member's eviction needs a change. A node that is no longer a member has nothing to
-   * give up, so it gets every clearance except `start`.
-   */
-  #grantClearedRequests(
-    requests: readonly Request[],
-    plan: VoterPlan,
-    confState: ConfState,
-  ): readonly Request[] {
-    const isCleared = ({ member, clearance }: Request): boolean =>
-      isMember(confState, member)
-        ? clearance !== 'eviction' && plan.cleared[clearance].includes(member)
-        : clearance !== 'start'
-    for (const { answer } of requests.filter(isCleared)) answer.resolve(true)
-    return requests.filter((request) => !isCleared(request))
-  }
-
-  /**
-   * Confirms the evictions. If the membership has changed, passes the other requests to the next round, whose
-   * plan may clear them. Otherwise denies those requests.
-   */
-  #answerRemainingRequests(
-    requests: readonly Request[],
-    evicted: readonly NodeId[],
-    hasChanged: boolean,
-  ): void {
-    for (const { member, clearance, answer } of requests) {
-      if (clearance === 'eviction' && evicted.includes(member)) answer.resolve(true)
-      else if (hasChanged) this.clear(member, clearance).then(answer.resolve, answer.reject)
-      else answer.resolve(false)
-    }
   }
 
   /**

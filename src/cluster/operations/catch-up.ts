@@ -1,7 +1,10 @@
 /**
- * The last part of a node's start, from `catching-up` to `started` (see `runtime/states.ts`). A learner that
- * is about to be promoted stays in `awaiting-vote` until the leader grants the clearance `start`
- * (`clearance.ts`).
+ * The last part of a node's start, from `catching-up` to `started` (see `runtime/states.ts`).
+ *
+ * Here, a member's vote is its place among the voters, and a vote moves when the leader promotes a learner in
+ * place of a voter. A learner that is about to get a vote must not be ready yet, or a rolling update would
+ * stop the next voter too early. The learner therefore stays in `awaiting-vote` until the leader grants the
+ * clearance `start` (`clearance.ts`). The same applies to a member that is demoted after its start.
  */
 
 import { InvariantError } from '../../base/errors.ts'
@@ -25,7 +28,7 @@ export async function catchUp(parts: Parts): Promise<void> {
   while (lifecycle.isServing) {
     try {
       await attempt(parts)
-      return watchOwnVote(parts)
+      return awaitVoteAfterDemotions(parts)
     } catch (error) {
       if (error instanceof InvariantError) return lifecycle.fail(error)
       if (!(lifecycle.isServing as boolean)) return
@@ -48,11 +51,13 @@ async function attempt(parts: Parts): Promise<void> {
   const { config, lifecycle, tasks, reads, applier, admin } = parts
   const context = () => tasks.backgroundContext(5 * config.electionTimeoutMs)
   await reads.barrier('linearizable', context())
+
   const self = membersOf(applier.membership).find(({ id }) => id === config.id)
   if (config.name === null || self === undefined) return lifecycle.enter('started')
   const address = config.transport.advertisedAddress ?? self.address
   if (address !== null && address !== self.address)
     await admin.changeMembership({ update: self.id, address }, anyConfIndex, context())
+
   if (isPromotable(parts)) {
     if (lifecycle.state === 'catching-up') lifecycle.enter('awaiting-vote')
     await awaitVote(parts)
@@ -87,14 +92,15 @@ function isPromotable({ config, applier }: Parts): boolean {
 }
 
 /**
- * A member can also lose its vote without a restart, while it is cut off. This function keeps such a member
- * from being ready until its vote has returned.
+ * A member can also lose its vote without a restart, while it is cut off. After each such demotion, it asks
+ * for the clearance again. The member remains `started` if the leader grants the first request. A denial
+ * means that the vote is about to return, so the member is `awaiting-vote` until the clearance is granted.
  */
-function watchOwnVote(parts: Parts): void {
+function awaitVoteAfterDemotions(parts: Parts): void {
   const { lifecycle, events } = parts
   let isAsking = false
-  // The node stays ready unless the leader denies the clearance, which means that a vote is about to move.
   const onDenied = (): void => {
+    // A denial can still arrive after the wait has failed. Nothing would then end `awaiting-vote`.
     if (isAsking && lifecycle.state === 'started' && lifecycle.departure === null)
       lifecycle.enter('awaiting-vote')
   }

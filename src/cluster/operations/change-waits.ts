@@ -13,6 +13,12 @@ import { assertLeader, leaderRefusal, waitOrRefuse } from './leader-checks.ts'
 import { type PlanStep, votersAfter } from './membership-plan.ts'
 import type { NodeParts } from './node-parts.ts'
 
+/** The state of the leader's request that a learner confirm its applied index. */
+type ConfirmationRequest =
+  | { readonly state: 'idle'; readonly notBefore: number }
+  | { readonly state: 'in-flight' }
+  | { readonly state: 'refused'; readonly error: RefusedError }
+
 /**
  * Waits for a learner in rounds, each of which replicates the entries that existed at its start. The
  * learner has caught up after a round that was shorter than an election timeout (thesis §4.2.1).
@@ -36,21 +42,20 @@ export async function awaitLearner(
   })
   let round = newRound()
   let confirmedIndex: LogIndex = 0
-  // `Infinity` while a request is in flight, so that there is at most one.
-  let nextRequestAt = -Infinity
-  let refusal: RefusedError | null = null
+  let request: ConfirmationRequest = { state: 'idle', notBefore: clock.now() }
 
   // Asks the learner to confirm that it has applied `index`.
   const requestConfirmation = async (index: LogIndex): Promise<void> => {
-    nextRequestAt = Infinity
+    request = { state: 'in-flight' }
     try {
       await rpc.request(learner, { type: 'applied', index, isPromotion: true }, 3 * electionTimeoutMs)
       confirmedIndex = index
-      nextRequestAt = -Infinity
+      request = { state: 'idle', notBefore: clock.now() }
     } catch (error) {
       // A learner that is leaving refuses its promotion, so asking again is useless.
-      if (error instanceof RefusedError && error.reason === 'invalid-conf-change') refusal = error
-      nextRequestAt = clock.now() + electionTimeoutMs / 4
+      if (error instanceof RefusedError && error.reason === 'invalid-conf-change')
+        request = { state: 'refused', error }
+      else request = { state: 'idle', notBefore: clock.now() + electionTimeoutMs / 4 }
     }
     tasks.wake()
   }
@@ -59,11 +64,12 @@ export async function awaitLearner(
   // starts the next round once the learner has confirmed. Returns true if a round has ended in time.
   const advanceRounds = (): boolean => {
     assertLeader(parts)
-    if (refusal !== null) throw refusal
+    if (request.state === 'refused') throw request.error
     if (matchIndexOf(parts, learner) < round.lastIndex) return false
 
     if (confirmedIndex < round.appliedIndex) {
-      if (clock.now() >= nextRequestAt) void requestConfirmation(round.appliedIndex)
+      if (request.state === 'idle' && clock.now() >= request.notBefore)
+        void requestConfirmation(round.appliedIndex)
       return false
     }
 

@@ -2,13 +2,14 @@
  * Asks the leader for a clearance: its confirmation that a change in this member's state does not endanger
  * the quorum. `autopilot.ts` answers. There are three kinds:
  *
- * - `start`: no vote is about to move to this member, so it may become ready.
+ * - `start`: the leader is not about to promote this member, so it may become ready.
  * - `leave`: this member no longer votes.
  * - `eviction`: the leader has taken this member out of the configuration.
  */
 
 import { RefusedError } from '../../common/errors.ts'
 import { refusalError, type RequestContext } from '../../common/waiters.ts'
+import type { NodeId } from '../../core/types.ts'
 import type { Clearance } from '../peers/rpc/rpc.ts'
 import type { Autopilot } from './autopilot.ts'
 import type { NodeParts } from './node-parts.ts'
@@ -18,7 +19,9 @@ export interface ClearanceParts extends NodeParts {
 }
 
 /**
- * Asks each leader in turn until a leader grants the clearance. The request is idempotent.
+ * Asks each leader in turn until a leader grants the clearance. The request is idempotent, so a new
+ * leader is asked at once, and a late response from an earlier leader counts too.
+ * @param onDenied - called whenever a leader denies the clearance, before the next request
  * @throws RefusedError if the request is cancelled, or this node has been removed
  */
 export async function awaitClearance(
@@ -30,22 +33,23 @@ export async function awaitClearance(
   const { id: self, clock, heartbeatIntervalMs, electionTimeoutMs } = config
   let isCleared = false
   let refusal: RefusedError | null = null
-  // The latest request. Its `retryAt` is `Infinity` while it is in flight.
-  let asked = { leader: core.leader, retryAt: -Infinity }
+  // Each request has its own record, so that a late response does not change when the new leader is asked.
+  let latest = { leader: core.leader, retryAt: -Infinity }
 
-  const ask = async (leader: number): Promise<void> => {
-    const attempt = { leader, retryAt: Infinity }
-    asked = attempt
+  const ask = async (leader: NodeId): Promise<void> => {
+    // No retry is due until the request has ended.
+    const request = { leader, retryAt: Infinity }
+    latest = request
     try {
       const isGranted = await (leader === self
         ? autopilot.clear(self, clearance)
         : rpc.request(leader, { type: 'clearance', clearance }, 2 * electionTimeoutMs))
       isCleared ||= isGranted
       if (!isCleared) onDenied()
-      attempt.retryAt = clock.now() + electionTimeoutMs / 2
+      request.retryAt = clock.now() + electionTimeoutMs / 2
     } catch (error) {
       if (error instanceof RefusedError && error.reason === 'removed') refusal = error
-      attempt.retryAt = clock.now() + heartbeatIntervalMs
+      request.retryAt = clock.now() + heartbeatIntervalMs
     }
     tasks.wake()
   }
@@ -56,7 +60,7 @@ export async function awaitClearance(
     if (refusal !== null) throw refusal
     lifecycle.assertServing()
     const { leader } = core
-    if (leader !== null && (leader !== asked.leader || clock.now() >= asked.retryAt)) void ask(leader)
+    if (leader !== null && (leader !== latest.leader || clock.now() >= latest.retryAt)) void ask(leader)
     return false
   }
 

@@ -2,7 +2,7 @@
 
 import type { Health } from '../../common/health.ts'
 import { majoritySize } from '../../core/quorum/majority.ts'
-import type { NodeId, Term } from '../../core/types.ts'
+import type { ConfState, LogIndex, NodeId, Term } from '../../core/types.ts'
 import type { Member } from '../api/members.ts'
 import { membersOf } from '../state/membership.ts'
 import type { NodeParts } from './node-parts.ts'
@@ -99,63 +99,19 @@ const workingHealth = /* @__PURE__ */ new Set<Health | null>([
 ])
 
 export function clusterStatusOf(parts: NodeParts): ClusterStatus {
-  const { config, core, applier, identity, reports, liveness, activation } = parts
+  const { config, core, applier, identity, liveness, activation } = parts
   const { membership } = applier
   const { commit, term } = core.status()
+  const members = membersOf(membership).map((member) => memberStatusOf(parts, member, commit))
 
-  const members = membersOf(membership).map(({ id, name, address, role }): MemberStatus => {
-    const report = reports.latest(id)
-    const silenceMs = Math.round(reports.silenceMs(id))
-    const isAlive = liveness.isAlive(id)
-    // A live member's own figure is used, because its applied index is older than this node's commit index.
-    const lagEntries = report && (isAlive ? report.lag : Math.max(0, commit - report.applied))
-    const clockOffsetMs = isAlive ? (report?.clockOffsetMs ?? null) : null
-    let health = isAlive ? (report?.health ?? null) : null
-    if (health === 'ready' && parts.suspension.has('split')) health = 'split'
-    else if (health === 'ready' && report?.hasDiverged === true) health = 'diverged'
-
-    return {
-      id,
-      name,
-      address,
-      role,
-      zone: report?.zone ?? null,
-      isLeaving: isAlive && report?.departure === 'leaving',
-      isAlive,
-      silenceMs,
-      health,
-      isOverloaded: isAlive && report?.isOverloaded === true,
-      lagEntries,
-      diskLatencyMs: isAlive ? (report?.diskLatencyMs ?? null) : null,
-      clockOffsetMs,
-      version: report?.version ?? null,
-      formatLevel: report?.formatLevel ?? null,
-      packageVersion: report?.packageVersion ?? null,
-    }
-  })
-
-  // A member that nobody can connect to still sends reports, and so is alive, with the health `no-quorum`. If
-  // the other members have a leader, that member is cut off, and does not count as working. If nobody has a
-  // leader, that member counts, but the tolerance is at most -1: the live members have formed no quorum.
+  // A member that is ready has a leader. `split` and `diverged` are shown in place of `ready`.
+  const hasLeader = members.some(
+    ({ health }) => health === 'ready' || health === 'split' || health === 'diverged',
+  )
   const isLeaderless =
-    liveness.activeLeader === null &&
-    members.some(({ health }) => health === 'no-quorum') &&
-    !members.some(({ health }) => health === 'ready' || health === 'split' || health === 'diverged')
-  const works = ({ health }: MemberStatus): boolean =>
-    workingHealth.has(health) || (isLeaderless && health === 'no-quorum')
-
-  const toleranceOf = (voters: readonly NodeId[], survivors: readonly MemberStatus[]): number =>
-    Math.min(
-      survivors.filter((member) => voters.includes(member.id) && works(member)).length -
-        majoritySize(voters.length),
-      isLeaderless ? -1 : Infinity,
-    )
-  const { voters, votersOutgoing } = membership.confState
-  const tolerance = (survivors: readonly MemberStatus[]): number =>
-    Math.min(
-      toleranceOf(voters, survivors),
-      toleranceOf(votersOutgoing.length > 0 ? votersOutgoing : voters, survivors),
-    )
+    liveness.activeLeader === null && !hasLeader && members.some(({ health }) => health === 'no-quorum')
+  const toleranceOf = (survivors: readonly MemberStatus[]): number =>
+    failureTolerance(membership.confState, survivors, isLeaderless)
 
   const zones = [...new Set(members.map(({ zone }) => zone))]
   return {
@@ -163,15 +119,68 @@ export function clusterStatusOf(parts: NodeParts): ClusterStatus {
     createdAt: identity.createdAt,
     term,
     leader: leaderNameOf(parts),
-    failureTolerance: tolerance(members),
+    failureTolerance: toleranceOf(members),
     voterCount: config.autopilot === null ? null : membership.voterCount,
     toleratesZoneLoss: zones.every((zone) => zone === null)
       ? null
-      : zones.every((lost) => tolerance(members.filter(({ zone }) => zone !== lost)) >= 0),
+      : zones.every((lost) => toleranceOf(members.filter(({ zone }) => zone !== lost)) >= 0),
     version: applier.version,
     formatLevel: applier.formatLevel,
     blockedBy: activation.blockedBy(),
     revoked: [...membership.revoked],
     members,
   }
+}
+
+function memberStatusOf(parts: NodeParts, member: Member, commit: LogIndex): MemberStatus {
+  const { reports, liveness, suspension } = parts
+  const isAlive = liveness.isAlive(member.id)
+  const report = reports.latest(member.id)
+  // The values that change while a member runs are shown only while it is alive.
+  const current = isAlive ? report : null
+
+  // A member that reports `ready` is shown as split or diverged if that applies.
+  let health = current?.health ?? null
+  if (health === 'ready' && suspension.has('split')) health = 'split'
+  else if (health === 'ready' && current?.hasDiverged === true) health = 'diverged'
+
+  return {
+    ...member,
+    zone: report?.zone ?? null,
+    isLeaving: current?.departure === 'leaving',
+    isAlive,
+    silenceMs: Math.round(reports.silenceMs(member.id)),
+    health,
+    isOverloaded: current?.isOverloaded === true,
+    // A live member's own figure is used, because its applied index is older than this node's commit index.
+    lagEntries: report && (isAlive ? report.lag : Math.max(0, commit - report.applied)),
+    diskLatencyMs: current?.diskLatencyMs ?? null,
+    clockOffsetMs: current?.clockOffsetMs ?? null,
+    version: report?.version ?? null,
+    formatLevel: report?.formatLevel ?? null,
+    packageVersion: report?.packageVersion ?? null,
+  }
+}
+
+/**
+ * Returns how many more of `members` can fail. A joint configuration needs both of its majorities.
+ *
+ * A member that nobody can connect to still sends reports, and so is alive, with the health `no-quorum`. If
+ * the others have a leader, that member is cut off, and does not count as working. If the whole cluster is
+ * leaderless, that member counts, but the result is at most -1: the live members have formed no quorum.
+ */
+function failureTolerance(
+  confState: ConfState,
+  members: readonly MemberStatus[],
+  isLeaderless: boolean,
+): number {
+  const { voters, votersOutgoing } = confState
+  const working = members.filter(
+    ({ health }) => workingHealth.has(health) || (isLeaderless && health === 'no-quorum'),
+  )
+  const spareOf = (ids: readonly NodeId[]): number =>
+    working.filter(({ id }) => ids.includes(id)).length - majoritySize(ids.length)
+  const spare =
+    votersOutgoing.length === 0 ? spareOf(voters) : Math.min(spareOf(voters), spareOf(votersOutgoing))
+  return isLeaderless ? Math.min(spare, -1) : spare
 }

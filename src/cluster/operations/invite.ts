@@ -26,13 +26,12 @@ export function inviteEmptyNodes({ config, lifecycle, tasks, identity }: NodePar
   if (cluster === null || invitees === null) return
   const isOtherMember = (peer: Description): boolean =>
     peer.id !== config.id && isSameCluster(cluster, peer.cluster)
+  const options = { accepts: isOtherMember, isInvitation: true }
   const invite = async (seed: string): Promise<void> => {
     while (lifecycle.isServing && identity.invitees !== null) {
-      const members = await discover(config, [seed], { accepts: isOtherMember, isInvitation: true }).then(
-        ({ responses }) => responses,
-        () => [],
-      )
-      if (members.length > 0 && (lifecycle.isServing as boolean)) await tasks.spawn(identity.endInvitations())
+      const discovery = await discover(config, [seed], options).catch(() => null)
+      const hasFoundMember = discovery !== null && discovery.responses.length > 0
+      if (hasFoundMember && (lifecycle.isServing as boolean)) await tasks.spawn(identity.endInvitations())
       await tasks.sleep(config.electionTimeoutMs / invitationsPerElectionTimeout)
     }
   }

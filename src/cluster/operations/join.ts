@@ -2,6 +2,9 @@
  * Asks the leader to add a named node as a learner (ADR 0016). `leader-join.ts` is the leader's side, and
  * `runtime/states.ts` describes the whole start.
  *
+ * `joinCluster` repeats three steps until the node has a cluster: find the leader through discovery, ask it
+ * to add the node, and wait for the admission, which arrives in a hello (`formation/handshake.ts`).
+ *
  * A new node begins with the id from `choose-id.ts`. Nothing depends on that id until the node is admitted,
  * so `joinCluster` draws another id if the cluster turns out to know the current one.
  */
@@ -73,18 +76,16 @@ export async function joinCluster(parts: NodeParts, timeoutMs: number, rejoin?: 
     if (response?.leader === identity.id)
       await tasks.spawn(formation.takeNewId(`id ${identity.id} is that of the leader`))
 
-    // The reason to report if this attempt does not end in the admission.
+    // Each step that is reached has a better explanation for a missing admission than the step before it.
     let problem = problems
     try {
       if (response !== undefined) problem = await askLeader(parts, response, { name, address })
     } catch (error) {
       problem = withoutFix(error)
-      const remedy = remedyFor(error, hasIdBeenRefused)
-      if (remedy instanceof JoinError) throw remedy
-      if (remedy === 'new-id') {
+      if (needsNewId(error, hasIdBeenRefused)) {
         hasIdBeenRefused = true
         await tasks.spawn(formation.takeNewId(problem))
-      }
+      } else throwIfPermanent(error)
     }
     if (isAdmitted()) break
 
@@ -98,17 +99,22 @@ export async function joinCluster(parts: NodeParts, timeoutMs: number, rejoin?: 
   log('info', 'joined the cluster as a learner', { id: identity.id })
 }
 
-/** Returns how to go on after a request to join has failed, or the error to throw if no retry can succeed. */
-function remedyFor(error: unknown, hasIdBeenRefused: boolean): 'retry' | 'new-id' | JoinError {
-  const reason = error instanceof RefusedError ? (error.reason as RefusalReason | PeerRefusalReason) : null
+/** Returns whether a failed request to join may succeed under another id. */
+function needsNewId(error: unknown, hasIdBeenRefused: boolean): boolean {
+  if (!(error instanceof RefusedError)) return false
   // The id was stored by an earlier start, and has been removed since.
-  if (reason === 'removed') return 'new-id'
+  if (error.reason === 'removed') return true
   // A copy of this storage may use the id at another address. If a new id is refused too, the cause is not
   // the id.
-  if (reason === 'invalid-conf-change' && !hasIdBeenRefused) return 'new-id'
+  return error.reason === 'invalid-conf-change' && !hasIdBeenRefused
+}
+
+/** @throws JoinError if repeating a failed request to join cannot succeed */
+function throwIfPermanent(error: unknown): void {
+  const reason = error instanceof RefusedError ? (error.reason as RefusalReason | PeerRefusalReason) : null
+  if (reason === 'name-in-use') throw new JoinError(reason, withoutFix(error), error)
   if (reason === 'invalid-conf-change' || reason === 'join-rejected')
-    return new JoinError('rejected', withoutFix(error), error)
-  return reason === 'name-in-use' ? new JoinError(reason, withoutFix(error), error) : 'retry'
+    throw new JoinError('rejected', withoutFix(error), error)
 }
 
 /**
@@ -140,8 +146,8 @@ async function findCluster(
 }
 
 /**
- * Sends one request to join, and waits a while for the admission. Returns the likely cause of the failure,
- * for use if the node has not been admitted.
+ * Sends one request to join, and waits a while for the admission. The caller checks whether the node has
+ * been admitted. The result is the explanation to give if it has not.
  * @throws RefusedError if the leader refuses the request
  */
 async function askLeader(

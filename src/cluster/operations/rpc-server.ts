@@ -44,7 +44,7 @@ interface Call extends RequestEnvelope<Request> {
 }
 
 /** The level that each request needs. A new type of request does not compile until it has a level. */
-const requiredTrust = {
+const requiredTrust: Readonly<Record<Request['type'], Trust>> = {
   // These also come from nodes that are not part of the cluster yet.
   hello: 'authenticated',
   join: 'authenticated',
@@ -63,17 +63,6 @@ const requiredTrust = {
   // request, which the sender has then repeated. Any other leader would not know, and execute it again.
   transferLeadership: 'leader-in-term',
   changeMembership: 'leader-in-term',
-} as const satisfies Record<Request['type'], Trust>
-
-/** The requests that need exactly this level. */
-type RequestFor<Level extends Trust> = {
-  [Type in Request['type']]: (typeof requiredTrust)[Type] extends Level
-    ? Extract<Request, { type: Type }>
-    : never
-}[Request['type']]
-
-function requires<Level extends Trust>(request: Request, level: Level): request is RequestFor<Level> {
-  return requiredTrust[request.type] === level
 }
 
 export class RpcServer {
@@ -132,26 +121,28 @@ export class RpcServer {
    */
   #authorize({ request, peer, peerName, fingerprint, incarnation }: Call): void {
     const { revocations, filter, strangers, lifecycle, applier, peers } = this.#parts
+    const level = requiredTrust[request.type]
 
     if (revocations.has(peerName)) throw new RefusedError('removed', `The name ${peerName} has been revoked`)
-    if (requires(request, 'authenticated')) return
+    if (level === 'authenticated') return
 
     filter.authorize(peer, fingerprint, incarnation)
-    if (requires(request, 'same-cluster')) return
+    if (level === 'same-cluster') return
 
     if (!strangers.accepts(peer))
       throw new RefusedError('unknown-sender', `Node ${peers.nameOf(peer)} is not known as a member`)
-    if (requires(request, 'known')) return
+    if (level === 'known') return
 
     if (!lifecycle.isServing || !isMember(applier.membership.confState, peer))
       throw new RefusedError(
         'not-leader',
         `Node ${this.#name} is not the leader of node ${peers.nameOf(peer)}`,
       )
-    if (requires(request, 'member')) return
+    if (level === 'member') return
 
-    if (!this.#leads(peer, request.term))
-      throw new RefusedError('not-leader', `Node ${this.#name} is not the leader of term ${request.term}`)
+    const term = 'term' in request ? request.term : null
+    if (term === null || !this.#leads(peer, term))
+      throw new RefusedError('not-leader', `Node ${this.#name} is not the leader of term ${term}`)
   }
 
   /** Authorizes a request, and passes it to the part that executes it. */
@@ -211,9 +202,8 @@ export class RpcServer {
     // The sender's timeout derives from its own election timeout, which may be much shorter. This leader
     // needs two of its election timeouts to replace a member, and starts anew at each request.
     const context = tasks.context(Math.max(timeoutMs, 10 * this.#parts.config.electionTimeoutMs))
-    return addJoiningNode(this.#parts, this.#leaderAdmin, { id: peer, name, address }, context).then(
-      () => null,
-    )
+    const applicant = { id: peer, name, address }
+    return addJoiningNode(this.#parts, this.#leaderAdmin, applicant, context).then(() => null)
   }
 
   /**

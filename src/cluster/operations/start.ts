@@ -1,4 +1,11 @@
-/** Assembles a node and starts it. `runtime/states.ts` describes the protocol. */
+/**
+ * Assembles a node and starts it, in four phases. `runtime/states.ts` explains the states on the way.
+ *
+ * 1. Open the identity in the storage, and check that the node may run.
+ * 2. Create the parts, load the state and start the transport (`openAndListen`).
+ * 3. Join the cluster, if the node is named and has none. A failure stops the node, and rejects the start.
+ * 4. Start the work that continues in the background, such as catching up. The start resolves without it.
+ */
 
 import { detached } from '../../common/async-context.ts'
 import type { ClusterTransportHandler } from '../../transport/cluster-transport.ts'
@@ -34,6 +41,7 @@ export interface StartedNode extends NodeParts {
 
 /** What the owner of a node's storage, such as `openNode` or a test cluster, adds to the node's options. */
 export interface Embedding {
+  /** Set if the node replaces a member whose data was unusable. */
   readonly rejoin: Rejoin | null
   /** Lifts the limits of a standalone node (`formation/sole-member.ts`), as in a test cluster. */
   readonly neverLosesStorage?: boolean
@@ -66,6 +74,7 @@ export async function startMember(
     ...options,
     isStandalone,
     startsRevisionsFromTime,
+    // The id of a named node can change until the node has a cluster.
     get id() {
       return identity.id
     },
@@ -108,7 +117,7 @@ async function openAndListen(config: NodeConfig, identity: Identity): Promise<St
   const leaderAdmin = new LeaderAdmin(parts)
   const autopilot = new Autopilot(parts, leaderAdmin)
   const admin = new Admin(parts, leaderAdmin)
-  const shutdown = new Shutdown(config, parts, driver)
+  const shutdown = new Shutdown(parts, driver)
   const server = new RpcServer(parts, driver, leaderAdmin, autopilot)
 
   await formation.open()
@@ -134,8 +143,8 @@ async function openAndListen(config: NodeConfig, identity: Identity): Promise<St
 
   const listen = (): Promise<void> => config.transport.start(identity.id, handler)
   formation.onNewId = listen
-  // A named node that is shut out keeps its port for the `quorate-raft` command. The node listens under an
-  // unused id, because it would otherwise receive the messages for the member's other process.
+  // A node is shut out if its data is a clone or an old copy. A named node then keeps its port for the
+  // `quorate-raft` command, but under an unused id, so that it gets no messages for the original member.
   const withdraw = async (): Promise<void> => {
     peers.releaseAll()
     if (config.name !== null) await config.transport.start(randomNodeId(config.random), handler)

@@ -3,8 +3,7 @@
 import type { Status } from '../../core/status.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { Metrics } from '../api/metrics.ts'
-import type { Parts } from '../driver/parts.ts'
-import type { Config } from '../runtime/config.ts'
+import type { NodeParts } from './node-parts.ts'
 
 /**
  * The result of {@link RaftNode.status}. Of the fields of the core's {@link Status}, only `id`, `role`,
@@ -36,7 +35,7 @@ export interface NodeStatus extends Omit<Status, 'leader'> {
   readonly formatLevel: number
 }
 
-export function stateOf({ lifecycle }: Pick<Parts, 'lifecycle'>): NodeStatus['state'] {
+export function stateOf({ lifecycle }: NodeParts): NodeStatus['state'] {
   if (lifecycle.hasStopped()) return 'stopped'
   if (lifecycle.shutOut !== null) return 'shut-out'
   if (lifecycle.isRemoved) return 'removed'
@@ -44,12 +43,12 @@ export function stateOf({ lifecycle }: Pick<Parts, 'lifecycle'>): NodeStatus['st
 }
 
 /** Returns the leader as the application sees it. */
-export function leaderNameOf({ liveness, peers }: Pick<Parts, 'liveness' | 'peers'>): string | null {
+export function leaderNameOf({ liveness, peers }: NodeParts): string | null {
   const leader = liveness.activeLeader
   return leader === null ? null : peers.nameOf(leader)
 }
 
-export function statusOf(parts: Parts & { readonly config: Config<'id'> }): NodeStatus {
+export function statusOf(parts: NodeParts): NodeStatus {
   const { config, identity, core, applier } = parts
   const status = core.status()
   return {
@@ -65,10 +64,7 @@ export function statusOf(parts: Parts & { readonly config: Config<'id'> }): Node
   }
 }
 
-export function metricsOf(
-  { integration, maxDataBytes }: Config<'integration' | 'maxDataBytes'>,
-  parts: Parts,
-): Metrics {
+export function metricsOf({ integration, maxDataBytes }: NodeParts['config'], parts: NodeParts): Metrics {
   const { core, peers, liveness, applier, monitor, snapshots, checksums, proposals, reads, writes } = parts
   const { id: self, role, term, commit, lastIndex, progress } = core.status()
   return {

@@ -14,8 +14,17 @@
  *   that has moved during an outage moves back afterward. `stop()` never moves a vote, because a member that
  *   stops cannot tell whether it will return.
  *
- * The target is the set of voters that the cluster should have. A member works if it is serving, and is
- * neither stopping nor leaving.
+ * The target is the set of voters that the cluster should have (`chooseVoters`). A member works if it is
+ * serving, and is neither stopping for a restart nor leaving for good. For example, with a `voterCount` of 3,
+ * the voters a, b and c, the leader a and the learner d:
+ *
+ * ```text
+ * Situation               Target   Plan
+ * b is down, not dead     a b c    No change. If b is going to be dead, d may not become ready
+ * b is dead or leaving    a c d    The next voters are a, c and d
+ * a is leaving            b c d    The next voters are a, b, c and d. The plan after that has the successors
+ *                                  b, c and d, and the one that takes over demotes a
+ * ```
  */
 
 import { majoritySize } from '../../core/quorum/majority.ts'
@@ -73,17 +82,20 @@ export function precedenceOf(name: string, isInitial: boolean): string {
 
 export function planVoters(facts: ClusterFacts): VoterPlan {
   const { leader, members } = facts
-  const voters = members.filter(({ isVoter }) => isVoter)
+  const voters = votersOf(members)
   const target = chooseVoters(facts)
   const keepsLeader = target.some(({ id }) => id === leader)
   const next = keepsLeader ? idsOf(target) : stepWithoutLeader(facts, target)
   const isChange = next.length !== voters.length || voters.some(({ id }) => !next.includes(id))
+  // A leader that is not in the target hands over as soon as it has no change left to make.
+  const mustHandOver = !keepsLeader && !isChange
+
   // While the leader keeps an additional vote for its transfer, a vote has yet to move, so all voters wait.
   const hasExcessVoter = voters.length > target.length
   const heldBack = new Set([...membersToHoldBack(facts), ...(hasExcessVoter ? idsOf(voters) : [])])
   return {
     next: isChange ? next : null,
-    successors: isChange || keepsLeader ? [] : idsOf(target.filter(canLead)),
+    successors: mustHandOver ? idsOf(target.filter(canLead)) : [],
     cleared: {
       start: idsOf(members.filter(({ id, state }) => state === 'serving' && !heldBack.has(id))),
       leave: idsOf(members.filter((one) => one.departure === 'leaving' && !one.isVoter)),
@@ -100,7 +112,8 @@ export function substitutesFor(removed: NodeId, facts: ClusterFacts): readonly N
     one.id === removed ? { ...one, departure: 'leaving' } : one,
   )
   const best = select({ ...facts, members }, isDead).find(({ isVoter }) => !isVoter)
-  if (best === undefined || members.filter(({ isVoter }) => isVoter).length > facts.voterCount) return []
+  if (best === undefined || votersOf(members).length > facts.voterCount) return []
+  // The next substitute is the one that would be best without this one.
   return [best.id, ...substitutesFor(removed, { ...facts, members: members.filter((one) => one !== best) })]
 }
 
@@ -109,15 +122,14 @@ export function substitutesFor(removed: NodeId, facts: ClusterFacts): readonly N
  * cluster leaderless for an election timeout (thesis §4.2.2). The leader therefore keeps its vote and
  * transfers leadership, and the successor demotes the former leader.
  */
-function stepWithoutLeader(
-  { leader, members, voterCount }: ClusterFacts,
-  target: readonly MemberFacts[],
-): readonly NodeId[] {
+function stepWithoutLeader(facts: ClusterFacts, target: readonly MemberFacts[]): readonly NodeId[] {
+  const { leader, members, voterCount } = facts
   const isLeaving = members.some(({ id, departure }) => id === leader && departure === 'leaving')
+  // The successor demotes a voter that is leaving or exceeds `voterCount`, so the leader can be added.
   if (isLeaving || target.length >= voterCount) return [...idsOf(target), leader]
-  // Below `voterCount`, the successor would keep the additional voter. Leadership thus moves first, if any
-  // voter can take it.
-  return idsOf(target.some(canLead) ? members.filter(({ isVoter }) => isVoter) : target)
+  // Otherwise the successor would keep the additional voter. The voters thus stay as they are, and leadership
+  // moves first. Only if no voter can take over does the leader demote itself.
+  return idsOf(target.some(canLead) ? votersOf(members) : target)
 }
 
 /**
@@ -126,8 +138,7 @@ function stepWithoutLeader(
  * that may return loses its vote only if nothing else gives a quorum.
  */
 function chooseVoters(facts: ClusterFacts): readonly MemberFacts[] {
-  const { leader, members } = facts
-  const voters = members.filter(({ isVoter }) => isVoter)
+  const voters = votersOf(facts.members)
 
   // 1. Replace only the voters that are dead or leaving.
   const withoutDead = select(facts, isDead)
@@ -151,7 +162,9 @@ function chooseVoters(facts: ClusterFacts): readonly MemberFacts[] {
 
   // 4. Every member is departing or down. Unless a quorum is going to return, the leader keeps the data for a
   // successor.
-  return staying.length >= majoritySize(voters.length) ? voters : voters.filter(({ id }) => id === leader)
+  return staying.length >= majoritySize(voters.length)
+    ? voters
+    : voters.filter(({ id }) => id === facts.leader)
 }
 
 type MemberTest = (member: MemberFacts) => boolean
@@ -161,21 +174,14 @@ type MemberTest = (member: MemberFacts) => boolean
  * should go.
  */
 function select(facts: ClusterFacts, isReplaceable: MemberTest): readonly MemberFacts[] {
-  const { voterCount, members } = facts
-  const voters = members.filter(({ isVoter }) => isVoter)
-  const staying = voters.filter(({ departure }) => departure !== 'leaving')
-  const learners = members.filter((member) => !member.isVoter && member.mayVote && works(member))
-  const size = targetSize(voterCount, {
-    voters: voters.length,
-    staying: staying.length,
-    working: staying.filter(works).length,
-    absent: staying.filter((voter) => !works(voter) && !isReplaceable(voter)).length,
-    learners: learners.length,
-  })
+  const staying = votersOf(facts.members).filter(({ departure }) => departure !== 'leaving')
+  const learners = facts.members.filter((member) => !member.isVoter && member.mayVote && works(member))
+  const candidates = [...staying, ...learners]
+  const size = targetSize(facts, candidates, isReplaceable)
 
   // The members are chosen one at a time, because each choice changes the rank of the others in its zone.
   const chosen: MemberFacts[] = []
-  const pool = new Set([...staying, ...learners])
+  const pool = new Set(candidates)
   const rank = (member: MemberFacts): Rank => rankOf(member, chosen, isReplaceable)
   while (chosen.length < size) {
     const best = [...pool].reduce((a, b) => (isLess(rank(b), rank(a)) ? b : a))
@@ -183,18 +189,6 @@ function select(facts: ClusterFacts, isReplaceable: MemberTest): readonly Member
     chosen.push(best)
   }
   return chosen
-}
-
-interface MemberCounts {
-  readonly voters: number
-  /** The voters that are not leaving. */
-  readonly staying: number
-  /** The staying voters that work. */
-  readonly working: number
-  /** The staying voters that do not work now, but are not to be replaced. */
-  readonly absent: number
-  /** The learners that work and may be promoted. */
-  readonly learners: number
 }
 
 /**
@@ -207,21 +201,25 @@ interface MemberCounts {
  * 3 voters, 1 of them dead    2            1          3             3
  * 3 voters, 1 of them leaves  2            1          2             2
  * ```
+ *
+ * @param candidates - the voters that are not leaving, and the learners that work and may be promoted
  */
 function targetSize(
-  voterCount: number,
-  { voters, staying, working, absent, learners }: MemberCounts,
+  facts: ClusterFacts,
+  candidates: readonly MemberFacts[],
+  isReplaceable: MemberTest,
 ): number {
+  const { voterCount, members } = facts
   // The voters grow to an odd number, because a second or fourth voter adds no fault tolerance, and a second
   // voter makes the cluster depend on both. The voters grow to an even `voterCount` only if that many members
   // work. Otherwise the last learner is kept in reserve, to replace a voter that stays down.
-  const usableCount = working + absent + learners
-  const mayUseAll = usableCount % 2 === 1 || working + learners >= voterCount
+  const usableCount = candidates.filter((one) => works(one) || !isReplaceable(one)).length
+  const mayUseAll = usableCount % 2 === 1 || candidates.filter(works).length >= voterCount
   const grownSize = mayUseAll ? usableCount : usableCount - 1
 
   // Neither that rounding nor a dead voter reduces the number of voters. A voter that leaves does, unless a
   // learner takes its place.
-  const retainedSize = Math.min(voters, staying + learners)
+  const retainedSize = Math.min(votersOf(members).length, candidates.length)
   return Math.min(voterCount, Math.max(grownSize, retainedSize))
 }
 
@@ -282,6 +280,10 @@ function canLead(member: MemberFacts): boolean {
 
 function hasQuorum(voters: readonly MemberFacts[]): boolean {
   return voters.filter(works).length >= majoritySize(voters.length)
+}
+
+function votersOf(members: readonly MemberFacts[]): readonly MemberFacts[] {
+  return members.filter(({ isVoter }) => isVoter)
 }
 
 function idsOf(members: readonly MemberFacts[]): readonly NodeId[] {

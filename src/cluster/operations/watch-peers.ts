@@ -6,21 +6,25 @@
  * - A running cluster for which this node, an initial member, would wait in vain.
  * - Members that have moved to another address.
  * - This node's own eviction.
+ *
+ * A seed is an address from the `members` or `join` option. A node is renewed if its cluster comes from a
+ * restore or a recovery.
  */
 
 import { splitAdvice, wrongAddressAdvice } from '../../common/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { InitialMember } from '../api/members.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
+import { compareOrigins } from '../formation/handshake.ts'
 import { type Cluster, formatClusterId, isSameCluster } from '../peers/identity/cluster-record.ts'
 import { membersOf } from '../state/membership.ts'
 import { expectsInitialMember } from './choose-id.ts'
 import { rejoinIfEvicted } from './join.ts'
 import type { NodeParts } from './node-parts.ts'
 
-/** Runs until the node no longer serves. */
+/** Runs rounds of discovery until the node no longer serves. A round with no address to ask sends nothing. */
 export async function watchPeers(parts: NodeParts): Promise<void> {
-  const { config, lifecycle, identity, tasks } = parts
+  const { config, lifecycle, identity, tasks, liveness } = parts
   const { clock, electionTimeoutMs } = config
   const intervalMs = 4 * electionTimeoutMs
   const warnAt = clock.now() + intervalMs
@@ -28,12 +32,15 @@ export async function watchPeers(parts: NodeParts): Promise<void> {
     const discovery = await discover(config, addressesToAsk(parts, isFirst)).catch(() => null)
     if (!(lifecycle.isServing as boolean)) return
     const hasOldCluster = identity.isRenewed && recordSplit(parts, discovery?.responses ?? [])
+
     if (discovery !== null && lifecycle.state === 'bootstrapping')
       checkBootstrap(parts, discovery, clock.now() >= warnAt)
     else if (discovery !== null && identity.cluster !== null) {
       locateMembers(parts, identity.cluster, discovery)
+      if (liveness.activeLeader === config.id) locateNewMembers(parts, discovery)
       await rejoinIfEvicted(parts, discovery)
     }
+
     // A peer may be invited, or join a running cluster, while this node waits for it.
     const isWaiting = lifecycle.state === 'bootstrapping' || identity.invitees !== null
     await tasks.sleep(isWaiting || hasOldCluster ? electionTimeoutMs / 2 : intervalMs)
@@ -61,8 +68,16 @@ function recordSplit({ config, identity, split }: NodeParts, responses: Discover
 }
 
 /**
- * The leader asks its inactive members, and a leaderless node asks all other members. The seeds are added in
- * the first round, whenever a member is asked, and while the node is alone, is leaderless, or may be split.
+ * Returns the addresses for one round:
+ *
+ * ```text
+ * This node            Asks these members     Also asks the seeds
+ * has no leader        all others             always
+ * is the leader        the inactive ones      if it asks a member, or is the only member
+ * follows a leader     none                   no
+ * ```
+ *
+ * Any node also asks the seeds in the first round, and while its cluster may be split.
  */
 function addressesToAsk(
   { config, core, applier, identity, liveness, suspension }: NodeParts,
@@ -73,10 +88,10 @@ function addressesToAsk(
   const watched = core.leader === config.id || isLeaderless ? membersOf(applier.membership) : []
   const missing = watched.filter(({ id }) => id !== config.id && (isLeaderless || !liveness.isActive(id)))
   const isAlone = watched.length === 1
-  // An old member that has not joined a restored or recovered cluster may start at any time.
+  // A seed that is not a member may be an old member, which can start at any time.
   const addresses = new Set(applier.membership.addresses.values())
-  const maySplit =
-    identity.isRenewed && (suspension.has('split') || config.seeds.some((seed) => !addresses.has(seed)))
+  const hasOtherSeed = config.seeds.some((seed) => !addresses.has(seed))
+  const maySplit = identity.isRenewed && (suspension.has('split') || hasOtherSeed)
   // A silent member may have moved together with the leader, so that neither has the other's address.
   const seeds = isFirst || maySplit || isAlone || isLeaderless || missing.length > 0 ? config.seeds : []
   return [...seeds, ...missing.flatMap(({ address }) => address ?? [])]
@@ -85,6 +100,7 @@ function addressesToAsk(
 /**
  * Makes an initial member join if a cluster exists already, and otherwise reports why the member cannot
  * bootstrap a cluster.
+ * @param isOverdue - whether the member has waited long enough to warn about absent peers
  */
 function checkBootstrap(
   { config, tasks, identity, formation }: NodeParts,
@@ -95,10 +111,16 @@ function checkBootstrap(
   // A peer that has been invited joins the inviter. This node must do so too, or it would wait for that peer.
   const [inviter] = nonMembers.flatMap((nonMember) => nonMember.inviter ?? [])
   if (inviter !== undefined) return formation.acceptInvitation(inviter)
+
+  // A hello cannot reveal that two `members` options differ, if they give the peer different ids.
+  const ours = { initialMembers, initialState: null }
   for (const { advertised, initialMembers: theirs } of nonMembers) {
     const peer = initialMembers.find(({ address }) => address === advertised)?.id
-    if (peer !== undefined && theirs !== null) formation.compareMembers(peer, theirs)
+    if (peer === undefined || theirs === null) continue
+    const verdict = compareOrigins(peer, ours, { ...ours, initialMembers: theirs })
+    if (verdict.type === 'mismatch') formation.reportMismatch(peer, verdict.message)
   }
+
   // No hello reports a running cluster if the other initial members have been replaced, or have never been
   // part of that cluster.
   const running = responses.find((response) => !expectsInitialMember(response, identity.id, config))
@@ -110,8 +132,9 @@ function checkBootstrap(
 }
 
 /** Passes the addresses of members that have moved to the transport, and reports peers of other clusters. */
-function locateMembers(parts: NodeParts, cluster: Cluster, { responses, nonMembers }: Discovery): void {
-  const { config, applier, peers, liveness, formation } = parts
+function locateMembers(parts: NodeParts, cluster: Cluster, { responses }: Discovery): void {
+  const { applier, formation } = parts
+  // A responder lists itself under the address that it has now.
   const isAtRecordedAddress = ({ id, members }: Description): boolean =>
     members.find((member) => member.id === id)?.address === applier.membership.addresses.get(id)
   const unmoved = responses.filter((one) => isSameCluster(cluster, one.cluster) && isAtRecordedAddress(one))
@@ -128,17 +151,23 @@ function locateMembers(parts: NodeParts, cluster: Cluster, { responses, nonMembe
       )
     } else if (!isCopy) contactMember(parts, response, responses)
   }
+}
 
-  if (liveness.activeLeader !== config.id) return
+/**
+ * On the leader, finds the new members that have moved before they received the log. Such a member cannot
+ * make contact itself: it knows no other member, and its seeds may be obsolete.
+ */
+function locateNewMembers({ applier, peers, liveness }: NodeParts, { nonMembers }: Discovery): void {
   for (const member of membersOf(applier.membership).filter(({ id }) => !liveness.isActive(id))) {
-    // A new member that has moved before it received the log cannot make contact itself: it knows no other
-    // member, and its seeds may be obsolete.
     const address = nonMembers.find(({ joinedAs }) => joinedAs === member.id)?.advertised
     if (typeof address === 'string') peers.introduce([{ ...member, address }])
   }
 }
 
-/** Uses one member's response to reach that member, and the leader if this node has none. */
+/**
+ * Uses the addresses in one member's response. The leader takes the responder's address if the responder is
+ * inactive. A node without a leader takes it too, and greets the responder's leader. A follower does nothing.
+ */
 function contactMember(
   { config, applier, peers, liveness, formation }: NodeParts,
   { id: responder, leader, members }: Description,

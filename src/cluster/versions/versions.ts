@@ -2,7 +2,7 @@
  * Appends the changes of the application's version that need no operator. `state/version-changes.ts` applies
  * them, and defines the version in effect and the required version. There are three changes:
  *
- * - A new cluster activates the version that its initial members share.
+ * - A new cluster activates its initial version, which its initial members share. That needs no confirmation.
  * - The leader activates a later version once every member has confirmed that it runs it (`confirmation.ts`).
  * - The leader reverts a version whose confirmation no longer holds. That is possible only with machines, and
  *   only until their migration has completed.
@@ -69,7 +69,8 @@ export class Versions {
     rejoins.update()
     this.#noteVersionInEffect()
     if (core.leader !== this.#options.id) return
-    this.#activateInitial()
+    const initial = this.#initialActivation()
+    if (initial !== null) this.#append(initial)
     this.#revertUnconfirmed()
     // A lone member needs no confirmation from others, so it activates at once. If it waited for its timer,
     // it would run the new release's commands on the old data meanwhile.
@@ -77,14 +78,13 @@ export class Versions {
       this.#activateConfirmed()
   }
 
+  /** Repeats the attempts of `update`, and makes those that need messages from or to other members. */
   onTimer(): void {
-    const { id } = this.#options
-    const { core, applier } = this.#parts
+    const { core } = this.#parts
     this.update()
     if (!this.#supportsLater() || core.leader === null) return
-    if (core.leader === id) this.#activateConfirmed()
-    // A follower proposes the initial version too, because it may have recorded a later one than the leader.
-    else if (!applier.isInitialized && applier.term >= core.leaderTerm) this.#activateInitial()
+    if (core.leader === this.#options.id) this.#activateConfirmed()
+    else this.#proposeInitialAsFollower()
   }
 
   /** Logs a change of the version in effect, which also makes a confirmation in progress obsolete. */
@@ -105,6 +105,7 @@ export class Versions {
     return exceeds({ version: this.#options.version, formatLevel: supportedFormatLevel }, this.#parts.applier)
   }
 
+  /** Advances the confirmation of a later version, and activates that version once it is confirmed. */
   #activateConfirmed(): void {
     const { formatLevel, membership } = this.#parts.applier
     const { confIndex } = membership
@@ -122,35 +123,37 @@ export class Versions {
    */
   #revertUnconfirmed(): void {
     const { core, applier, reports } = this.#parts
+    // Once its migration has completed, a version is required and cannot be reverted.
     if (applier.version <= applier.requiredVersion) return
     const reported = memberIds(applier.membership.confState).flatMap(
       (id) => reports.latest(id)?.version ?? [],
     )
+    // `confirmedVersion` is lower than the version in effect if an earlier leader left the migration pending.
     const version = Math.min(applier.versions.confirmedVersion(core.leaderTerm), ...reported)
     if (version < applier.version) this.#append({ type: 'revertVersion', version })
   }
 
-  /** Activates the version that the initial members share, which needs no confirmation. */
-  #activateInitial(): void {
-    const { id, electionTimeoutMs } = this.#options
-    const { tasks, core, applier, identity, proposals } = this.#parts
-    // The identity has stored that version since the node recorded its cluster.
-    if (!exceeds(identity, applier)) return
-    const { version, formatLevel } = identity
-    const activation = { type: 'activateVersion', version, formatLevel, confIndex: null } as const
-    if (core.leader === id) return this.#append(activation)
-    if (this.#isProposing) return
+  /** Returns the activation of the version in the node's record of its cluster, unless that is in effect. */
+  #initialActivation(): Operation | null {
+    const { version, formatLevel } = this.#parts.identity
+    if (!exceeds({ version, formatLevel }, this.#parts.applier)) return null
+    return { type: 'activateVersion', version, formatLevel, confIndex: null }
+  }
+
+  /**
+   * Each initial member derives the initial version from the hellos that it has received, so a follower may
+   * have recorded a later one than the leader. The follower then proposes the activation itself.
+   */
+  #proposeInitialAsFollower(): void {
+    const { electionTimeoutMs } = this.#options
+    const { tasks, core, applier, proposals } = this.#parts
+    if (this.#isProposing || applier.isInitialized || applier.term < core.leaderTerm) return
+    const activation = this.#initialActivation()
+    if (activation === null) return
     this.#isProposing = true
     promiseTry(() => proposals.propose(activation, tasks.backgroundContext(4 * electionTimeoutMs)))
       .catch(() => {})
       .finally(() => (this.#isProposing = false))
-  }
-
-  /** A new leader must first apply an entry of its own term, or the version that it knows may be outdated. */
-  #canAppend(): boolean {
-    const { lifecycle, core, applier } = this.#parts
-    const isPending = this.#appended?.term === core.leaderTerm && this.#appended.index > applier.index
-    return !isPending && applier.term >= core.leaderTerm && lifecycle.isServing
   }
 
   /**
@@ -158,8 +161,11 @@ export class Versions {
    * repeats the attempt.
    */
   #append(operation: Operation): void {
-    const { core, proposals } = this.#parts
-    const index = this.#canAppend() ? proposals.appendAsLeader(operation) : null
+    const { lifecycle, core, applier, proposals } = this.#parts
+    const isPending = this.#appended?.term === core.leaderTerm && this.#appended.index > applier.index
+    // A new leader must first apply an entry of its own term, or the version that it knows may be outdated.
+    if (isPending || applier.term < core.leaderTerm || !lifecycle.isServing) return
+    const index = proposals.appendAsLeader(operation)
     if (index !== null) this.#appended = { term: core.leaderTerm, index }
   }
 }
