@@ -65,8 +65,10 @@ callerTest('a stop deletes no key that was taken over, and leaves none in flight
   expect((await other.machines.values.list()).entries).toEqual([['taken', 2]])
 
   await cluster.sleep(500)
+  // The stop may pass the registrations of `d` and `e`, which then have no effect.
+  const written = ['a', 'b', 'c', ...['d', 'e'].filter((key) => changes.includes(`set ${key}`))]
   const removals = changes.filter((change) => !change.startsWith('set'))
-  expect(removals.toSorted()).toEqual(['a', 'b', 'c', 'd', 'e'].map((key) => `delete ${key}`))
+  expect(removals.toSorted()).toEqual(written.map((key) => `delete ${key}`))
 })
 
 for (const state of ['registered', 'being registered', 'being unregistered'] as const) {
@@ -115,6 +117,23 @@ clusterTest('the keys of a stopped process count as deleted before their removal
   await cluster.sleep(1000)
   expect(Object.fromEntries((await values.list()).entries)).toEqual({ a: 1, c: 1 })
   expect(changes.filter((change) => change.startsWith('delete'))).toHaveLength(99)
+})
+
+clusterTest('a registration that arrives after the stop takes over no key', async (cluster) => {
+  const on = await startMembers(cluster, machines)
+  const { client, network } = await connectTo(cluster, machines, [1])
+  const { values } = on(1)
+  await client.machines.values.register('first', 1)
+  await values.register('a', 1)
+  // The commands beyond the client's limit wait in its queue, where the stop passes them.
+  network.route = () => 10
+  const earlier = Array.from({ length: 600 }, () => client.machines.values.set('other', 1))
+  const [{ signal }] = await Promise.all([
+    client.machines.values.register('a', 2),
+    client.close(),
+    ...earlier,
+  ])
+  expect([await values.get('a'), signal.reason]).toMatchObject([1, { reason: 'stopped' }])
 })
 
 callerTest('the keys of a dead process expire after ttlMs', async (cluster, start, kind) => {

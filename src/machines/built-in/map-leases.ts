@@ -103,6 +103,10 @@ export function registeredKey({ state }: Context, lease: string, id: number): st
   return state.registrations.get(registrationName(lease, id))
 }
 
+export function isLeaseRevoked({ state }: Context, name: string): boolean {
+  return state.leases.get(name)?.isRevoked === true
+}
+
 /** Returns whether the owner of a key belongs to a revoked lease. */
 export function hasRevokedOwner({ owners, leases }: DeepReadonly<LeaseState>, key: string): boolean {
   const owner = owners.get(key)
@@ -140,7 +144,7 @@ export function renewLease(context: Context, name: string): number | null {
 
 /**
  * Makes the keys of a lease count as deleted, and has the timer of the lease remove them. The lease itself is
- * kept for another `ttlMs`, so that registrations which are still in flight end in the same way.
+ * kept for another `ttlMs`, so that it refuses the registrations that are still in flight.
  */
 export function revokeLease(context: Context, name: string): void {
   ensureLease(context, name).isRevoked = true

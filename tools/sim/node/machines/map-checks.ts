@@ -167,6 +167,7 @@ export class MapChecks {
     const [value, lease, id, isRestored] = args as [number, string, number, boolean]
     if (isRestored && old !== undefined)
       world.violated('Registration', 'a process restored a key that exists')
+    if (this.#revokedLeases.has(lease)) world.violated('Registration', 'a stopped process registered a key')
     if (isRestored) world.cover('registered key restored')
     this.#renewals.set(lease, this.#leaderTime)
     return { value, deadline: Infinity, dueAt: Infinity, owner: { lease, id } }
