@@ -93,6 +93,34 @@ for (const state of ['registered', 'being registered', 'being unregistered'] as 
   })
 }
 
+callerTest('watchers see the deletions of a stop before any later write', async (cluster, start) => {
+  const [caller, other] = await start(machines, { maxCommandBytes: 4096 })
+  const { values } = other.machines
+  const keys = Array.from({ length: 30 }, (_, i) => String(i).padEnd(2000, '.'))
+  // Ids are ordered as strings, so the key with the id 9 is deleted last.
+  await Promise.all(keys.toSpliced(8, 0, 'a').map((key) => caller.machines.values.register(key, 1)))
+  const changes = changesOf(values)
+  await caller.stop()
+  await values.register('a', 2)
+
+  await cluster.sleep(1000)
+  expect(changes.slice(-2)).toEqual(['delete a', 'set a'])
+  expect((await values.list()).entries).toEqual([['a', 2]])
+})
+
+clusterTest('a list that lacks the only key of a stopped process follows its deletion', async (cluster) => {
+  const on = await startMembers(cluster, machines)
+  const { client } = await connectTo(cluster, machines, [1])
+  const { values } = on(1)
+  await client.machines.values.register('a', 1)
+  const closed = client.close()
+  let page = await values.list()
+  while (page.entries.length > 0) page = await values.list()
+  await closed
+  await values.set('b', 1)
+  expect((await values.watch({ after: page.position }).next()).value).toMatchObject({ event: { key: 'b' } })
+})
+
 clusterTest('the keys of a stopped process count as deleted before their removal', async (cluster) => {
   const on = await startMembers(cluster, machines, { maxCommandBytes: 4096 })
   const { client } = await connectTo(cluster, machines, [1])
@@ -101,7 +129,8 @@ clusterTest('the keys of a stopped process count as deleted before their removal
   // Ids are ordered as strings, so the keys with the ids 96 to 99 are removed last.
   await Promise.all([...keys, 'a', 'b', 'c', 'd'].map((key) => client.machines.values.register(key, 5)))
   const changes = changesOf(values)
-  await client.close()
+  void client.close()
+  while ((await values.get('d')) !== undefined) await cluster.sleep(1)
 
   const results = await Promise.all([
     values.list(),

@@ -143,12 +143,16 @@ export function renewLease(context: Context, name: string): number | null {
 }
 
 /**
- * Makes the keys of a lease count as deleted, and has the timer of the lease remove them. The lease itself is
+ * Removes the first registration of a lease, and returns whether others remain. Those may not fit into one
+ * effect, so their keys count as deleted until the timer of the lease has removed them. The lease itself is
  * kept for another `ttlMs`, so that it refuses the registrations that are still in flight.
  */
-export function revokeLease(context: Context, name: string): void {
+export function revokeLease(context: Context, name: string, erase: (key: string) => void): boolean {
   ensureLease(context, name).isRevoked = true
   renewLease(context, name)
+  const id = firstId(context.state, name)
+  if (id !== undefined) removeRegistration(context, name, id, erase)
+  return firstId(context.state, name) !== undefined
 }
 
 /** Takes a key from its owner, if it has one. */

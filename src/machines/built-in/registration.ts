@@ -45,7 +45,10 @@ export interface Registration extends AsyncDisposable {
 
 /** The commands and the query of a map that only this module calls. */
 export interface LeaseCalls {
-  /** Sets and registers the key. Returns false if the key was taken over, or exists despite `ifMissing`. */
+  /**
+   * Sets and registers the key. Returns false if the key was taken over or exists despite `ifMissing`, or if
+   * the lease is revoked.
+   */
   readonly register: (
     key: string,
     value: unknown,
@@ -55,8 +58,8 @@ export interface LeaseCalls {
   ) => Promise<boolean>
   /** Returns the revision of the last change to the lease's registrations, or `null` if it has expired. */
   readonly renew: (lease: string) => Promise<number | null>
-  /** Deletes the keys of the lease, including those whose claim is applied after this command. */
-  readonly revoke: (lease: string) => Promise<void>
+  /** Deletes the keys of the lease, and refuses later claims. Returns whether a removal is still due. */
+  readonly revoke: (lease: string) => Promise<boolean>
   /** Removes a registration, and deletes its key unless the key was taken over. */
   readonly unregister: (lease: string, id: number) => Promise<void>
   readonly registrations: (lease: string, afterId?: number) => Promise<RegistrationPage>
@@ -180,10 +183,17 @@ class SharedLease {
     unsubscribe()
   }
 
-  /** Ends all registrations with one command, whose high priority lets it pass queued claims and releases. */
+  /**
+   * Ends all registrations with one command, whose high priority lets it pass queued claims and releases. The
+   * command is repeated until all keys are removed, so that watchers see that before any later write.
+   */
   #revoke(): Promise<void> {
     if (this.#revocation !== undefined) return this.#revocation
-    const revoke = (): Promise<void> => this.#calls.with({ priority: 'high' }).revoke(this.#name)
+    const calls = this.#calls.with({ priority: 'high' })
+    const revoke = async (): Promise<void> => {
+      let hasKeys = true
+      while (hasKeys) hasKeys = await calls.revoke(this.#name)
+    }
     this.#revocation = retryUntilStop(this.#context, 'the deletion of the registered keys', revoke)
     this.#abortAll(stoppingError(this.#context))
     return this.#revocation

@@ -178,8 +178,8 @@ export class MapChecks {
     const { owner, deadline } = this.#keys.get(key) ?? {}
     if (method === 'unregister' && (owner?.lease !== lease || owner?.id !== id))
       world.violated('Registration', `a process deleted ${key} after a takeover`)
-    // A timer removes the keys of a revoked lease, unless a command finds one of them first.
-    if (type === 'delete' && [undefined, 'increment', 'register'].includes(method)) {
+    // A timer removes the keys that `revoke` has left, unless a command finds one of them first.
+    if (type === 'delete' && [undefined, 'revoke', 'increment', 'register'].includes(method)) {
       if (!this.#revokedLeases.has(owner?.lease))
         world.violated('Registration', `a stop deleted ${key}, which the process did not hold`)
       world.cover('registered key deleted by a stop')
