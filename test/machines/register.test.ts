@@ -108,44 +108,25 @@ callerTest('watchers see the deletions of a stop before any later write', async 
   expect((await values.list()).entries).toEqual([['a', 2]])
 })
 
-clusterTest('a list that lacks the only key of a stopped process follows its deletion', async (cluster) => {
-  const on = await startMembers(cluster, machines)
-  const { client } = await connectTo(cluster, machines, [1])
-  const { values } = on(1)
-  await client.machines.values.register('a', 1)
-  const closed = client.close()
-  let page = await values.list()
-  while (page.entries.length > 0) page = await values.list()
-  await closed
-  await values.set('b', 1)
-  expect((await values.watch({ after: page.position }).next()).value).toMatchObject({ event: { key: 'b' } })
-})
-
-clusterTest('the keys of a stopped process count as deleted before their removal', async (cluster) => {
+clusterTest('a list during a stop has exactly the keys whose deletions follow it', async (cluster) => {
   const on = await startMembers(cluster, machines, { maxCommandBytes: 4096 })
   const { client } = await connectTo(cluster, machines, [1])
   const { values } = on(1)
   const keys = Array.from({ length: 95 }, (_, i) => String(i).padEnd(2000, '.'))
-  // Ids are ordered as strings, so the keys with the ids 96 to 99 are removed last.
-  await Promise.all([...keys, 'a', 'b', 'c', 'd'].map((key) => client.machines.values.register(key, 5)))
-  const changes = changesOf(values)
-  void client.close()
-  while ((await values.get('d')) !== undefined) await cluster.sleep(1)
+  await Promise.all(keys.map((key) => client.machines.values.register(key, 1)))
+  const closed = client.close()
+  let page = await values.list()
+  while (page.entries.length === keys.length) page = await values.list()
+  await closed
+  await values.set('last', 1)
 
-  const results = await Promise.all([
-    values.list(),
-    values.get('d'),
-    values.increment('a'),
-    values.delete('b'),
-    values.compareAndSet('c', undefined, 1),
-  ])
-  expect(results.slice(1)).toEqual([undefined, 1, false, true])
-  expect(results[0].entries.filter(([, value]) => value === 5)).toEqual([])
-  expect(changes).not.toContain('delete d')
-
-  await cluster.sleep(1000)
-  expect(Object.fromEntries((await values.list()).entries)).toEqual({ a: 1, c: 1 })
-  expect(changes.filter((change) => change.startsWith('delete'))).toHaveLength(99)
+  const deleted = []
+  for await (const { event } of values.watch({ after: page.position })) {
+    if (event.key === 'last') break
+    deleted.push(event.key)
+  }
+  expect(deleted).not.toEqual([])
+  expect(deleted.toSorted()).toEqual(page.entries.map(([key]) => key))
 })
 
 clusterTest('a registration that arrives after the stop takes over no key', async (cluster) => {

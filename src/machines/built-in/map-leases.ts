@@ -107,12 +107,6 @@ export function isLeaseRevoked({ state }: Context, name: string): boolean {
   return state.leases.get(name)?.isRevoked === true
 }
 
-/** Returns whether the owner of a key belongs to a revoked lease. */
-export function hasRevokedOwner({ owners, leases }: DeepReadonly<LeaseState>, key: string): boolean {
-  const owner = owners.get(key)
-  return owner !== undefined && leases.get(leaseOf(owner))?.isRevoked === true
-}
-
 export function listRegistrations(
   { registrations }: DeepReadonly<LeaseState>,
   lease: string,
@@ -144,8 +138,9 @@ export function renewLease(context: Context, name: string): number | null {
 
 /**
  * Removes the first registration of a lease, and returns whether others remain. Those may not fit into one
- * effect, so their keys count as deleted until the timer of the lease has removed them. The lease itself is
- * kept for another `ttlMs`, so that it refuses the registrations that are still in flight.
+ * effect, so the timer of the lease removes them, even if the process is gone by then. Each key stays visible
+ * until its event, so that `list` agrees with a watcher. The lease itself is kept for another `ttlMs`, so that
+ * it refuses the registrations that are still in flight.
  */
 export function revokeLease(context: Context, name: string, erase: (key: string) => void): boolean {
   ensureLease(context, name).isRevoked = true

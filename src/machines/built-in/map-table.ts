@@ -1,19 +1,18 @@
 /**
  * Reads and writes the keys of a map for the handlers in map.ts, with their revisions, events and timers.
  *
- * A key is **defunct** if its time to live has ended or its lease is revoked, but no timer has removed it
- * yet. Commands and queries treat such a key as missing. map-values.ts defines stored and packed values.
+ * A key is **overdue** if its time to live has ended, but its timer has not removed it yet. Commands and
+ * queries treat such a key as missing. map-values.ts defines stored and packed values.
  */
 
 import { parseValue } from '../../common/codecs.ts'
 import type { Encoded } from '../../common/encoded.ts'
 import { CommandRejectedError } from '../../common/errors.ts'
 import type { CommandContext } from '../api/definition.ts'
-import type { DeepReadonly } from '../api/handler-types.ts'
 import { splitMapRow, toMapRow } from '../data/map-row.ts'
 import type { BufferedTable, ReadonlyTable, Table } from '../data/table.ts'
 import { sharedRow } from '../watch/history.ts'
-import { hasRevokedOwner, type LeaseState, type Removal, takeOver, timerOf } from './map-leases.ts'
+import { type LeaseState, type Removal, takeOver, timerOf } from './map-leases.ts'
 import type { MapChange, MapEntry, MapPage, MapRange } from './map-types.ts'
 import { fromStored, toStored } from './map-values.ts'
 
@@ -28,7 +27,7 @@ interface MapState<Value> extends LeaseState {
 type MapContext<Value> = CommandContext<MapState<Value>, MapChange<Value>>
 
 /** The context of a command or a query. */
-type ReadContext = { readonly state: DeepReadonly<LeaseState> & { readonly values: ReadonlyTable<unknown> } }
+type ReadContext = { readonly state: { readonly values: ReadonlyTable<unknown> } }
 
 function storedEntry(values: ReadonlyTable<unknown>, key: string): MapEntry<Encoded> | undefined {
   const row = (values as BufferedTable).getEncoded(key)
@@ -36,7 +35,7 @@ function storedEntry(values: ReadonlyTable<unknown>, key: string): MapEntry<Enco
 }
 
 export function getEntry(context: ReadContext, key: string): MapEntry<unknown> | undefined {
-  const entry = dueRemoval(context, key) === null ? storedEntry(context.state.values, key) : undefined
+  const entry = isKeyOverdue(context, key) ? undefined : storedEntry(context.state.values, key)
   return entry && { value: fromStored(entry.value), revision: entry.revision }
 }
 
@@ -63,10 +62,9 @@ export function deleteKey<Value>(context: MapContext<Value>, key: string): boole
   return true
 }
 
-/** Removes the key if it is defunct, so that watchers see the removal before the command's own change. */
+/** Removes the key if it is overdue, so that watchers see the removal before the command's own change. */
 export function purgeAndRead<Value>(context: MapContext<Value>, key: string): MapEntry<Encoded> | undefined {
-  const removal = dueRemoval(context, key)
-  if (removal !== null) erase(context, key, removal)
+  if (isKeyOverdue(context, key)) erase(context, key, 'expire')
   return storedEntry(context.state.values, key)
 }
 
@@ -78,12 +76,10 @@ export function erase<Value>(context: MapContext<Value>, key: string, type: Remo
   takeOver(context, key)
 }
 
-/** Returns the removal that a defunct key awaits, or `null` for any other key. */
-function dueRemoval(context: ReadContext, key: string): Removal | null {
+function isKeyOverdue(context: ReadContext, key: string): boolean {
   // The library adds `isOverdue` to the contexts of a map. After an outage, calls run before the timers fire.
   const { isOverdue } = context as ReadContext & { isOverdue: (timer: string) => boolean }
-  if (isOverdue(timerOf(key))) return 'expire'
-  return hasRevokedOwner(context.state, key) ? 'delete' : null
+  return isOverdue(timerOf(key))
 }
 
 export function readPage(context: ReadContext, range: MapRange): Omit<MapPage<unknown>, 'position'> {
@@ -92,7 +88,7 @@ export function readPage(context: ReadContext, range: MapRange): Omit<MapPage<un
   const entries: [string, unknown][] = []
   let bytes = 0
   for (const key of values.keys(bounds)) {
-    if (dueRemoval(context, key) !== null) continue
+    if (isKeyOverdue(context, key)) continue
     if (entries.length === limit || entries.length === maxPageEntries || bytes >= maxPageBytes) {
       if (limit !== undefined) return { entries, more: true }
       // A caller that expects all entries would take a page for the whole range.

@@ -150,8 +150,6 @@ export class MapChecks {
       const { value = 0, deadline = Infinity } = old ?? {}
       const sum = value + (args[0] as number)
       if (result !== sum) world.violated('Increment', `an increment returned ${String(result)}, not ${sum}`)
-      if (this.#revokedLeases.has(old?.owner?.lease))
-        world.violated('Registration', 'an increment found a key whose process had stopped')
       if (elapsed >= deadline) world.violated('Increment', 'an incremented key outlasted its time to live')
       if ((old?.omittedAt ?? Infinity) < this.#evaluatedAt)
         world.violated('Linearizability', 'an increment found a key that an earlier query had omitted')
@@ -178,8 +176,8 @@ export class MapChecks {
     const { owner, deadline } = this.#keys.get(key) ?? {}
     if (method === 'unregister' && (owner?.lease !== lease || owner?.id !== id))
       world.violated('Registration', `a process deleted ${key} after a takeover`)
-    // A timer removes the keys that `revoke` has left, unless a command finds one of them first.
-    if (type === 'delete' && [undefined, 'revoke', 'increment', 'register'].includes(method)) {
+    // A timer removes the keys that `revoke` has left.
+    if (type === 'delete' && (method === undefined || method === 'revoke')) {
       if (!this.#revokedLeases.has(owner?.lease))
         world.violated('Registration', `a stop deleted ${key}, which the process did not hold`)
       world.cover('registered key deleted by a stop')
