@@ -129,6 +129,15 @@ clusterTest('a list during a stop has exactly the keys whose deletions follow it
   expect(deleted.toSorted()).toEqual(page.entries.map(([key]) => key))
 })
 
+clusterTest('the removal of keys that need escaping fits into a small effect', async (cluster) => {
+  const on = await startMembers(cluster, machines, { maxCommandBytes: 400 })
+  const { client } = await connectTo(cluster, machines, [1])
+  const keys = Array.from({ length: 100 }, (_, i) => String(i).padEnd(i % 40, '\u0001'))
+  await Promise.all(keys.map((key) => client.machines.values.register(key, 1)))
+  await client.close()
+  expect((await on(1).values.list()).entries).toEqual([])
+})
+
 clusterTest('a registration that arrives after the stop takes over no key', async (cluster) => {
   const on = await startMembers(cluster, machines)
   const { client, network } = await connectTo(cluster, machines, [1])

@@ -58,6 +58,8 @@ type Erase = (key: string, why: Removal) => void
 export type RegistrationPage = [id: number, isHeld: boolean][]
 
 export const registrationsPerPage = 1000
+/** Bounds the time for which one handler removes registrations. It suffices for about 100 short keys. */
+const maxCharactersPerRemoval = 4096
 
 /** Release 1.0.0-rc.1 did not escape keys, so the prefix has random digits that none of them has. */
 const timerPrefix = '\0lease-c41e7b09d6a3f258\0'
@@ -137,7 +139,7 @@ export function renewLease(context: Context, name: string): number | null {
 }
 
 /**
- * Removes the first registration of a lease, and returns whether others remain. Those may not fit into one
+ * Removes the first registrations of a lease, and returns whether others remain. Those do not fit into the
  * effect, so the timer of the lease removes them, even if the process is gone by then. Each key stays visible
  * until its event, so that `list` agrees with a watcher. The lease itself is kept for another `ttlMs`, so that
  * it refuses the registrations that are still in flight.
@@ -145,9 +147,8 @@ export function renewLease(context: Context, name: string): number | null {
 export function revokeLease(context: Context, name: string, erase: (key: string) => void): boolean {
   ensureLease(context, name).isRevoked = true
   renewLease(context, name)
-  const id = firstId(context.state, name)
-  if (id !== undefined) removeRegistration(context, name, id, erase)
-  return firstId(context.state, name) !== undefined
+  removeFirstRegistrations(context, name, erase)
+  return hasRegistrations(context.state, name)
 }
 
 /** Takes a key from its owner, if it has one. */
@@ -175,7 +176,22 @@ export function removeRegistration(
 
   const lease = state.leases.get(name) as Lease
   lease.changedAt = context.revision
-  if (lease.isRevoked !== true && firstId(state, name) === undefined) deleteLease(context, name)
+  if (lease.isRevoked !== true && !hasRegistrations(state, name)) deleteLease(context, name)
+}
+
+/** Removes as many registrations of a lease as surely fit into an effect, and at least one. */
+function removeFirstRegistrations(context: Context, name: string, erase: (key: string) => void): void {
+  // The library adds `maxEffectBytes` to the contexts of a map. The effect has each key three times, and
+  // escaping can make a key six times as long.
+  const { maxEffectBytes } = context as Context & { maxEffectBytes: number }
+  let room = Math.min(maxCharactersPerRemoval, maxEffectBytes / 32)
+  const ids: number[] = []
+  for (const [registration, key] of context.state.registrations.entries({ prefix: registrationName(name) })) {
+    room -= registration.length + (key?.length ?? 0)
+    if (room < 0 && ids.length > 0) break
+    ids.push(idOf(registration))
+  }
+  for (const id of ids) removeRegistration(context, name, id, erase)
 }
 
 /** Handles any timer of a map. The table above lists their names. */
@@ -190,13 +206,11 @@ export function onMapTimer(context: Context, timer: string, erase: Erase): void 
 function onLeaseTimer(context: Context, name: string, erase: Erase): void {
   const { renewedAt, isRevoked = false } = context.state.leases.get(name) as Lease
   const remainingMs = renewedAt + ttlOf(name) - leaderTime(context)
-  const id = firstId(context.state, name)
 
-  if (id !== undefined && (isRevoked || remainingMs <= 0)) {
-    // Each call removes one registration, and the timer fires again at once for the next. The leader packs as
-    // many calls into an effect as fit.
+  if (hasRegistrations(context.state, name) && (isRevoked || remainingMs <= 0)) {
+    // The timer fires again at once, for the remaining registrations.
     context.setTimer(timerPrefix + name, { afterMs: 0 })
-    removeRegistration(context, name, id, (key) => erase(key, isRevoked ? 'delete' : 'expire'))
+    removeFirstRegistrations(context, name, (key) => erase(key, isRevoked ? 'delete' : 'expire'))
   } else if (remainingMs > 0) {
     // Leader time has passed more slowly than the timer's time, or a revoked lease is kept for its `ttlMs`.
     context.setTimer(timerPrefix + name, { afterMs: remainingMs })
@@ -224,9 +238,9 @@ function deleteLease({ state, clearTimer }: Context, name: string): void {
   clearTimer(tickTimer)
 }
 
-function firstId({ registrations }: LeaseState, lease: string): number | undefined {
+function hasRegistrations({ registrations }: LeaseState, lease: string): boolean {
   const [first] = registrations.keys({ prefix: registrationName(lease) })
-  return first === undefined ? undefined : idOf(first)
+  return first !== undefined
 }
 
 function shortestTtl({ leases }: LeaseState): number {

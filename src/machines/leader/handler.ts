@@ -74,9 +74,10 @@ export function runHandler(
     // A handler sees the version that its data has reached, which may differ from the version in effect.
     version: storedVersion(store),
   }
-  // A map uses this hidden method to ignore a key that has expired, although its timer has yet to fire.
+  // A map uses these hidden properties to ignore a key that has expired, although its timer has yet to fire,
+  // and to remove no more registered keys than fit into an effect.
   if (machine.kind === 'map')
-    Object.assign(context, { isOverdue: (key: string) => storedDueAt(store, key) <= elapsed })
+    Object.assign(context, { isOverdue: (key: string) => storedDueAt(store, key) <= elapsed, maxEffectBytes })
 
   try {
     const outcome = toOutcome(refusePromise(handler(context)))
