@@ -97,6 +97,10 @@ test('a migration cannot be numbered by date', () => {
     expect(() => machine({ [version]: plan })).toThrow(`keys are integers from 2 to 10000, got "${version}"`)
 })
 
+test('two keys cannot name the same migration', () => {
+  expect(() => machine({ 2: plan, ...{ '02': plan } })).toThrow('one key for each version, got "02"')
+})
+
 clusterTest('migrations with padded numbers all run, in the order of their numbers', async (cluster) => {
   const append = (version: number): Migration<{ seen: number[] }> => ({
     name: `append ${version}`,
