@@ -31,6 +31,12 @@ describe('a request', () => {
     expect(peer.polls).toEqual([])
   })
 
+  test('for which the transport returns no bytes fails at once', async () => {
+    const peer = new ScriptedPeer()
+    peer.onRequest = () => Promise.resolve(undefined as never)
+    expect(await peer.call(idempotent, 1000)).toEqual({ outcome: expect.any(Error) as unknown, endedAt: 0 })
+  })
+
   test('names the oldest pending request to the same peer', async () => {
     const peer = new ScriptedPeer()
     peer.onRequest = (earlier) => peer.respond(null, earlier < 2 ? 50 : 10)

@@ -192,7 +192,7 @@ export class RpcClient {
       for (;;) {
         const waitMs = this.#delay.after(attempt.doublings++)
         const exchange = await this.#wait(call, waitMs, [attempt.original, attempt.poll])
-        const result = exchange?.result ?? null
+        const result = exchange === null ? null : exchange.result
         const now = this.#options.clock.now()
         if (result !== null) attempt.doublings = 0
 
