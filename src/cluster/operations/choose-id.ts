@@ -3,7 +3,8 @@
  * named node uses the first of these that applies:
  *
  * 1. The id in its storage, once the storage has recorded a cluster.
- * 2. The id of its entry in the `members` option, unless a cluster is running without this node.
+ * 2. The id of its entry in the `members` option, unless the node has been in a cluster or has begun to join
+ *    one, or a cluster is running without this node.
  * 3. A random id, under which it joins. The id of an interrupted join is used again.
  */
 
@@ -16,28 +17,33 @@ import { readMetadata } from '../peers/identity/metadata.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Rejoin } from './join.ts'
 
-/** @throws JoinError if a peer rejects this node */
+/**
+ * @param rejoin - present if the node was a member, and its data was unusable and has been set aside
+ * @throws JoinError if a peer rejects this node
+ */
 export async function chooseId(options: ResolvedNodeOptions, rejoin: Rejoin | null): Promise<NodeId> {
   const { name, storage, seeds, random } = options
   if (name === null) return options.id as NodeId
   const metadata = readMetadata(storage, { name })
   if (metadata !== null && metadata.cluster !== null) return metadata.node
   const storedRandomId = metadata !== null && metadata.node >= minRandomId ? metadata.node : null
-  // A node that has begun to join a cluster must not bootstrap a second cluster while the
-  // first is unreachable.
+  // Such a node must not bootstrap a second cluster while the first is unreachable. If the options no longer
+  // list any peer (`seeds`), the interrupted join has been given up.
   const mustJoin = rejoin !== null || (storedRandomId !== null && seeds.length > 0)
   const initial = options.initialMembers?.find((member) => member.name === name)
   if (initial !== undefined && !mustJoin) {
     const { responses } = await discover(options, seeds)
+    // Only members of a running cluster respond, so there is no response at the first start of a cluster.
     if (responses.every((response) => expectsInitialMember(response, initial.id, options))) return initial.id
   }
   return storedRandomId ?? randomNodeId(random)
 }
 
 /**
- * Returns whether a running cluster has this node as its initial member `id`. The other initial members
- * record a node's storage id from its hello, so they may have created the cluster before this node has
- * recorded it. Another storage id means that this node has lost the storage with which it may have voted.
+ * Returns whether a running cluster has this node as its initial member `id`, although this node has not
+ * recorded the cluster. That happens if the node stops during the bootstrap, after it has told the others the
+ * random id of its storage. If the cluster knows another storage id, this node has lost the storage with
+ * which it may have voted, and must not use `id` again.
  */
 export function expectsInitialMember(
   { cluster, members }: Description,

@@ -5,14 +5,12 @@
 
 import { OptionsError } from '../../../base/errors.ts'
 import { decodeText, encodeText } from '../../../codec/bytes.ts'
-import { type Clock, randomId } from '../../../common/clock.ts'
+import type { Clock } from '../../../common/clock.ts'
 import { StorageError } from '../../../core/errors.ts'
-import type { Random } from '../../../core/random.ts'
 import type { NodeId } from '../../../core/types.ts'
 import type { AsyncStorage } from '../../../storage/storage.ts'
 import { assertFormatLevel } from '../../api/cluster-version.ts'
-import { defaultVoterCount } from '../../api/members.ts'
-import { type Cluster, isCluster, isId, originOf } from './cluster-record.ts'
+import { type Cluster, isCluster, isId } from './cluster-record.ts'
 import type { Incarnation, IncarnationList, Lineage } from './incarnation.ts'
 
 /** The part of the metadata that `incarnations.ts` maintains. */
@@ -50,44 +48,10 @@ export interface Metadata extends StoredIncarnations {
   /** The peer that knew an earlier storage of this node, which shows that the node's disk was wiped. */
   readonly wipeReportedBy?: NodeId | undefined
   /**
-   * Present from a recovery or a restore until empty nodes can find the cluster: the addresses of the old
-   * cluster's initial members. See `operations/invite.ts`.
+   * After a recovery or a restore, the addresses of the old cluster's initial members. This node asks the
+   * empty nodes at those addresses to join it, and removes the list when done (`operations/invite.ts`).
    */
   readonly invitees?: readonly string[] | undefined
-}
-
-/**
- * Gives a stopped node's storage the identity of a new cluster, of which the node is the only initial member.
- * A restore and a recovery call this.
- * @param owner - the node's id and name. A recovery also passes the rest of the node's earlier metadata
- * @param origin - the id of the cluster in which the data began. A restore takes it from the backup
- */
-export async function renewIdentity(
-  storage: AsyncStorage,
-  owner: Pick<Metadata, 'node' | 'name'> & Partial<Metadata>,
-  random: Random,
-  clock: Clock,
-  origin: string | undefined = owner.cluster ? originOf(owner.cluster) : undefined,
-): Promise<void> {
-  const storageId = randomId(random)
-  const initialMembers = [{ id: owner.node, name: owner.name ?? undefined, address: null, storageId }]
-  const cluster = {
-    id: randomId(random),
-    createdAt: creationTime(clock),
-    origin,
-    initialMembers,
-    initialState: null,
-    version: owner.cluster?.version,
-    formatLevel: owner.cluster?.formatLevel,
-    // This value is not used, because the membership in the log has the number of voters.
-    voterCount: defaultVoterCount,
-  }
-  // If an earlier recovery has not finished its invitations, they continue.
-  const oldAddresses = owner.cluster?.initialMembers.flatMap(({ address }) => address ?? []) ?? []
-  const invitees = owner.invitees ?? oldAddresses
-  // The earlier metadata is kept, including its `stateId`. Only what concerns the old members is dropped.
-  const kept = { stateId: storageId, ...owner, peerIncarnations: undefined, shutOutFor: undefined }
-  await writeMetadata(storage, { ...kept, storageId, cluster, invitees, isRenewed: true })
 }
 
 /** Returns the `createdAt` of a cluster that is created now. */

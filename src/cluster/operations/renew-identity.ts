@@ -1,0 +1,43 @@
+/** The step that a restore and a recovery share: a stopped node becomes the only member of a new cluster. */
+
+import { type Clock, randomId } from '../../common/clock.ts'
+import type { Random } from '../../core/random.ts'
+import type { AsyncStorage } from '../../storage/storage.ts'
+import { defaultVoterCount } from '../api/members.ts'
+import { originOf } from '../peers/identity/cluster-record.ts'
+import { creationTime, type Metadata, writeMetadata } from '../peers/identity/metadata.ts'
+
+/**
+ * Writes the metadata of the new cluster to the storage.
+ * @param earlier - for a recovery, the node's metadata. A restore has only the node's id and name
+ * @param origin - the id of the cluster in which the data began. A restore takes it from the backup
+ */
+export async function renewIdentity(
+  storage: AsyncStorage,
+  earlier: Pick<Metadata, 'node' | 'name'> & Partial<Metadata>,
+  random: Random,
+  clock: Clock,
+  origin: string | undefined = earlier.cluster ? originOf(earlier.cluster) : undefined,
+): Promise<void> {
+  const storageId = randomId(random)
+  const initialMembers = [{ id: earlier.node, name: earlier.name ?? undefined, address: null, storageId }]
+  const cluster = {
+    id: randomId(random),
+    createdAt: creationTime(clock),
+    origin,
+    initialMembers,
+    initialState: null,
+    version: earlier.cluster?.version,
+    formatLevel: earlier.cluster?.formatLevel,
+    // This value is not used, because the membership in the log has the number of voters.
+    voterCount: defaultVoterCount,
+  }
+  // If an earlier recovery has not finished its invitations, they continue.
+  const oldAddresses = earlier.cluster?.initialMembers.flatMap(({ address }) => address ?? []) ?? []
+  const invitees = earlier.invitees ?? oldAddresses
+  // A recovery keeps the node's on-disk state machine, and so its binding. What the node knew of the old
+  // members is dropped.
+  const stateId = earlier.stateId ?? storageId
+  const kept = { ...earlier, peerIncarnations: undefined, shutOutFor: undefined }
+  await writeMetadata(storage, { ...kept, stateId, storageId, cluster, invitees, isRenewed: true })
+}
