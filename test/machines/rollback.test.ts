@@ -98,7 +98,8 @@ test('a migration cannot be numbered by date', () => {
 })
 
 test('two keys cannot name the same migration', () => {
-  expect(() => machine({ 2: plan, ...{ '02': plan } })).toThrow('one key for each version, got "02"')
+  const migrations = Object.fromEntries(['2', '02'].map((key) => [key, plan]))
+  expect(() => machine(migrations)).toThrow('one key for each version, got "02"')
 })
 
 clusterTest('migrations with padded numbers all run, in the order of their numbers', async (cluster) => {
