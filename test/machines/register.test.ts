@@ -45,9 +45,9 @@ callerTest('a stop deletes the keys at once', async (cluster, start) => {
   const [caller, other] = await start(machines)
   const { values } = caller.machines
   const { signal } = await values.register('a', 1)
-  const pending = values.register('b', 1, { ttlMs: 60_000 })
+  const pending = values.register('b', 1, { ttlMs: 60_000 }).catch((error: unknown) => error)
   await caller.stop()
-  await pending
+  expect(await pending).toMatchObject({ reason: 'stopped' })
   expect((await other.machines.values.list()).entries).toEqual([])
   expect(signal.reason).toMatchObject({ reason: 'stopped' })
   await expect(values.register('c', 1)).rejects.toMatchObject({ reason: 'stopped' })
@@ -61,12 +61,18 @@ callerTest('a stop deletes no key that was taken over, and leaves none in flight
   const changes = changesOf(other.machines.values)
   const [released] = await Promise.all(['a', 'b', 'c', 'taken'].map((key) => values.register(key, 1)))
   await other.machines.values.set('taken', 2)
-  await Promise.all([released!.unregister(), values.register('d', 1), values.register('e', 1), caller.stop()])
+  const inFlight = ['d', 'e'].map((key) =>
+    values.register(key, 1).then(
+      () => [key],
+      () => [],
+    ),
+  )
+  await Promise.all([released!.unregister(), caller.stop()])
   expect((await other.machines.values.list()).entries).toEqual([['taken', 2]])
 
   await cluster.sleep(500)
-  // The stop may pass the registrations of `d` and `e`, which then have no effect.
-  const written = ['a', 'b', 'c', ...['d', 'e'].filter((key) => changes.includes(`set ${key}`))]
+  // The stop may pass the registrations of `d` and `e`, which are then refused.
+  const written = ['a', 'b', 'c', ...(await Promise.all(inFlight)).flat()]
   const removals = changes.filter((change) => !change.startsWith('set'))
   expect(removals.toSorted()).toEqual(written.map((key) => `delete ${key}`))
 })
@@ -142,17 +148,14 @@ clusterTest('a registration that arrives after the stop takes over no key', asyn
   const on = await startMembers(cluster, machines)
   const { client, network } = await connectTo(cluster, machines, [1])
   const { values } = on(1)
-  await client.machines.values.register('first', 1)
   await values.register('a', 1)
   // The commands beyond the client's limit wait in its queue, where the stop passes them.
-  network.route = () => 10
-  const earlier = Array.from({ length: 600 }, () => client.machines.values.set('other', 1))
-  const [{ signal }] = await Promise.all([
-    client.machines.values.register('a', 2),
-    client.close(),
-    ...earlier,
-  ])
-  expect([await values.get('a'), signal.reason]).toMatchObject([1, { reason: 'stopped' }])
+  await client.machines.values.set('other', 1)
+  network.route = () => 60
+  const earlier = Array.from({ length: 1500 }, () => client.machines.values.set('other', 1))
+  const late = client.machines.values.register('a', 2, { ttlMs: 100 })
+  const [outcome] = await Promise.allSettled([late, client.close(), ...earlier])
+  expect([await values.get('a'), outcome]).toMatchObject([1, { reason: { reason: 'stopped' } }])
 })
 
 callerTest('the keys of a dead process expire after ttlMs', async (cluster, start, kind) => {

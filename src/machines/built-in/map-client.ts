@@ -70,7 +70,7 @@ export interface MapClient<Value> extends MapMethods<Value> {
    * it again when it returns, unless the key exists.
    *
    * Any later write, deletion or registration of the key takes it over, and ends this registration. The call
-   * fails like `set`, and the key is then not kept.
+   * fails like `set`, or with a `RefusedError` (`stopped`) if a stop begins first. The key is then not kept.
    * @throws OptionsError if an option is unknown or invalid
    *
    * @example

@@ -60,6 +60,8 @@ export type RegistrationPage = [id: number, isHeld: boolean][]
 export const registrationsPerPage = 1000
 /** Bounds the time for which one handler removes registrations. It suffices for about 100 short keys. */
 const maxCharactersPerRemoval = 4096
+/** A revoked lease must outlast the calls of its stopping process, however short its `ttlMs` is. */
+const minRevokedMs = 10_000
 
 /** Release 1.0.0-rc.1 did not escape keys, so the prefix has random digits that none of them has. */
 const timerPrefix = '\0lease-c41e7b09d6a3f258\0'
@@ -139,10 +141,10 @@ export function renewLease(context: Context, name: string): number | null {
 }
 
 /**
- * Removes the first registrations of a lease, and returns whether others remain. Those do not fit into the
- * effect, so the timer of the lease removes them, even if the process is gone by then. Each key stays visible
- * until its event, so that `list` agrees with a watcher. The lease itself is kept for another `ttlMs`, so that
- * it refuses the registrations that are still in flight.
+ * Removes the first registrations of a lease, and returns whether others remain. The timer of the lease
+ * removes those, even if the process is gone by then. Each key stays visible until its event, so that `list`
+ * agrees with a watcher. The lease itself is kept for a while, so that it refuses the registrations that are
+ * still in flight.
  */
 export function revokeLease(context: Context, name: string, erase: (key: string) => void): boolean {
   ensureLease(context, name).isRevoked = true
@@ -181,8 +183,8 @@ export function removeRegistration(
 
 /** Removes as many registrations of a lease as surely fit into an effect, and at least one. */
 function removeFirstRegistrations(context: Context, name: string, erase: (key: string) => void): void {
-  // The library adds `maxEffectBytes` to the contexts of a map. The effect has each key three times, and
-  // escaping can make a key six times as long.
+  // The library adds `maxEffectBytes` to the contexts of a map. The effect has each key four times, and
+  // escaping can make a key seven times as long.
   const { maxEffectBytes } = context as Context & { maxEffectBytes: number }
   let room = Math.min(maxCharactersPerRemoval, maxEffectBytes / 32)
   const ids: number[] = []
@@ -205,14 +207,15 @@ export function onMapTimer(context: Context, timer: string, erase: Erase): void 
 
 function onLeaseTimer(context: Context, name: string, erase: Erase): void {
   const { renewedAt, isRevoked = false } = context.state.leases.get(name) as Lease
-  const remainingMs = renewedAt + ttlOf(name) - leaderTime(context)
+  const lifetimeMs = isRevoked ? Math.max(ttlOf(name), minRevokedMs) : ttlOf(name)
+  const remainingMs = renewedAt + lifetimeMs - leaderTime(context)
 
   if (hasRegistrations(context.state, name) && (isRevoked || remainingMs <= 0)) {
     // The timer fires again at once, for the remaining registrations.
     context.setTimer(timerPrefix + name, { afterMs: 0 })
     removeFirstRegistrations(context, name, (key) => erase(key, isRevoked ? 'delete' : 'expire'))
   } else if (remainingMs > 0) {
-    // Leader time has passed more slowly than the timer's time, or a revoked lease is kept for its `ttlMs`.
+    // Leader time has passed more slowly than the timer's time, or a revoked lease is still kept.
     context.setTimer(timerPrefix + name, { afterMs: remainingMs })
   } else {
     deleteLease(context, name)

@@ -106,7 +106,7 @@ export function createRegister(
  * Cause                                Method       Removed from the cluster by
  * -----------------------------------  -----------  ------------------------------------
  * `unregister`, or a takeover          `#end`       its release
- * A graceful stop                      `#revoke`    one command for the whole lease
+ * A graceful stop                      `#revoke`    the revocation of the whole lease
  * The process can no longer call       `#abortAll`  the expiry of the lease
  * Its first claim fails                `#forget`    `#reconcile`, or the lease's expiry
  * ```
@@ -147,7 +147,8 @@ class SharedLease {
     const entry = { id: this.#nextId++, key, value, controller, claimed: Promise.resolve() }
     this.#entries.set(entry.id, entry)
     try {
-      await this.#claim(entry, { ifMissing: false })
+      // The first claim is declined only if the revocation at a stop has passed it.
+      if (!(await this.#claim(entry, { ifMissing: false }))) throw stoppingError(this.#context)
     } catch (error) {
       this.#forget(entry)
       throw error
@@ -160,12 +161,17 @@ class SharedLease {
     return { signal: controller.signal, unregister, [Symbol.asyncDispose]: unregister }
   }
 
-  async #claim(entry: Entry, { ifMissing }: { ifMissing: boolean }): Promise<void> {
-    const { key, value, id } = entry
-    if (!this.#entries.has(id)) return
-    const isHeld = this.#calls.register(key, value, this.#name, id, ifMissing)
+  /** Returns whether the registration holds its key. */
+  #claim(entry: Entry, { ifMissing }: { ifMissing: boolean }): Promise<boolean> {
+    const isHeld = this.#calls.register(entry.key, entry.value, this.#name, entry.id, ifMissing)
     entry.claimed = isHeld.catch(() => {})
-    if (!(await isHeld)) void this.#end(entry, takenOverError())
+    return isHeld
+  }
+
+  /** Sets the key of an expired registration again. A key that exists counts as a takeover. */
+  async #restore(entry: Entry): Promise<void> {
+    if (!this.#entries.has(entry.id)) return
+    if (!(await this.#claim(entry, { ifMissing: true }))) void this.#end(entry, takenOverError())
   }
 
   /** Ends a registration, and removes it from the cluster. */
@@ -184,8 +190,8 @@ class SharedLease {
   }
 
   /**
-   * Ends all registrations with one command, whose high priority lets it pass queued claims and releases. The
-   * command is repeated until all keys are removed, so that watchers see that before any later write.
+   * Ends all registrations. The high priority lets the command pass queued claims and releases. Once it is
+   * applied, the cluster removes the keys by itself; it is repeated so that the stop waits for that.
    */
   #revoke(): Promise<void> {
     if (this.#revocation !== undefined) return this.#revocation
@@ -255,9 +261,7 @@ class SharedLease {
 
     const expired = [...missing.values()]
     while (expired.length > 0)
-      await Promise.all(
-        expired.splice(0, maxConcurrentRestores).map((entry) => this.#claim(entry, { ifMissing: true })),
-      )
+      await Promise.all(expired.splice(0, maxConcurrentRestores).map((entry) => this.#restore(entry)))
   }
 }
 
