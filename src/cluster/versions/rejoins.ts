@@ -4,6 +4,10 @@
  *
  * Suppose that the last member on version 1 loses its disk. Once its old id is removed, the whole
  * configuration runs version 2. An activation would lock that member out, and prevent a rollback.
+ *
+ * If the member stops between the two steps, the leader normally still adds its new id, and the member blocks
+ * the activation like any dead member. Otherwise the wait ends after `rejoinTimeouts`, which each process
+ * counts from its own start. Removing the member ends either wait.
  */
 
 import type { NodeId } from '../../core/types.ts'

@@ -77,7 +77,7 @@ export const nodeExemptions = [
   // The node that verifies a backup holds version 1, because an activation would add to the commands of the
   // cluster.
   'releases: holdVersion not checked for a backup',
-  // See guide/operations.md#a-member-that-rejoins-during-an-upgrade.
+  // See src/cluster/versions/rejoins.ts.
   'releases: activation waited for an abandoned rejoin',
 
   // A copy may have a corrupt snapshot, and the simulator does not copy the database of the application.

@@ -24,6 +24,21 @@
  * choice *prevails* (`#conflictRule`), and the other process is *shut out*: it no longer takes part, even
  * after a restart.
  *
+ * Four kinds of copies are detected too late (docs/guide/operations.md#undetectable-copies):
+ *
+ * - A copy that lacks at most two election timeouts of progress looks like a restart, until the original is
+ *   heard from or a leader misses acknowledged entries. If both processes have acknowledged writes by then,
+ *   both may be shut out.
+ * - A copy may reach only members that know nothing later. If both sides have a quorum, they ignore each
+ *   other while the copies keep their own leader. If only the copies have one, they keep serving. If that
+ *   quorum includes a member that is no copy, the members with later data follow it, and can lose that data.
+ * - The copy of a sole voter serves before it hears from a learner. It ignores members that joined after it
+ *   was made. A learner that it knows and that has later data shuts it out, or only ignores it if another
+ *   member already follows it. That learner can lose its data once the copy has restarted eight times, or if
+ *   the voters have changed since the copy was made.
+ * - A process that is cloned with its memory has the same token. The one that falls behind shuts itself out
+ *   once its leader, or any member if it has no leader, reports the newer data. It does not while it leads.
+ *
  * For each hello, `formation/hellos.ts` calls `observe`, and then `merge` if the sender is accepted.
  */
 
