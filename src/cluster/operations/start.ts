@@ -70,17 +70,17 @@ export async function startMember(
   if (clusterOfOne !== null) await assertNoOtherCluster(options, clusterOfOne, identity)
 
   let hasResolved = false
-  const config: NodeConfig = {
+  // Every part reads this object. With a getter, V8 would store it as a hash table, which is slow to read.
+  const config = {
     ...options,
     isStandalone,
     startsRevisionsFromTime,
-    // The id of a named node can change until the node has a cluster.
-    get id() {
-      return identity.id
-    },
+    id: identity.id,
     // A start that fails reports the failure by its rejection, and not through `onStopped`.
     onStopped: () => (hasResolved ? options.onStopped() : undefined),
   }
+  // The id of a named node can change until the node has a cluster.
+  identity.onIdChanged = (id) => (config.id = id)
   const node = await openAndListen(config, identity)
   onStarted(node)
 
@@ -111,7 +111,7 @@ export async function startMember(
  * Creates the parts of a node, loads its state if it has a cluster, and starts its transport and its driver.
  */
 async function openAndListen(config: NodeConfig, identity: Identity): Promise<StartedNode> {
-  const parts = Object.assign(createParts(config, identity), { config })
+  const parts = { ...createParts(config, identity), config }
   const { lifecycle, tasks, peers, incarnations, formation } = parts
   const driver = new Driver(config, parts)
   const leaderAdmin = new LeaderAdmin(parts)
@@ -154,5 +154,5 @@ async function openAndListen(config: NodeConfig, identity: Identity): Promise<St
 
   driver.start()
   formation.hellos.announce()
-  return Object.assign(parts, { admin, autopilot, shutdown })
+  return { ...parts, admin, autopilot, shutdown }
 }

@@ -5,8 +5,8 @@ import type { ResolvedNodeOptions } from '../api/resolve-options.ts'
 
 export interface NodeConfig extends Omit<ResolvedNodeOptions, 'id' | 'initialMembers'> {
   /**
-   * A getter for `Identity.id`, which may change until the node is `loading`. Do not keep a copy of the id
-   * from an earlier state.
+   * Follows `Identity.id`, which may change until the node is `loading`. Do not keep a copy of the id from an
+   * earlier state.
    */
   readonly id: NodeId
   /** Whether this node, as the leader of a new cluster, starts its revisions from the time instead of 0. */

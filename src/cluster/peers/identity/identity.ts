@@ -31,6 +31,8 @@ type Options = Pick<
 >
 
 export class Identity {
+  /** Called as soon as {@link Identity.id} has changed. */
+  onIdChanged: (id: NodeId) => void = () => {}
   readonly #options: Options
   /** Differs from `#metadata.node` only while `changeId` is writing. */
   #id: NodeId
@@ -97,6 +99,7 @@ export class Identity {
   changeId(id: NodeId): Promise<void> {
     invariant(this.cluster === null, 'the id of a member does not change')
     this.#id = id
+    this.onIdChanged(id)
     return this.#write(() => ({ node: id }))
   }
 
