@@ -146,7 +146,8 @@ export class LatencyRecorder {
   }
 
   summary(): Latency {
-    const sorted = this.#recent.toSorted((a, b) => a - b)
+    // Every report to a peer needs a summary. A typed array is sorted without a call for each comparison.
+    const sorted = new Float64Array(this.#recent).sort()
     const quantile = (q: number): number => sorted[Math.ceil(q * sorted.length) - 1] ?? 0
     return { count: this.#count, sumMs: this.#sumMs, p50Ms: quantile(0.5), p99Ms: quantile(0.99) }
   }
