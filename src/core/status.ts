@@ -56,16 +56,31 @@ export interface Status {
   readonly uncommittedSize: ByteCount
 }
 
+/** The part of the status that decides whether a node can take a proposal. It is cheap to build. */
+export type Standing = Pick<Status, 'role' | 'term' | 'leader' | 'transferee' | 'uncommittedSize'>
+
+export function standingOf(raft: Raft): Standing {
+  const { role } = raft
+  const leader = role.name === 'leader' ? role : null
+  return {
+    role: role.name,
+    term: raft.term,
+    leader: leaderOf(raft),
+    transferee: leader?.transferee ?? null,
+    uncommittedSize: leader?.uncommittedSize ?? 0,
+  }
+}
+
 /** Returns the node's current status. */
 export function statusOf(raft: Raft): Status {
   const { role, log } = raft
-  const leader = role.name === 'leader' ? role : null
+  const { term, leader, transferee, uncommittedSize } = standingOf(raft)
   return {
     id: raft.id,
     role: role.name,
-    term: raft.term,
+    term,
     vote: raft.vote,
-    leader: leaderOf(raft),
+    leader,
     commit: log.committed,
     applied: log.applied,
     firstIndex: log.firstIndex,
@@ -75,9 +90,9 @@ export function statusOf(raft: Raft): Status {
     electionElapsed: raft.electionElapsed,
     randomizedElectionTimeout: raft.randomizedElectionTimeout,
     votes: 'votes' in role ? [...role.votes].map(([id, granted]) => ({ id, granted })) : [],
-    progress: leader?.progress.all.map(progressStatus) ?? [],
-    transferee: leader?.transferee ?? null,
-    uncommittedSize: leader?.uncommittedSize ?? 0,
+    progress: role.name === 'leader' ? role.progress.all.map(progressStatus) : [],
+    transferee,
+    uncommittedSize,
   }
 }
 

@@ -111,8 +111,8 @@ export class RpcServer {
   /** Returns whether this node is the leader of `term`, and `peer` is a member. */
   #leads(peer: NodeId, term: Term): boolean {
     const { core, applier } = this.#parts
-    const status = core.status()
-    return status.role === 'leader' && status.term === term && isMember(applier.membership.confState, peer)
+    const { role, term: currentTerm } = core.standing()
+    return role === 'leader' && currentTerm === term && isMember(applier.membership.confState, peer)
   }
 
   /**

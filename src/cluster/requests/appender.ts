@@ -21,7 +21,7 @@ import { decodeEnvelopes, encodeEnvelope, hasTime, type Operation, setTime } fro
 type Options = Config<'id' | 'clock' | 'maxPendingBytes' | 'startsRevisionsFromTime'>
 
 interface Parts {
-  readonly core: Pick<CoreHandle, 'status'>
+  readonly core: Pick<CoreHandle, 'standing'>
   readonly writes: Pick<WriteQueue, 'isFull'>
   readonly applier: Pick<Applier, 'term' | 'revision'>
   readonly peers: Pick<Peers, 'nameOf'>
@@ -105,7 +105,7 @@ export class Appender {
     if (writes.isFull) throw overloadedError(`The disk of node ${peers.nameOf(id)} is behind with its writes`)
     // The last batch may exceed the limit. If each batch had to fit, as with the core's `maxUncommittedSize`,
     // a steady trickle of small entries would keep a large entry out forever.
-    if (core.status().uncommittedSize >= maxPendingBytes)
+    if (core.standing().uncommittedSize >= maxPendingBytes)
       throw overloadedError('The leader has `maxPendingBytes` of entries to apply')
   }
 
@@ -117,7 +117,7 @@ export class Appender {
   assertLeader(term: Term): void {
     const { id } = this.#options
     const { core, applier, peers, timekeeper } = this.#parts
-    const { role, term: currentTerm } = core.status()
+    const { role, term: currentTerm } = core.standing()
     // A submission is valid only in its own term. Once the proposer has applied an entry of a later term, the
     // proposer concludes that the submission is lost and submits the commands again. If a delayed copy of the
     // first request were still appended, by this node after its re-election, the commands would

@@ -53,7 +53,7 @@ type Options = Config<'id' | 'clock' | 'log' | 'electionTimeoutMs'>
 interface Parts {
   readonly lifecycle: Lifecycle
   readonly tasks: Tasks
-  readonly core: Pick<CoreHandle, 'leader' | 'status'>
+  readonly core: Pick<CoreHandle, 'leader' | 'standing'>
   readonly applier: Pick<Applier, 'term' | 'isInitialized'>
   readonly suspension: Pick<Suspension, 'cause'>
 }
@@ -117,7 +117,7 @@ export class LeaderTasks {
   #establishedTerm(): Term | null {
     const { lifecycle, core, applier } = this.#parts
     if (core.leader !== this.#options.id || !lifecycle.isServing || !applier.isInitialized) return null
-    const { role, term, transferee } = core.status()
+    const { role, term, transferee } = core.standing()
     return role === 'leader' && applier.term === term && transferee === null ? term : null
   }
 

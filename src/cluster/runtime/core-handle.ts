@@ -8,7 +8,7 @@
 
 import { invariant } from '../../base/errors.ts'
 import type { RawNode } from '../../core/raw-node.ts'
-import type { Status } from '../../core/status.ts'
+import type { Standing, Status } from '../../core/status.ts'
 import type { NodeId, Term } from '../../core/types.ts'
 import type { EventQueue } from '../api/events.ts'
 import type { Lifecycle } from './lifecycle.ts'
@@ -67,6 +67,11 @@ export class CoreHandle {
 
   status(): Status {
     return this.#fixedStatus ?? this.#active().status()
+  }
+
+  /** For the path of a request, on which the whole status would take too long to build. */
+  standing(): Standing {
+    return this.#fixedStatus ?? this.#active().standing()
   }
 
   /** Calls the core outside a pass, and schedules a pass to handle the result. */
