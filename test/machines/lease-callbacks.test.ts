@@ -1,6 +1,7 @@
 /** Which callbacks of locks, elections and jobs are accepted, and when their return is a success. */
 
 import { getEventListeners } from 'node:events'
+import { promisify } from 'node:util'
 import { locks, scheduler } from 'quorate-raft/machines'
 import { expect } from 'vitest'
 import { outcomeOf, range } from '../cluster/helpers.ts'
@@ -105,4 +106,62 @@ clusterTest('the requests and elections of one signal share one listener', async
   controller.abort()
   await Promise.allSettled(calls)
   expect(getEventListeners(signal, 'abort')).toHaveLength(0)
+})
+
+clusterTest('a promisified callback with `done` is accepted, and is awaited', async (cluster) => {
+  const { locks: lock, jobs } = (await start(cluster, machines))(1)
+  const { clock } = cluster.host(1)
+  const withDone = (_: unknown, done: (error: Error | null, result?: string) => void) =>
+    void clock.setTimer(100, () => done(null, 'sent'))
+  expect(await lock.request('a', promisify(withDone))).toBe('sent')
+
+  const failing: typeof withDone = (_, done) => void clock.setTimer(100, () => done(new Error('late')))
+  jobs.schedule('a', { everyMs: 1000, maxAttempts: 1 }, promisify(failing))
+  await cluster.sleep(2500)
+  expect((await jobs.list())[0]?.history[0]).toMatchObject({ outcome: 'failed', error: 'late' })
+
+  const withThree = promisify((run: unknown, _: unknown, done: () => void) => withDone(run, done))
+  await expect(lock.request('a', withThree as never)).rejects.toMatchObject(invalid)
+})
+
+/** A cold Observable with the interface of RxJS. */
+function observableOf(work: () => void) {
+  return {
+    forEach: (next: () => void) => Promise.resolve().then(work).then(next),
+    '@@observable'() {
+      return this
+    },
+  }
+}
+
+clusterTest('a job that returns an Observable has failed, but a lock returns it', async (cluster) => {
+  const { on, schedule, until, history } = await setUp(cluster)
+  const observable = observableOf(() => {})
+  expect(await on(1).locks.request('a', () => observable)).toBe(observable)
+  schedule([2], { cron: calendar(5), maxAttempts: 1 }, () => Promise.resolve(observable))
+  await until(7)
+  expect(await history()).toEqual([expect.stringMatching(/^failed 5 5 .*Observable/)])
+})
+
+clusterTest('a job may await an Observable, and return an object with `subscribe`', async (cluster) => {
+  const { schedule, until, history } = await setUp(cluster)
+  let runs = 0
+  const { forEach } = observableOf(() => runs++)
+  schedule([2], { cron: calendar(5), maxAttempts: 1 }, async () => {
+    await forEach(() => {})
+    return { subscribe() {} }
+  })
+  await until(7)
+  expect([runs, await history()]).toEqual([1, [expect.stringMatching(/^completed 5 5/)]])
+})
+
+clusterTest('`whileLeader` refuses a generator, and logs a task that returns one', async (cluster) => {
+  await start(cluster, machines)
+  const node = cluster.node(1)
+  for (const task of [steps, asyncSteps])
+    expect(() => node.whileLeader(task)).toThrow(expect.objectContaining(invalid))
+  const remove = node.whileLeader(() => asyncSteps())
+  await cluster.sleep(100)
+  remove()
+  expect(cluster.host(1).warnings.join()).toMatch(/whileLeader task failed.*generator/)
 })

@@ -7,6 +7,7 @@
 import { describeCause } from '../../base/errors.ts'
 import { detached } from '../../common/async-context.ts'
 import { promiseTry } from '../../common/async.ts'
+import { refuseGenerator } from '../../common/generators.ts'
 import type { Term } from '../../core/types.ts'
 import type { Suspension } from '../peers/health/suspension.ts'
 import type { Config } from '../runtime/config.ts'
@@ -129,7 +130,7 @@ export class LeaderTasks {
     registration.isRunning = true
     if (!registration.isInternal) this.#running++
     try {
-      await promiseTry(() => registration.task({ signal, term }))
+      refuseGenerator(await promiseTry(() => registration.task({ signal, term })))
     } catch (error) {
       if (signal.aborted) return
       const message = `a whileLeader task failed and will be restarted: ${describeCause(error)}`
