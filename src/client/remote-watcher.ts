@@ -9,9 +9,9 @@
 import { onAbort } from '../common/async.ts'
 import type { Clock } from '../common/clock.ts'
 import { withoutBarrier, type Watched, type WatchOptions } from '../machines/api/watch.ts'
+import { BaseWatcher } from '../machines/watch/base-watcher.ts'
 import { convertEvent, type EventVersions } from '../machines/watch/conversion.ts'
 import { eventOf, revisionAt } from '../machines/watch/history.ts'
-import { WatchStream } from '../machines/watch/watch-stream.ts'
 import { checkWatchOptions } from '../machines/watch/watchers.ts'
 import type { Calls } from './calls.ts'
 import type { ClientLifecycle } from './lifecycle.ts'
@@ -33,7 +33,7 @@ export interface RemoteSource {
   readonly lifecycle: Pick<ClientLifecycle, 'onStop'>
 }
 
-export class RemoteWatcher extends WatchStream<Watched<unknown>> {
+export class RemoteWatcher extends BaseWatcher<Watched<unknown>> {
   readonly #source: RemoteSource
   readonly #definition: EventVersions
   readonly #subscriber: Subscriber
@@ -41,6 +41,9 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
   readonly #queue: [event: PushedEvent, isLast: boolean][] = []
   #queuedCharacters = 0
   #isPaused = false
+  #position: string | undefined
+  /** The position that the member has reported since the last queued event. It applies after the queue. */
+  #progress: string | null = null
   /** Ends the stream after the queued events. */
   #failure: Error | null = null
 
@@ -53,11 +56,16 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
     this.#source = source
     this.#definition = definition
     this.#failsIfStale = failIfStale
+    this.#position = options.after
     this.#subscriber = {
       machine,
       request: { type: 'watch', minVersion, version },
       selection: { key, prefix },
       onEvent: (event, isLast) => this.#enqueue(event, isLast),
+      onProgress: (position) => {
+        if (this.#queue.length === 0) this.#position = position
+        else this.#progress = position
+      },
       onError: (error) => {
         this.#failure = error
         this.notify()
@@ -100,6 +108,10 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
       .catch((error: unknown) => this.end(error))
   }
 
+  get position(): string | undefined {
+    return this.#position
+  }
+
   async next(): Promise<IteratorResult<Watched<unknown>>> {
     while (!this.ended.aborted) {
       const item = this.#queue.shift()
@@ -113,7 +125,9 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
         try {
           const revision = revisionAt(position)
           const watched = { event: eventOf({ data, row }), position, revision, isLast, version }
-          return { done: false, value: convertEvent(this.#definition, watched) }
+          const value = convertEvent(this.#definition, watched)
+          this.#position = this.#queue.length === 0 ? (this.#progress ?? position) : position
+          return { done: false, value }
         } catch (error) {
           this.end(error)
         }
@@ -134,6 +148,7 @@ export class RemoteWatcher extends WatchStream<Watched<unknown>> {
       this.#source.subscription.delete(this.#subscriber)
     }
     this.#queue.push([event, isLast])
+    this.#progress = null
     this.#queuedCharacters += lengthOf(event)
     this.notify()
   }

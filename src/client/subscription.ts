@@ -24,6 +24,8 @@ export interface Subscriber {
   readonly selection: { readonly key: string | undefined; readonly prefix: string | undefined }
   /** @param isLast - false if the same command has emitted a further event for this subscriber */
   onEvent(event: PushedEvent, isLast: boolean): void
+  /** The subscriber has received all its events up to this position. */
+  onProgress(position: string): void
   onError(error: Error): void
 }
 
@@ -150,7 +152,9 @@ export class Subscription {
     for (const [requestId, registration] of this.#byRequestId) {
       // The member has not received this request yet, or has yet to send some of its events.
       if (requestId > progress.lastId || behind.has(requestId)) continue
-      registration.start = { after: positions.get(registration.subscriber.machine) as string }
+      const after = positions.get(registration.subscriber.machine) as string
+      registration.start = { after }
+      registration.subscriber.onProgress(after)
     }
   }
 }

@@ -265,6 +265,7 @@ for (const [title, conversions, minVersion, expected] of deliveries)
         (error: unknown) => error,
       )
       expect(outcome).toMatchObject(expected)
+      expect(stream.position).toBe(outcome instanceof Error ? '0' : first?.position)
       expect((await stream.next()).done).toBe(outcome instanceof Error)
       expect(await take(bank.watch({ after: first?.position }), 1)).toMatchObject([{ event: 7 }])
     }

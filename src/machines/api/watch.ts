@@ -25,6 +25,17 @@ export interface WatchOptions {
   readonly failIfStale?: boolean | undefined
 }
 
+/** The stream that `watch` returns. */
+export interface WatchStream<Item> extends AsyncIterableIterator<Item> {
+  /**
+   * Pass this as `after` to resume with the first event that the stream has not yielded. Unlike the position
+   * of the last item, it also advances over the events that the stream does not select: at once on a member,
+   * and twice a second on a client. It keeps its value when the stream ends. Without `after`, it is
+   * `undefined` until the stream has determined its start.
+   */
+  readonly position: string | undefined
+}
+
 /**
  * An item of the stream that `watch` returns.
  * @experimental

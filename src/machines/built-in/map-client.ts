@@ -6,7 +6,7 @@
 
 import { argumentError } from '../../base/errors.ts'
 import type { ClientContext, MachineCallOptions } from '../api/client.ts'
-import type { WatchOptions } from '../api/watch.ts'
+import type { WatchOptions, WatchStream } from '../api/watch.ts'
 import { follow, type Followed, type FollowOptions } from './follow.ts'
 import type { MapEntry, MapEvent, MapPage, MapRange, MapUpdate, SetOptions } from './map-types.ts'
 import { pack, packUpdates, unpack } from './map-values.ts'
@@ -93,7 +93,7 @@ export interface MapClient<Value> extends MapMethods<Value> {
    * @throws RefusedError, from the stream, if the node fails, is removed or cannot catch up with `after`.
    * With `failIfStale`, also if the member is cut off
    */
-  watch(options?: WatchOptions): AsyncIterableIterator<MapEvent<Value>>
+  watch(options?: WatchOptions): WatchStream<MapEvent<Value>>
   /**
    * Streams the present contents of the map, and then its contents after each change. The stream reads a map
    * of any size in pages, waits through outages, and reads the map again after falling behind the history.

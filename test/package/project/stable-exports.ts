@@ -60,6 +60,7 @@ import {
   UsageError,
   type WaitingLockOptions,
   type WatchOptions,
+  type WatchStream,
 } from 'quorate-raft/machines'
 import { openNode } from 'quorate-raft/node'
 import { type MachineTestCluster, startTestCluster } from 'quorate-raft/testing'
@@ -95,7 +96,9 @@ export async function useMap(prices: MapClient<number>, signal: AbortSignal): Pr
   const seen: unknown[] = [outcomes, page.entries, page.more]
 
   const watchOptions: WatchOptions = { after: page.position, key: 'tea', failIfStale: true, signal }
-  for await (const item of prices.watch(watchOptions)) {
+  const stream: WatchStream<MapEvent<number>> = prices.watch(watchOptions)
+  seen.push(stream.position satisfies WatchOptions['after'])
+  for await (const item of stream) {
     const { event, position }: MapEvent<number> = item
     const change: MapChange<number> = event
     seen.push(position, change.type === 'set' ? change.value : change.key)

@@ -2,13 +2,14 @@
 
 import { type Deferred, deferred } from '../../common/async.ts'
 import { errorOfCall } from '../api/errors.ts'
+import type { WatchStream } from '../api/watch.ts'
 
 /**
  * A subclass implements `next`: it awaits `changed` until it has an item, and returns `finalResult` once the
  * stream has ended. The stream is not a generator, because a generator would start only at the first `next`,
  * and its `return` would not interrupt a pending `next`.
  */
-export abstract class WatchStream<Item> implements AsyncIterableIterator<Item> {
+export abstract class BaseWatcher<Item> implements WatchStream<Item> {
   readonly #machine: string
   readonly #ended = new AbortController()
   #changed: Deferred<void> | null = null
@@ -19,6 +20,8 @@ export abstract class WatchStream<Item> implements AsyncIterableIterator<Item> {
   constructor(machine: string) {
     this.#machine = machine
   }
+
+  abstract get position(): string | undefined
 
   abstract next(): Promise<IteratorResult<Item>>
 
