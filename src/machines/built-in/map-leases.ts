@@ -3,7 +3,7 @@
  *
  * - A **registration** ties a key to a process, which gives it an id. It is the **owner** of that key.
  * - A **lease** groups the registrations that one process makes with one `ttlMs`, so a renewal costs the same
- *   for any number of keys. It **expires** after `ttlMs` of leader time (map-leader-time.ts) without a
+ *   for any number of keys. It **expires** after `ttlMs` of leader time (data/expiry.ts) without a
  *   renewal, and is **revoked** when its process stops.
  * - A **takeover** is a later write or deletion of the key. The registration then remains without a key, so
  *   that its process can learn of the takeover.
@@ -22,10 +22,10 @@
  * Functions that delete a key are given `erase` of map-table.ts, which depends on this file.
  */
 
-import type { CommandContext } from '../api/definition.ts'
+import type { BuiltInContext } from '../api/built-in.ts'
 import type { DeepReadonly } from '../api/handler-types.ts'
+import { leaderTimeAt, nextTick, type Tick } from '../data/expiry.ts'
 import { type Table, table } from '../data/table.ts'
-import { leaderTimeAt, nextTick, type Tick } from './map-leader-time.ts'
 import { leaseTime } from './schemas.ts'
 
 interface Lease {
@@ -47,7 +47,7 @@ export interface LeaseState {
   tick: Tick | null
 }
 
-type Context = Omit<CommandContext<LeaseState>, 'emit'>
+type Context = Omit<BuiltInContext<LeaseState>, 'emit'>
 
 /** Why a key disappears, as the type of its event. */
 export type Removal = 'delete' | 'expire'
@@ -183,10 +183,8 @@ export function removeRegistration(
 
 /** Removes as many registrations of a lease as surely fit into an effect, and at least one. */
 function removeFirstRegistrations(context: Context, name: string, erase: (key: string) => void): void {
-  // The library adds `maxEffectBytes` to the contexts of a map. The effect has each key four times, and
-  // escaping can make a key seven times as long.
-  const { maxEffectBytes } = context as Context & { maxEffectBytes: number }
-  let room = Math.min(maxCharactersPerRemoval, maxEffectBytes / 32)
+  // The effect has each key four times, and escaping can make a key seven times as long.
+  let room = Math.min(maxCharactersPerRemoval, context.maxEffectBytes / 32)
   const ids: number[] = []
   for (const [registration, key] of context.state.registrations.entries({ prefix: registrationName(name) })) {
     room -= registration.length + (key?.length ?? 0)

@@ -8,10 +8,9 @@
 import { parseValue } from '../../common/codecs.ts'
 import type { Encoded } from '../../common/encoded.ts'
 import { CommandRejectedError } from '../../common/errors.ts'
-import type { CommandContext } from '../api/definition.ts'
-import { splitMapRow, toMapRow } from '../data/map-row.ts'
+import type { BuiltInContext, Overdue } from '../api/built-in.ts'
+import { splitRevisionRow, toRevisionRow } from '../data/revision-row.ts'
 import type { BufferedTable, ReadonlyTable, Table } from '../data/table.ts'
-import { sharedRow } from '../watch/history.ts'
 import { type LeaseState, type Removal, takeOver, timerOf } from './map-leases.ts'
 import type { MapChange, MapEntry, MapPage, MapRange } from './map-types.ts'
 import { fromStored, toStored } from './map-values.ts'
@@ -24,27 +23,27 @@ interface MapState<Value> extends LeaseState {
   readonly values: Table<Value>
 }
 
-type MapContext<Value> = CommandContext<MapState<Value>, MapChange<Value>>
+type MapContext<Value> = BuiltInContext<MapState<Value>, MapChange<Value>>
 
 /** The context of a command or a query. */
-type ReadContext = { readonly state: { readonly values: ReadonlyTable<unknown> } }
+type ReadContext = Overdue & { readonly state: { readonly values: ReadonlyTable<unknown> } }
 
 function storedEntry(values: ReadonlyTable<unknown>, key: string): MapEntry<Encoded> | undefined {
   const row = (values as BufferedTable).getEncoded(key)
-  return row === undefined ? undefined : splitMapRow(row)
+  return row === undefined ? undefined : splitRevisionRow(row)
 }
 
 export function getEntry(context: ReadContext, key: string): MapEntry<unknown> | undefined {
-  const entry = isKeyOverdue(context, key) ? undefined : storedEntry(context.state.values, key)
+  const entry = context.isOverdue(timerOf(key)) ? undefined : storedEntry(context.state.values, key)
   return entry && { value: fromStored(entry.value), revision: entry.revision }
 }
 
 /** Sets the value of a key, and leaves its time to live as it is. */
 function writeValue<Value>(context: MapContext<Value>, key: string, value: Value): void {
-  const row = toMapRow(context.revision, toStored(value))
+  const row = toRevisionRow(context.revision, toStored(value))
   ;(context.state.values as BufferedTable<Value>).setEncoded(key, row)
   // The event refers to the row, so that the value is neither sent nor kept twice.
-  context.emit({ type: 'set', key, [sharedRow]: row } as never)
+  context.emit({ type: 'set', key }, row)
   takeOver(context, key)
 }
 
@@ -64,7 +63,7 @@ export function deleteKey<Value>(context: MapContext<Value>, key: string): boole
 
 /** Removes the key if it is overdue, so that watchers see the removal before the command's own change. */
 export function purgeAndRead<Value>(context: MapContext<Value>, key: string): MapEntry<Encoded> | undefined {
-  if (isKeyOverdue(context, key)) erase(context, key, 'expire')
+  if (context.isOverdue(timerOf(key))) erase(context, key, 'expire')
   return storedEntry(context.state.values, key)
 }
 
@@ -76,19 +75,13 @@ export function erase<Value>(context: MapContext<Value>, key: string, type: Remo
   takeOver(context, key)
 }
 
-function isKeyOverdue(context: ReadContext, key: string): boolean {
-  // The library adds `isOverdue` to the contexts of a map. After an outage, calls run before the timers fire.
-  const { isOverdue } = context as ReadContext & { isOverdue: (timer: string) => boolean }
-  return isOverdue(timerOf(key))
-}
-
 export function readPage(context: ReadContext, range: MapRange): Omit<MapPage<unknown>, 'position'> {
   const { values } = context.state
   const { limit, ...bounds } = range
   const entries: [string, unknown][] = []
   let bytes = 0
   for (const key of values.keys(bounds)) {
-    if (isKeyOverdue(context, key)) continue
+    if (context.isOverdue(timerOf(key))) continue
     if (entries.length === limit || entries.length === maxPageEntries || bytes >= maxPageBytes) {
       if (limit !== undefined) return { entries, more: true }
       // A caller that expects all entries would take a page for the whole range.

@@ -5,7 +5,7 @@
 
 import { argumentError, OptionsError } from '../../base/errors.ts'
 import { parseValue, stringifyValue } from '../../common/codecs.ts'
-import { splitMapRow } from './map-row.ts'
+import { splitRevisionRow } from './revision-row.ts'
 import type { Store } from './store.ts'
 import { BufferedTable, type TableRange } from './table.ts'
 import { fieldsOf, isTable } from './transaction.ts'
@@ -63,8 +63,8 @@ export function readRows(store: Store, table: string, { limit = 0, ...bounds }: 
   let length = 0
   for (const key of new BufferedTable(table, stored).keys(bounds)) {
     if (rows.length === limit || length >= maxPageLength) return { rows, more: true }
-    // The revision in the row of a map is omitted, and a row of bytes is shown as text.
-    const row = splitMapRow(stored.get(key) ?? '').value
+    // A row's revision is omitted, and a row of bytes is shown as text.
+    const row = splitRevisionRow(stored.get(key) ?? '').value
     const text = typeof row === 'string' ? row : stringifyValue(parseValue(row))
     rows.push({ key, text: text.slice(0, maxPageLength), isTruncated: text.length > maxPageLength })
     length += key.length + text.length

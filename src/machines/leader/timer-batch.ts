@@ -14,7 +14,7 @@ import { firesTimers } from '../replica/due-work.ts'
 import { type Change, encodeEffect, noResult, toOutcome } from '../replica/effect.ts'
 import type { Instance } from '../replica/instance.ts'
 import type { DraftState } from './draft-state.ts'
-import { isBuiltIn, runHandler } from './handler.ts'
+import { runHandler } from './handler.ts'
 import { type Candidate, toCandidate } from './limit-guard.ts'
 
 /**
@@ -54,10 +54,10 @@ function fillBatch(draft: DraftState, entry: ApplyContext, batch: Batch, endsAt:
   const { changes } = batch
   let bytes = 0
 
-  // The downtime is recorded first, because it determines which keys of a map are due (data/downtime.ts).
+  // The downtime is recorded first, because it determines which timers are due.
   for (const instance of draft.instances.values()) {
     const { store } = draft.rowsOf(instance)
-    const writes = instance.hasExpiringKeys(store) ? instance.downtime(store, entry).writes : []
+    const writes = instance.clock.needsDowntime(store) ? instance.clock.read(store, entry).writes : []
     if (writes.length === 0) continue
     const candidate = toCandidate(noResult, [instance.name, 'write', writes, []])
     bytes += draft.apply(instance, candidate).length
@@ -104,7 +104,7 @@ function runTimer(draft: DraftState, entry: ApplyContext, batch: Batch, timer: M
   }
   const handler = (context: CommandContext<unknown>): number => {
     // The timers of the built-in machines do not use the revision as an id, so they may share it.
-    if (!isBuiltIn(instance)) Object.defineProperty(context, 'revision', { get: readRevision })
+    if (!instance.machine.isBuiltIn) Object.defineProperty(context, 'revision', { get: readRevision })
     context.clearTimer(key)
     refusePromise(instance.machine.onTimer?.(context, key))
     // This result is used only to check the size. It is the longest result that a batch can have, so a

@@ -5,17 +5,10 @@ import type { QueryContext } from '../api/definition.ts'
 import { copyRejection, tooSlowError } from '../api/errors.ts'
 import { validateArguments } from '../api/schema.ts'
 import { refusePromise } from '../api/synchronous.ts'
-import type { Store } from '../data/store.ts'
-import { storedDueAt } from '../data/timers.ts'
+import { isDue } from '../data/timers.ts'
 import { storedVersion } from '../releases/migrations.ts'
 import type { History } from '../watch/history.ts'
 import type { Instance } from './instance.ts'
-
-/**
- * A query ignores a key of a map once its timer is this late. A member's estimate of the time may be ahead of
- * the leader's, and a command must not find a key that an earlier query has reported as missing.
- */
-const overdueMs = 1000
 
 /**
  * Returns a copy of the result, which does not refer to the tables.
@@ -37,7 +30,10 @@ export function runQuery(instance: Instance, method: string, input: unknown[], v
     const store = instance.view(version)
     const transaction = instance.begin(store, assertInTime)
     const context = new LazyQueryContext(transaction.state, storedVersion(store), instance.history)
-    if (instance.machine.kind === 'map') context.isOverdue = overdueKeys(instance, store)
+    if (instance.machine.isBuiltIn) {
+      const time = instance.clock.readForQuery(store, instance.owner.now)
+      context.isOverdue = (key) => isDue(store, key, time)
+    }
     try {
       const result = copyValue(refusePromise(query(context, ...args)))
       // The application may have caught the exception of a table.
@@ -53,19 +49,10 @@ export function runQuery(instance: Instance, method: string, input: unknown[], v
   }
 }
 
-/** Returns the test for the keys of a map that have expired, although their timer has yet to fire. */
-function overdueKeys(instance: Instance, store: Store): (key: string) => boolean {
-  const now = instance.hasExpiringKeys(store) ? instance.owner.now() : null
-  if (now === null) return () => false
-  const downtimeMs = instance.downtime(store, now).totalMs
-  return (key) => storedDueAt(store, key) <= now.elapsed + downtimeMs - overdueMs
-}
-
 /** Computes the position only for the queries that use it. */
 class LazyQueryContext implements QueryContext<unknown> {
   readonly state: unknown
   readonly version: number
-  /** Only for a map. */
   declare isOverdue?: (key: string) => boolean
   readonly #history: History
 

@@ -2,7 +2,7 @@
  * The specification of machines: each command runs on a copy of the whole state, which replaces the state if
  * the command returns. All replicas have the same bugs in their tables, transactions and timers, so comparing
  * them cannot reveal those. The model must therefore share no code with them. It imports `BufferedTable` only
- * to recognize the result of `table()`, and `splitMapRow` only to read the events of a map.
+ * to recognize the result of `table()`, and `splitRevisionRow` only to read the events of a map.
  */
 
 import { describeCause } from '../../../../src/base/errors.ts'
@@ -10,13 +10,13 @@ import { jsonCodec, parseValue } from '../../../../src/common/codecs.ts'
 import type { Encoded } from '../../../../src/common/encoded.ts'
 import { CommandRejectedError, HandlerError } from '../../../../src/common/errors.ts'
 import type { ApplyContext } from '../../../../src/common/state-machine.ts'
+import type { BuiltInContext } from '../../../../src/machines/api/built-in.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
 import type { CommandContext, Machines, ResolvedMachine } from '../../../../src/machines/api/definition.ts'
 import type { AnyMigration, StepContext } from '../../../../src/machines/api/migration.ts'
 import { validateArguments } from '../../../../src/machines/api/schema.ts'
-import { splitMapRow } from '../../../../src/machines/data/map-row.ts'
+import { splitRevisionRow } from '../../../../src/machines/data/revision-row.ts'
 import { BufferedTable, type Table, type TableRange } from '../../../../src/machines/data/table.ts'
-import { sharedRow } from '../../../../src/machines/watch/history.ts'
 
 /** The replicated data of one machine. A table is a `Map`. */
 export interface MachineData {
@@ -228,11 +228,11 @@ export class SerialModel {
     const state = open(before)
     const timers = new Map(before.timers)
     const events: [string, unknown][] = []
-    const context: CommandContext<unknown> & { isOverdue(key: string): boolean } = {
+    const context: BuiltInContext<unknown> = {
       ...entry,
       version: before.version,
       state,
-      emit: (event) => void events.push([machine.eventKey?.(event) ?? '', copyEvent(event)]),
+      emit: (event, row) => void events.push([machine.eventKey?.(event) ?? '', copyEvent(event, row)]),
       setTimer: (key, { afterMs, at }) =>
         void timers.set(
           key,
@@ -240,6 +240,7 @@ export class SerialModel {
         ),
       clearTimer: (key) => void timers.delete(key),
       isOverdue: (key) => (before.timers.get(key)?.[1] ?? Infinity) <= entry.elapsed,
+      maxEffectBytes: Infinity,
     }
     const result = handler(context)
     const lastEvent = before.lastEvent + events.length
@@ -367,10 +368,9 @@ function decodeState(
   return state
 }
 
-function copyEvent(event: unknown): unknown {
-  const { [sharedRow]: row, ...rest } = Object(event) as { [sharedRow]?: Encoded }
+function copyEvent(event: unknown, row: Encoded | undefined): unknown {
   if (row === undefined) return codec.decode(codec.encode(event))
-  return { ...rest, value: parseValue(splitMapRow(row).value) }
+  return { ...(event as object), value: parseValue(splitRevisionRow(row).value) }
 }
 
 function compare(a: string, b: string): number {

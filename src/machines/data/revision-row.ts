@@ -1,6 +1,6 @@
 /**
- * The row of a map's key: `@`, the revision of the key's last write, a space and the encoded value. No
- * encoded value starts with `@`.
+ * A row with a revision: `@`, the revision of the key's last write, a space and the encoded value. No encoded
+ * value starts with `@`, so the rows of a backup can be read without the definition of their machine.
  */
 
 import { decodeText } from '../../codec/bytes.ts'
@@ -14,12 +14,12 @@ const unknownRevision = 1
 const space = 0x20
 const atSign = 0x40
 
-export function toMapRow(revision: number, value: Encoded): Encoded {
+export function toRevisionRow(revision: number, value: Encoded): Encoded {
   return prefixed(`@${revision} `, value)
 }
 
 /** The value shares its memory with the row. A row without a revision is returned as the value. */
-export function splitMapRow(row: Encoded): { readonly revision: number; readonly value: Encoded } {
+export function splitRevisionRow(row: Encoded): { readonly revision: number; readonly value: Encoded } {
   const isText = typeof row === 'string'
   if ((isText ? row.charCodeAt(0) : row[0]) !== atSign) return { revision: unknownRevision, value: row }
   const end = isText ? row.indexOf(' ') : row.indexOf(space)

@@ -1,0 +1,31 @@
+/** Defines a built-in machine, which needs more than `defineMachine` offers to applications. */
+
+import type { Encoded } from '../../common/encoded.ts'
+import type { Checked, CommandContext, Machine, MachineDefinition, QueryContext } from './definition.ts'
+import { defineMachine } from './definition.ts'
+
+export interface Overdue {
+  /** Returns whether a timer is due, but has yet to fire. After an outage, calls run before the timers. */
+  readonly isOverdue: (timer: string) => boolean
+}
+
+export interface BuiltInContext<State, Event = unknown> extends CommandContext<State, Event>, Overdue {
+  /** With `row`, which the same handler must write, the event takes its `value` from there. See `rowForm`. */
+  readonly emit: (event: Event | Omit<Event, 'value'>, row?: Encoded) => void
+  readonly maxEffectBytes: number
+}
+
+/** Like `defineMachine`, with the contexts above. The caller sets the other fields in which it differs. */
+export function defineBuiltIn<State extends object, Commands, Queries, Event, Client, Schemas = unknown>(
+  definition: Omit<
+    MachineDefinition<State, Event, Commands, Queries, Client, Schemas>,
+    'commands' | 'queries' | 'onTimer'
+  > & {
+    readonly commands: Checked<Commands, BuiltInContext<State, Event>, Schemas>
+    readonly queries: Checked<Queries, QueryContext<State> & Overdue, Schemas>
+    readonly onTimer: (context: BuiltInContext<State, Event>, key: string) => void
+  },
+): Machine<Client> {
+  const { resolved } = defineMachine(definition as never)
+  return { resolved: { ...resolved, isBuiltIn: true, checksSharedObjects: false } }
+}

@@ -1,0 +1,126 @@
+/** The clocks by which things expire: `elapsed`, `elapsed` with downtime, and leader time (ADR 0024). */
+
+import type { ClusterTime } from '../../common/state-machine.ts'
+import type { Store, Write } from './store.ts'
+
+export type TimeInTerm = ClusterTime & { readonly term: number }
+
+/** The clock of a machine's `context.elapsed`, and of the timers that it sets with `afterMs`. */
+export type TimerClock = 'elapsed' | 'elapsed-with-downtime'
+
+type Row = readonly [term: number, offsetMs: number, totalMs: number]
+type Reading = { readonly elapsed: number; readonly writes: readonly Write[] }
+
+/** The offset varies a little with each comparison of the clocks. A smaller change is not recorded. */
+const toleranceMs = 100
+/**
+ * A query regards a timer as overdue once it is this late. A member's estimate of the time may be ahead of
+ * the leader's, and a command must not find a key that an earlier query has reported as missing.
+ */
+const overdueMs = 1000
+
+/**
+ * Reads the {@link TimerClock} of one machine. **Downtime** is what `elapsed` omits: after a restart of all
+ * members, it continues from the last command, without the outage and any idle time before a crash.
+ *
+ * Downtime increases the offset, which is `timestamp - elapsed`. A step of the wall clocks also changes the
+ * offset, but must not expire keys. To tell the two apart, each leader records the offset and its own term in
+ * the row `downtime` of the table `meta`. Growth of the offset is downtime only if this process has not known
+ * the leaders since that term, because only then may the cluster have stopped.
+ */
+export class ExpiryClock {
+  readonly #clock: TimerClock
+  /** The first term whose leader this process has known. */
+  #firstTerm = Infinity
+
+  constructor(clock: TimerClock) {
+    this.#clock = clock
+  }
+
+  leaderKnown(term: number): void {
+    this.#firstTerm = Math.min(this.#firstTerm, term)
+  }
+
+  /** Returns whether the store has timers that downtime would advance. */
+  needsDowntime(store: Store): boolean {
+    return this.#clock === 'elapsed-with-downtime' && store.rows('timers').size > 0
+  }
+
+  /** Returns the time, and the write that records its downtime, unless the row is current. */
+  read(store: Store, now: TimeInTerm): Reading {
+    if (this.#clock === 'elapsed') return { elapsed: now.elapsed, writes: [] }
+    const row = readRow(store)
+    if (row === undefined) return record(now, 0)
+
+    const [recordedTerm, recordedOffsetMs, totalMs] = row
+    const changeMs = now.timestamp - now.elapsed - recordedOffsetMs
+    const isCurrent = recordedTerm === now.term && Math.abs(changeMs) <= toleranceMs
+    if (isCurrent) return { elapsed: now.elapsed + totalMs, writes: [] }
+
+    // This process knows the leader of the current term, even if `#firstTerm` does not reflect that yet.
+    const hasKeptRunning = Math.min(now.term, this.#firstTerm) <= recordedTerm
+    // A key may have been written at an offset up to the tolerance above the recorded one. The tolerance is
+    // subtracted, so that such a key does not expire early.
+    return record(now, totalMs + (hasKeptRunning ? 0 : Math.max(0, changeMs - toleranceMs)))
+  }
+
+  /** Returns the time up to which a query regards timers as overdue. */
+  readForQuery(store: Store, estimateTime: () => TimeInTerm | null): number {
+    const now = this.needsDowntime(store) ? estimateTime() : null
+    return now === null ? -Infinity : this.read(store, now).elapsed - overdueMs
+  }
+}
+
+function record({ term, timestamp, elapsed }: TimeInTerm, totalMs: number): Reading {
+  const row: Row = [term, timestamp - elapsed, totalMs]
+  return { elapsed: elapsed + totalMs, writes: [['meta', 'downtime', JSON.stringify(row)]] }
+}
+
+function readRow(store: Store): Row | undefined {
+  const text = store.rows('meta').get('downtime')
+  return text === undefined ? undefined : (JSON.parse(text) as Row)
+}
+
+/** Returns how far the clock of a store's timers is ahead of `elapsed`, as last recorded. */
+export function recordedDowntime(store: Store): number {
+  return readRow(store)?.[2] ?? 0
+}
+
+/**
+ * **Leader time** is the time for which the cluster has provably had a leader. A machine that needs it stores
+ * the latest tick of a timer, and only the time between two ticks of one term counts.
+ */
+export interface Tick {
+  readonly term: number
+  readonly elapsed: number
+  readonly leaderTime: number
+  /** The delay of the next tick. */
+  readonly intervalMs: number
+}
+
+type Now = Pick<Tick, 'term' | 'elapsed'>
+
+/** The time after the last tick of a term is not counted, so each new leader extends a lease a little. */
+const ticksPerLease = 20
+/** The ticks of a term start at this interval and slow down, so that most of a short term counts too. */
+const firstIntervalMs = 10
+const intervalGrowth = 1.25
+/**
+ * A leader whose tick is late by more than this share of a lease has stalled. It has accepted no renewals
+ * either, so the rest of the delay is not counted.
+ */
+const maxLateShare = 0.2
+
+export function leaderTimeAt(last: Tick | null, { term, elapsed }: Now, shortestTtlMs: number): number {
+  if (last === null) return 0
+  if (last.term !== term) return last.leaderTime
+  const maxMs = last.intervalMs + maxLateShare * shortestTtlMs
+  return last.leaderTime + Math.min(elapsed - last.elapsed, maxMs)
+}
+
+export function nextTick(last: Tick | null, now: Now, shortestTtlMs: number): Tick {
+  const { term, elapsed } = now
+  const grownMs = last?.term === term ? intervalGrowth * last.intervalMs : firstIntervalMs
+  const intervalMs = Math.ceil(Math.min(grownMs, shortestTtlMs / ticksPerLease))
+  return { term, elapsed, leaderTime: leaderTimeAt(last, now, shortestTtlMs), intervalMs }
+}
