@@ -3,9 +3,9 @@
  * JSON.
  */
 
-import type { JobMetrics } from '../cluster/api/metrics.ts'
 import type { ClusterStatus } from '../cluster/operations/cluster-status.ts'
 import type { Health } from '../common/health.ts'
+import type { JobMetrics } from '../common/job-metrics.ts'
 import type { MachineInfo } from '../machines/access.ts'
 import type { RowPage, TableInfo } from '../machines/data/rows.ts'
 import type { TableRange } from '../machines/data/table.ts'
