@@ -11,10 +11,11 @@ import {
   eventWindow,
   type Progress,
 } from '../client/protocol.ts'
-import { attach, toReference } from '../common/encoded.ts'
+import { attach, type Encoded, toReference } from '../common/encoded.ts'
 import { overloadedError } from '../common/errors.ts'
 import type { TimeSlice } from '../common/time-slice.ts'
 import type { WatchOptions } from '../machines/api/watch.ts'
+import { assertKnownEvent, type EventVersions } from '../machines/watch/conversion.ts'
 import { Cursor, type Feed } from '../machines/watch/cursor.ts'
 import { type CallTime, sequenceOf, type StoredEvent } from '../machines/watch/history.ts'
 import { checkWatchOptions } from '../machines/watch/watchers.ts'
@@ -24,11 +25,17 @@ const watcherOverhead = 512
 /** The approximate length of a delivery or a position in a batch. */
 const itemLength = 24
 
+interface Watcher {
+  readonly cursor: Cursor
+  /** @throws RefusedError if the client would misread an event of this version */
+  readonly checkVersion: (eventVersion: number) => void
+}
+
 export class EventPublisher {
   readonly #channel: Channel
   readonly #slice: TimeSlice
   /** By the id of the `watch` request. */
-  readonly #cursors = new Map<number, Cursor>()
+  readonly #watchers = new Map<number, Watcher>()
   readonly #feeds = new Set<Feed>()
   /** The watchers that may have unsent events, in the order of their turns. */
   readonly #behind = new Set<number>()
@@ -49,15 +56,22 @@ export class EventPublisher {
   }
 
   /**
+   * @param version - the version of the client's definition of the machine
    * @param since - extends the start from `options.after` back to the client's call of `watch`
    * @throws OptionsError, PositionError, or RefusedError if the client has too many watchers
    */
-  add(id: number, feed: Feed, options: WatchOptions, since?: CallTime): void {
+  add(
+    id: number,
+    feed: Feed & { readonly machine: EventVersions },
+    version: number,
+    options: WatchOptions,
+    since?: CallTime,
+  ): void {
     checkWatchOptions(options)
     this.delete(id)
     if (this.#bytes >= maxWatcherBytes) {
       throw overloadedError(
-        `Cannot watch ${feed.name}, because the client has ${this.#cursors.size} watchers`,
+        `Cannot watch ${feed.name}, because the client has ${this.#watchers.size} watchers`,
       )
     }
     const cursor = new Cursor(feed, options, () => {
@@ -67,23 +81,24 @@ export class EventPublisher {
     if (options.after === undefined) cursor.resume(feed.history.last + 1)
     else cursor.resumeAfter(options.after)
     if (since !== undefined) cursor.resume(feed.history.firstSince(since, sequenceOf(options.after) ?? 0))
-    this.#cursors.set(id, cursor)
+    const checkVersion = (eventVersion: number): void => assertKnownEvent(feed.machine, version, eventVersion)
+    this.#watchers.set(id, { cursor, checkVersion })
     this.#feeds.add(feed)
     this.#bytes += sizeOf(cursor)
     this.#lastId = id
   }
 
   delete(id: number): void {
-    const cursor = this.#cursors.get(id)
+    const cursor = this.#watchers.get(id)?.cursor
     if (cursor === undefined) return
     cursor.close()
-    this.#cursors.delete(id)
+    this.#watchers.delete(id)
     this.#behind.delete(id)
     this.#bytes -= sizeOf(cursor)
   }
 
   close(): void {
-    for (const id of this.#cursors.keys()) this.delete(id)
+    for (const id of this.#watchers.keys()) this.delete(id)
   }
 
   /** Records that the client has received batches of this total length. */
@@ -97,7 +112,7 @@ export class EventPublisher {
    * otherwise drop out of the history, and the watcher could not continue on another member.
    */
   reportProgress(): void {
-    if (this.#cursors.size === 0) return
+    if (this.#watchers.size === 0) return
     const progress = JSON.stringify({
       positions: Array.from(this.#feeds, ({ name, history }) => [name, history.positionOf(history.last)]),
       lastId: this.#lastId,
@@ -122,11 +137,13 @@ export class EventPublisher {
     const batch: EventBatch = { events: [], deliveries: [] }
     const attachments: Uint8Array[] = []
     const indexes = new Map<StoredEvent, number>()
+    const errors: Encoded[] = []
     let room = eventWindow - this.#unacknowledged
     // The iterator of a set also visits the ids that are added again.
     for (const id of this.#behind) {
-      const cursor = this.#cursors.get(id) as Cursor
-      const sequence = this.#take(id, cursor)
+      const watcher = this.#watchers.get(id) as Watcher
+      const { cursor } = watcher
+      const sequence = this.#take(id, watcher, errors)
       if (sequence !== null) {
         const { history } = cursor.feed
         const event = history.at(sequence) as StoredEvent
@@ -143,21 +160,26 @@ export class EventPublisher {
       }
       if (room <= 0 || this.#slice.isOver()) break
     }
-    if (batch.events.length === 0) return
-    const value = attach(JSON.stringify(batch), attachments)
-    this.#unacknowledged += value.length
-    this.#channel.send(encodeMessage({ type: 'events' }, value))
+    if (batch.events.length > 0) {
+      const value = attach(JSON.stringify(batch), attachments)
+      this.#unacknowledged += value.length
+      this.#channel.send(encodeMessage({ type: 'events' }, value))
+    }
+    // The client drops the events of a watcher that has failed, so the errors follow the batch.
+    for (const error of errors) this.#channel.send(error)
   }
 
-  #take(id: number, cursor: Cursor): number | null {
+  /** Returns the watcher's next event, if any. Ends a watcher that fails, and adds its response to `errors`. */
+  #take(id: number, { cursor, checkVersion }: Watcher, errors: Encoded[]): number | null {
     this.#behind.delete(id)
     try {
       const sequence = cursor.take()
+      if (sequence !== null) checkVersion((cursor.feed.history.at(sequence) as StoredEvent).version)
       if (!cursor.isWaiting) this.#behind.add(id)
       return sequence
     } catch (error) {
       this.delete(id)
-      this.#channel.send(encodeMessage({ id, outcome: 'error' }, encodeError(error)))
+      errors.push(encodeMessage({ id, outcome: 'error' }, encodeError(error)))
       return null
     }
   }

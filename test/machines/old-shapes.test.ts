@@ -281,6 +281,35 @@ clusterTest("an event is converted only up to the watcher's own version", async 
   expect(await history(on(2).bank, 1)).toMatchObject([{ event: 5000, version: 3 }])
 })
 
+const laterEvents: [title: string, Conversion[], isDelivered: boolean][] = [
+  ['a conversion', [times(100)], false],
+  ['no declaration', [undefined], false],
+  ['a conversion after unchanged events', ['unchanged', times(100)], false],
+  ['unchanged events', ['unchanged', 'unchanged'], true],
+]
+
+for (const [title, conversions, isDelivered] of laterEvents)
+  clusterTest(`an old client's watcher meets a migration with ${title}`, async (cluster) => {
+    const on = await start(cluster, converting([]))
+    const { bank } = (await connectTo(cluster, converting([]))).machines
+    const open = bank.watch({ after: '0' })
+    await on(1).bank.deposit(5)
+    const current = converting(conversions, 1)
+    await deploy(cluster, current)
+    await cluster.until(() => accessOf(cluster, 2).find('bank').dataVersion === conversions.length + 1)
+    await bank.deposit(7)
+
+    // The second stream gets the old event and the error at once.
+    for (const stream of [open, bank.watch({ after: '0' })]) {
+      const [old] = await take(stream, 1)
+      expect(old).toMatchObject({ event: 5, version: 1 })
+      const outcome = await stream.next().catch((error: unknown) => error)
+      expect(outcome).toMatchObject(isDelivered ? { value: { event: 7 } } : { reason: 'outdated-client' })
+      const { machines } = await connectTo(cluster, current)
+      expect(await take(machines.bank.watch({ after: old?.position }), 1)).toMatchObject([{ event: 7 }])
+    }
+  })
+
 test.each([1, 32, 33, 10_000])('a cached result keeps the version %i', (version) => {
   const result = { kind: 'value', bytes: Uint8Array.of(7), version } as const
   expect(unpackResult(packResult(result, 300))).toEqual([result, 300])

@@ -37,7 +37,8 @@ export type Migration<State, Event = never> = {
    * Converts an event of the previous version for a watcher, in the watcher's process, and returns the new
    * event. Give the parameter the type of the old event. `'unchanged'` declares that old events need no
    * conversion. Without this property, a watcher throws at an event from before this migration, unless its
-   * `minVersion` covers that event.
+   * `minVersion` covers that event. A client that lacks this migration cannot convert later events back, so
+   * its watchers throw `outdated-client` at the first of them, unless this property is `'unchanged'`.
    *
    * The stored events stay as they are, so positions remain valid, `key` and `prefix` select by the original
    * key, and `events` may be added to a migration that has already run.

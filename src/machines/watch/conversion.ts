@@ -47,3 +47,23 @@ function callConversion(convert: (event: never) => unknown, event: unknown, vers
     throw new HandlerError('exception', problem, cause)
   }
 }
+
+/**
+ * A watcher cannot convert an event back to its own version, and would misread a new shape or unit.
+ * @param machine - the member's definition, which has the migrations that the watcher lacks
+ * @throws RefusedError if a migration after the watcher's version may have changed the event
+ */
+export function assertKnownEvent(machine: EventVersions, watcherVersion: number, eventVersion: number): void {
+  if (eventVersion <= watcherVersion) return
+  const problem = `Cannot deliver an event of version ${eventVersion} to a watcher of version ${watcherVersion}`
+  if (eventVersion > machine.version)
+    throw new RefusedError(
+      'incompatible-data',
+      `${problem}, because the member's release lacks that migration`,
+    )
+  for (const [version, { events }] of machine.migrations) {
+    if (version <= watcherVersion || version > eventVersion || events === 'unchanged') continue
+    const cause = `migration ${version} does not declare \`events: 'unchanged'\``
+    throw new RefusedError('outdated-client', `${problem}, because ${cause}`)
+  }
+}
