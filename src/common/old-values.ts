@@ -1,17 +1,28 @@
 /**
- * Reads the form in which 1.0.0-rc.1 has stored the values that JSON lacks: `~`, followed by the output of
- * the devalue package. That output is a flat array of values. The first value is the root, and a container
- * refers to its items by their indexes in the array.
+ * The form in which 1.0.0-rc.1 has stored the values that JSON lacks: `~`, followed by the output of the
+ * devalue package. That output is a flat array of values. The first value is the root, and a container refers
+ * to its items by their indexes in the array. Only the replay of that release's log still writes this form.
  */
 
 // The declarations of devalue refer to Float16Array.
 /// <reference lib="esnext.float16" />
 
-import { unflatten } from 'devalue'
+import { stringify, unflatten } from 'devalue'
 import { isBytes, isObject } from '../base/validate.ts'
 import { refuse } from './encoded.ts'
-import { maxBigIntLength, toBuffer, valueLimits } from './plain-data.ts'
+import { maxBigIntLength, PlainData, toBuffer, valueLimits } from './plain-data.ts'
 
+/** The types that devalue would change or refuse. */
+const reducers = {
+  Buffer: (value: unknown) => isBytes(value) && value.constructor !== Uint8Array && new Uint8Array(value),
+  // An object with the key `__proto__`, which JSON.parse also returns.
+  Entries: (value: unknown) =>
+    isObject(value) &&
+    Object.hasOwn(value, '__proto__') && [
+      new Map(Object.entries(value)),
+      Object.getPrototypeOf(value) === null,
+    ],
+}
 const revivers = {
   Buffer: (bytes: unknown) => (isBytes(bytes) ? toBuffer(bytes) : refuse('an invalid Buffer')),
   Entries: ([entries, isBare]: [Map<string, unknown>, boolean]): unknown =>
@@ -30,6 +41,19 @@ const supportedTypes = /* @__PURE__ */ new Set([
 ])
 /** The references with which devalue marks a hole and a sparse array. */
 const sparseMarkers = /* @__PURE__ */ new Set([-2, -7])
+/** Equal strings would otherwise share an index. */
+const withoutSharing = { operations: { identify: () => ({}) } }
+
+/**
+ * Returns exactly the text that 1.0.0-rc.1 has written for a value.
+ * @throws UsageError that names the property, if the value is not supported
+ */
+export function toOldText(value: unknown): string {
+  // devalue writes the whole buffer of a byte array, so each needs its own.
+  const copiesBytes = true
+  const data = new PlainData(value, valueLimits.any, copiesBytes)
+  return data.isJson ? JSON.stringify(data.value) : `~${stringify(data.value, reducers, withoutSharing)}`
+}
 
 /** @throws if the nodes are malformed */
 export function fromDevalue(nodes: unknown[]): unknown {

@@ -3,6 +3,7 @@ import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
 import { jsonCodec } from 'quorate-raft/cluster'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { withOldEncoding } from '../../src/common/codecs.ts'
 
 const codec = jsonCodec<unknown>()
 const roundTrip = (value: unknown): unknown => codec.decode(codec.encode(value))
@@ -106,7 +107,7 @@ test.each([
   expect(() => codec.decode(encoded)).toThrow(problem)
 })
 
-// The data of 1.0.0-rc.1 contains these texts, so a new version of devalue must read them too.
+// The data of 1.0.0-rc.1 contains these texts, so a new version of devalue must read and write them too.
 test.each<[string, unknown]>([
   ['~-3', NaN],
   ['~[[-1,-3,-4,-5,-6,1],null]', [undefined, NaN, Infinity, -Infinity, -0, null]],
@@ -117,8 +118,9 @@ test.each<[string, unknown]>([
   ['~[["Buffer",1],["Uint8Array",2],["ArrayBuffer","YQ=="]]', Buffer.from('a')],
   ['~[["null","a",1],1]', Object.assign(Object.create(null), { a: 1 })],
   ['~[["Entries",1],[2,4],["Map",3,-1],"__proto__",false]', { ['__proto__']: undefined }],
-])('reads the earlier form %s', (encoded, value) => {
+])('reads and writes the earlier form %s', (encoded, value) => {
   expect(decode(encoded)).toStrictEqual(value)
+  expect(new TextDecoder().decode(withOldEncoding(() => codec.encode(value)))).toBe(encoded)
 })
 
 const chain = (length: number): string =>

@@ -34,6 +34,16 @@ test('a member that replays the log and one that loads a snapshot apply the same
   await propose('large-5', 32 * mib)
   expect(await propose('kept', 0)).toMatchObject({ result: '8', revision: 8 })
   await expect(propose('large-3', 16 * mib)).rejects.toMatchObject({ code: 'ERR_RESULT_OUTDATED' })
+
+  // A command of that release may have another encoding now, so its retry looks like a different command.
+  const reason = 'idempotency-key-reused'
+  for (const member of [log, snapshot]) {
+    const retry = (idempotencyKey: string) => member.propose(['other', 0], { idempotencyKey })
+    const message = expect.stringMatching(/1\.0\.0-rc\.1, the command may have been applied/) as string
+    await expect(retry('kept')).rejects.toMatchObject({ reason, message })
+    const fix = expect.stringMatching(/^Use a new key/) as string
+    await expect(retry('evicted')).rejects.toMatchObject({ reason, fix })
+  }
   const expected = [...recorded, 'evicted', 'large-5']
   expect(await states()).toEqual([expected, expected])
 })

@@ -25,6 +25,8 @@ export class IdempotencyKeys {
   readonly #outcomes: KeyTable
   readonly #results: KeyTable
   readonly #limits: Limits
+  /** The revision of the first key that this object has stored under the current rule. Not replicated. */
+  #firstCurrentRevision: Revision = Infinity
 
   /** @param changes - receives every change, unless it is `null` */
   constructor(changes: RecordChanges | null, limits: Limits) {
@@ -87,6 +89,16 @@ export class IdempotencyKeys {
     return (this.#results.get(key) ?? stored).result
   }
 
+  /**
+   * Returns whether 1.0.0-rc.1 may have stored a key that a lookup has just found. Records do not tell, so
+   * that is true of every key that was loaded. The answer differs between nodes, and must not affect the state.
+   */
+  mayBeLegacy(key: string): boolean {
+    const { result } = (this.#outcomes.get(key) ?? this.#results.get(key)) as StoredKey
+    const [, revision] = unpackResult(result)
+    return revision < this.#firstCurrentRevision
+  }
+
   /** Caches the result of a command for which {@link IdempotencyKeys.lookUp} has just returned `'new'`. */
   store(
     key: string,
@@ -97,7 +109,10 @@ export class IdempotencyKeys {
   ): void {
     const { hasLegacyKey = false } = operation
     const stored = { key, elapsed, checksum: checksumOf(operation), result: packResult(result, revision) }
-    if (!hasLegacyKey) this.#addOutcome(stored, result, revision)
+    if (!hasLegacyKey) {
+      this.#addOutcome(stored, result, revision)
+      this.#firstCurrentRevision = Math.min(this.#firstCurrentRevision, revision)
+    }
     if (hasLegacyKey || this.#isLarge(result)) this.#results.add(stored, revision)
   }
 
