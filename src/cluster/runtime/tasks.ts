@@ -34,8 +34,8 @@ export class Tasks {
   /** The node's own timeouts, which do not delay a stop. */
   readonly #backgroundWaiters = new Waiters()
   readonly #conditions = new Conditions()
-  /** How many conditions are sleeps of an election timeout or more, which do not need every tick. */
-  #longSleepCount = 0
+  /** The sleeps of an election timeout or more, which need neither every pass nor every tick. */
+  readonly #longSleeps = new Conditions()
   #polledSteps: (() => boolean)[] = []
   readonly #spawned = new Set<Promise<unknown>>()
   /**
@@ -52,17 +52,20 @@ export class Tasks {
       this.requests.close(cancellation)
       this.#backgroundWaiters.close(cancellation)
       this.#conditions.close()
+      this.#longSleeps.close()
     })
   }
 
   /** Whether a condition must be evaluated more often than once per heartbeat interval. */
   get needsEveryTick(): boolean {
-    return this.#conditions.size > this.#longSleepCount
+    return this.#conditions.size > 0
   }
 
   /** Whether anything is waiting for time to pass. */
   get hasDeadlines(): boolean {
-    return this.requests.size + this.#backgroundWaiters.size + this.#conditions.size > 0
+    return (
+      this.requests.size + this.#backgroundWaiters.size + this.#conditions.size + this.#longSleeps.size > 0
+    )
   }
 
   /** The work that was passed to {@link Tasks.spawn} and has not settled. */
@@ -104,8 +107,7 @@ export class Tasks {
     const hasEnded = (): boolean => clock.now() >= endsAt
     if (ms < electionTimeoutMs) return this.waitUntil(hasEnded)
     this.#loop.startTimer()
-    this.#longSleepCount++
-    return this.#conditions.when(hasEnded).finally(() => this.#longSleepCount--)
+    return this.#longSleeps.when(hasEnded)
   }
 
   /**
@@ -175,12 +177,13 @@ export class Tasks {
   }
 
   /**
-   * Cancels the work whose deadline has passed. `explain` returns a known cause of delays, to include in the
-   * errors.
+   * Cancels the work whose deadline has passed, and ends the long sleeps that are over. `explain` returns a
+   * known cause of delays, to include in the errors.
    */
   expire(explain: () => string | null): void {
     if (!this.#isExpiring) this.#expireRequests(explain)
     this.#backgroundWaiters.expire(this.#options.clock.now())
+    this.#longSleeps.evaluate()
   }
 
   #expireRequests(explain: () => string | null): void {
