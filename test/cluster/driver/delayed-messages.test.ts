@@ -36,6 +36,16 @@ test('does not delay messages to a follower until its forwarded entry is committ
   ])
 })
 
+test('drops the response to an announcement, but not the response to a later probe', () => {
+  const delayedMessages = new DelayedMessages()
+  const acknowledgment = message('MsgAppResp', { reject: false, match: 5 })
+  delayedMessages.recordCommit(5)
+  expect(delayedMessages.filter([acknowledgment, acknowledgment])).toEqual([acknowledgment])
+  expect(delayedMessages.takeDelayed()).toEqual([])
+  expect(delayedMessages.filter([acknowledgment])).toEqual([])
+  expect(delayedMessages.takeDelayed()).toEqual([acknowledgment])
+})
+
 const heartbeat = (to: number, commit: number) => message('MsgHeartbeat', { to, commit })
 
 test('sends only the last of several heartbeats to a follower', () => {
