@@ -14,7 +14,11 @@ import type { DelayedMessages } from './delayed-messages.ts'
 import type { Parts as AllParts } from './parts.ts'
 
 type Options = Config<'clock' | 'tickMs'>
-type Parts = Pick<AllParts, 'lifecycle' | 'loop' | 'proposals'> & { readonly messages: DelayedMessages }
+type Parts = Pick<AllParts, 'loop' | 'proposals'> & {
+  readonly messages: DelayedMessages
+  /** Sends the delayed messages. */
+  readonly flush: () => void
+}
 
 /** The number of early announcements after a pause, like Linux's quick acknowledgments in TCP. */
 const maxCredits = 16
@@ -31,6 +35,11 @@ export class Announcer {
     this.#parts = parts
   }
 
+  /** Whether the delayed messages are about to be sent, so that they need no timer. */
+  get isScheduled(): boolean {
+    return this.#isScheduled
+  }
+
   /** Records that the leader has committed entries. */
   recordCommit(): void {
     const now = this.#options.clock.now()
@@ -40,19 +49,19 @@ export class Announcer {
   }
 
   /**
-   * Runs the driver's timer early, which sends the delayed messages. This waits for one turn of the event
-   * loop, in which the callers that have just been answered may propose again. Part of each pass.
+   * Sends the delayed messages early. This waits for one turn of the event loop, in which the callers that
+   * have just been answered may propose again. Part of each pass.
    */
   announceIfIdle(): void {
     if (this.#isScheduled || !this.#shouldAnnounce) return
-    const { lifecycle, loop } = this.#parts
+    const { loop, messages, flush } = this.#parts
     this.#isScheduled = true
     loop.defer(() => {
-      if (lifecycle.handlesInput && this.#shouldAnnounce) {
-        this.#credits--
-        loop.runTimer()
-      }
       this.#isScheduled = false
+      if (this.#shouldAnnounce) {
+        this.#credits--
+        flush()
+      } else if (messages.hasDelayed) loop.setRate('every-tick')
     })
   }
 

@@ -93,11 +93,6 @@ export class Loop {
     else if (rate === 'every-tick' || this.#timer === null) this.#setTimer()
   }
 
-  /** Does the work of the timer now. */
-  runTimer(): void {
-    this.#onTimer()
-  }
-
   readonly #runPass = (): void => {
     this.#isPassScheduled = false
     this.#onPass()
