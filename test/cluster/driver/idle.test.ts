@@ -74,3 +74,39 @@ clusterTest('a request on an idle node times out within a tick of its deadline',
     expect(cluster.time.now - start).toBeLessThanOrEqual(31)
   }
 })
+
+clusterTest('a follower acknowledges an entry once, and not its commit', async (cluster) => {
+  const leader = await cluster.bootstrap(3, defaults)
+  await cluster.sleep(500)
+  const acknowledgments = recordMessages(cluster, 'MsgAppResp')
+  for (const i of range(10)) {
+    await leader.propose(i)
+    await cluster.sleep(130)
+  }
+  expect(acknowledgments.filter(({ from }) => from === 3)).toHaveLength(10)
+})
+
+clusterTest(
+  'a leader learns that a follower is up to date if the acknowledgment is lost',
+  async (cluster) => {
+    const leader = await cluster.bootstrap(3, defaults)
+    for (const i of range(10)) {
+      await cluster.sleep(500 + 11 * i)
+      let losses = 1
+      cluster.filter = ({ type, from }) => type !== 'MsgAppResp' || from !== 3 || losses-- <= 0
+      await leader.propose(i)
+      await cluster.sleep(2.5 * defaults.heartbeatIntervalMs)
+      const { lastIndex, progress } = leader.status()
+      expect(progress.map(({ match }) => match)).toEqual([lastIndex, lastIndex, lastIndex])
+    }
+  },
+)
+
+clusterTest('a listener gets a message that leaves no work without waiting for a tick', async (cluster) => {
+  const leader = await cluster.bootstrap(3, defaults)
+  const delays: number[] = []
+  leader.on('messageReceived', ({ at }) => delays.push(cluster.host(1).clock.now() - at))
+  await cluster.sleep(1000)
+  expect(delays.length).toBeGreaterThan(10)
+  expect(Math.max(...delays)).toBeLessThan(1)
+})
