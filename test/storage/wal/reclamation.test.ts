@@ -100,7 +100,8 @@ test('detects any missing segment, although others between them have been droppe
     for (const term of [2 * index, 2 * index + 1])
       await storage.write(batchOf({ entries: [entryOf(index, term, 3000)] }))
   await storage.close()
-  expect(segmentsOf(disk)).toHaveLength(3)
+  // The close has added the last one.
+  expect(segmentsOf(disk)).toHaveLength(4)
   await expectDurable(disk, storage)
   for (const path of segmentsOf(disk)) {
     const damaged = afterKill(disk)

@@ -1,6 +1,6 @@
 /**
  * Corrupts bytes, records and files of a log. Recovery must either return the original log or fail.
- * The only exception is a final record with a zeroed sector, which looks like a torn write.
+ * The only exception is a final record with a zeroed sector after a crash, which looks like a torn write.
  */
 
 import { readdirSync, readFileSync } from 'node:fs'
@@ -14,6 +14,7 @@ import { samePath } from '../../support/paths.ts'
 import {
   batchOf,
   contentsOf,
+  diskIdle,
   diskWith,
   entriesFrom,
   entryOf,
@@ -28,7 +29,7 @@ const stride = process.env['QUORATE_FLIPS'] === undefined ? 7 : 1
 
 type Files = Map<string, Uint8Array>
 
-/** Creates a log with several segments and a snapshot. Its last record is a vote. */
+/** Creates a log with several segments and a snapshot, as after a crash. Its last record is a vote. */
 async function createLog(): Promise<{ files: Files; contents: string }> {
   const disk = new SimulatedFileSystem()
   const storage = await openOn(disk, { segmentSize: 4096 })
@@ -42,7 +43,7 @@ async function createLog(): Promise<{ files: Files; contents: string }> {
   )
   await storage.write(batchOf({ entries: entriesFrom(21, 22, 2, 30) }))
   await storage.write(batchOf({ hardState: { term: 3, vote: 2, commit: 15 } }))
-  await storage.close()
+  await diskIdle()
   return { files: filesOf(disk), contents: contentsOf(storage) }
 }
 
@@ -143,7 +144,6 @@ describe('bit flips', () => {
       await storage.write(
         batchOf({ entries: [{ type: 'EntryNormal', term: 1, index, data: new Uint8Array(3000) }] }),
       )
-    await storage.close()
     const name = [...filesOf(disk).keys()].find((file) => file.endsWith('.wal')) ?? ''
     const [start, end] = recordsOf(filesOf(disk).get(name) as Uint8Array).at(-1) as [number, number]
     for (let offset = start; offset < end; offset += 97) {
@@ -156,7 +156,9 @@ describe('bit flips', () => {
         expect.objectContaining({ code: 'ERR_WAL_CORRUPT' }),
       ])
     }
-    expect((await openOn(disk)).entries(1, 3, Infinity)).toEqual(storage.entries(1, 3, Infinity))
+    expect((await openOn(diskWith(filesOf(disk)))).entries(1, 3, Infinity)).toEqual(
+      storage.entries(1, 3, Infinity),
+    )
   })
 
   test('does not modify a damaged log', async () => {
