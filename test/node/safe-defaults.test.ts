@@ -36,6 +36,17 @@ test('a node without any address opens no port, and gives a backup', async () =>
   expect(await (await b.open()).read(null)).toBe(5)
 })
 
+test('a node without any address reports a damaged log, at every start', async () => {
+  const a = await Member.create('a', { listen: undefined })
+  await (await a.open()).stop()
+  writeFileSync(join(a.directory, 'raft', 'MANIFEST'), 'damaged')
+  for (let start = 0; start < 2; start++) {
+    const opening = a.open()
+    await expect(opening).rejects.toMatchObject({ code: 'ERR_WAL_CORRUPT' })
+    await expect(opening).rejects.toThrow(/header is damaged.*recover or restore the cluster/)
+  }
+})
+
 describe('a log that is one level away', () => {
   async function withLog(): Promise<Member> {
     const a = await Member.create('a')

@@ -60,11 +60,12 @@ export async function joinAfterNewId(parts: NodeParts): Promise<void> {
 export async function joinCluster(parts: NodeParts, timeoutMs: number, rejoin?: Rejoin): Promise<void> {
   const { config, lifecycle, tasks, identity, formation } = parts
   const { name, transport, clock, log, electionTimeoutMs } = config
+  const seeds = [...config.seeds, ...(rejoin?.seeds ?? [])]
+  // This is checked first, because a node without peers needs no address, so its transport is not at fault.
+  if (seeds.length === 0) throw new JoinError('unreachable', 'no other member is known')
   const address = transport.advertisedAddress ?? null
   if (name === null || address === null)
     throw new OptionsError('transport', 'a transport with an `advertisedAddress`', transport)
-  const seeds = [...config.seeds, ...(rejoin?.seeds ?? [])]
-  if (seeds.length === 0) throw new JoinError('unreachable', 'no other member is known')
 
   const deadline = clock.now() + timeoutMs
   const isAdmitted = (): boolean => identity.cluster !== null
