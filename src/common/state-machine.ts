@@ -200,8 +200,10 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
  * The node treats a state machine as durable if it has all five methods that this interface adds.
  *
  * `snapshot` is called only for a peer, a backup or a recovery, and to compare initial states if there is no
- * `checksum`. It may include or omit the records. `restoreFrom` need not be atomic, because the node calls it
- * again after a crash. It is never called while a {@link SnapshotView} is open.
+ * `checksum`. `openNode` also calls it before the first restore into a database without records, even a new
+ * one, and saves the result in its `directory`. It may include or omit the records. `restoreFrom` need not be
+ * atomic, because the node calls it again after a crash. It is never called while a {@link SnapshotView} is
+ * open.
  *
  * The `snapshots` option schedules `sync` and compaction. Its counts of entries and bytes continue across
  * restarts.

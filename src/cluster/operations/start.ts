@@ -9,6 +9,7 @@
 
 import { detached } from '../../common/async-context.ts'
 import type { ClusterTransportHandler } from '../../transport/cluster-transport.ts'
+import type { ReplacedData } from '../api/replaced-data.ts'
 import type { ResolvedNodeOptions } from '../api/resolve-options.ts'
 import { Driver } from '../driver/driver.ts'
 import { createParts } from '../driver/parts.ts'
@@ -47,6 +48,8 @@ export interface Embedding {
   readonly neverLosesStorage?: boolean
   /** Set by `openNode`. See `NodeConfig`. */
   readonly startsRevisionsFromTime?: boolean
+  /** Set by `openNode`. See `NodeConfig`. */
+  readonly replacedData?: ReplacedData
   /** Called once the transport has started, before the node has joined. */
   readonly onStarted: (node: StartedNode) => void
 }
@@ -56,7 +59,7 @@ export const notEmbedded: Embedding = { rejoin: null, onStarted() {} }
 /** Starts a node that bootstraps or joins its cluster by itself. See `RaftNode.start`. */
 export async function startMember(
   options: ResolvedNodeOptions,
-  { rejoin, neverLosesStorage = false, startsRevisionsFromTime, onStarted }: Embedding,
+  { rejoin, neverLosesStorage = false, startsRevisionsFromTime, replacedData, onStarted }: Embedding,
 ): Promise<StartedNode> {
   const { name, storage } = options
   options.integration.checkHoldVersion(options.holdVersion)
@@ -75,6 +78,7 @@ export async function startMember(
     ...options,
     isStandalone,
     startsRevisionsFromTime,
+    replacedData,
     id: identity.id,
     // A start that fails reports the failure by its rejection, and not through `onStopped`.
     onStopped: () => (hasResolved ? options.onStopped() : undefined),

@@ -1,6 +1,7 @@
 /** The configuration of a running node. */
 
 import type { NodeId } from '../../core/types.ts'
+import type { ReplacedData } from '../api/replaced-data.ts'
 import type { ResolvedNodeOptions } from '../api/resolve-options.ts'
 
 export interface NodeConfig extends Omit<ResolvedNodeOptions, 'id' | 'initialMembers'> {
@@ -11,6 +12,8 @@ export interface NodeConfig extends Omit<ResolvedNodeOptions, 'id' | 'initialMem
   readonly id: NodeId
   /** Whether this node, as the leader of a new cluster, starts its revisions from the time instead of 0. */
   readonly startsRevisionsFromTime?: boolean | undefined
+  /** Without this, a restore replaces the data of a database without records, and keeps no copy. */
+  readonly replacedData?: ReplacedData | undefined
 }
 
 /** The settings that one part of a node uses. */

@@ -413,6 +413,27 @@ export class Applier {
   }
 
   /**
+   * Whether the state machine is on disk, and its data has not come from the cluster: it has no records, and
+   * no restore has begun to change it.
+   */
+  get hasOwnData(): boolean {
+    return this.database?.isInitialized === false && this.index === 0 && !this.#identity.isRestoring
+  }
+
+  /**
+   * Passes the state machine's part of a snapshot to `use`, as a step of a restore. Nothing else can use the
+   * state until {@link Applier.restore} succeeds.
+   * @throws StateMachineError if the state machine fails
+   */
+  snapshotOwnData<T>(use: (chunks: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T> {
+    this.#mode = 'restoring'
+    const endCapture = (): void => {}
+    return captureMachine(this.#machine, this.#context(), [], endCapture, (chunks) =>
+      use(this.#timeSliced(chunks)),
+    )
+  }
+
+  /**
    * Replaces all replicated state with a snapshot. After a failure, nothing can use the state until a later
    * call succeeds.
    * @throws StateMachineError if the state machine fails

@@ -3,6 +3,7 @@
  * checksum, and `restoreMachine` to learn whether the state machine has read everything.
  */
 
+import { isObject } from '../../base/validate.ts'
 import { ChunkReader, concatChunks } from '../../common/chunks.ts'
 import { callStateMachine, StateMachineError } from '../../common/errors.ts'
 import type { AnyStateMachine, VersionContext } from '../../common/state-machine.ts'
@@ -72,5 +73,18 @@ export async function restoreMachine(
   if (!restore.hasLateChunk) return
   const message =
     '`restoreFrom` returned before it had read the whole snapshot; await the end of whatever reads the chunks, and also read those that you do not need'
-  throw new StateMachineError('restore', new Error(message))
+  throw new StateMachineError('restore', new EarlyReturnError(message))
+}
+
+class EarlyReturnError extends Error {}
+
+/**
+ * Returns whether the state machine may have thrown in order to keep its data. After the other failures, not
+ * even an unchanged snapshot shows that the data is intact. A reader that was left running can still change
+ * it, and after a failed system call, the snapshot may come from a cache of a file that is truncated.
+ */
+export function mayBeRefusal(error: unknown): boolean {
+  if (!(error instanceof StateMachineError)) return false
+  const { cause } = error
+  return !(cause instanceof EarlyReturnError || (isObject(cause) && 'syscall' in cause))
 }
