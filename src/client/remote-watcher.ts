@@ -21,7 +21,7 @@ import type { Start, Subscriber, Subscription } from './subscription.ts'
 
 /** How often a waiting watcher with `failIfStale` checks whether the client has lost its member. */
 const stalenessCheckMs = 500
-/** A whole `eventWindow` may arrive before even a fast consumer runs. */
+/** A batch of up to `eventWindow` arrives before even a fast consumer runs. */
 const maxQueuedCharacters = 2 * eventWindow
 
 /** The parts of the client that its watchers use. */

@@ -8,9 +8,9 @@ import {
   encodeError,
   encodeMessage,
   type EventBatch,
-  eventWindow,
   type Progress,
 } from '../client/protocol.ts'
+import type { Clock } from '../common/clock.ts'
 import { attach, type Encoded, toReference } from '../common/encoded.ts'
 import { overloadedError } from '../common/errors.ts'
 import type { TimeSlice } from '../common/time-slice.ts'
@@ -19,6 +19,7 @@ import { assertKnownEvent, type EventVersions } from '../machines/watch/conversi
 import { Cursor, type Feed } from '../machines/watch/cursor.ts'
 import { type CallTime, sequenceOf, type StoredEvent } from '../machines/watch/history.ts'
 import { checkWatchOptions } from '../machines/watch/watchers.ts'
+import { EventWindow } from './event-window.ts'
 
 const maxWatcherBytes = 32 * 2 ** 20
 const watcherOverhead = 512
@@ -34,6 +35,8 @@ interface Watcher {
 export class EventPublisher {
   readonly #channel: Channel
   readonly #slice: TimeSlice
+  readonly #clock: Clock
+  readonly #window: EventWindow
   /** By the id of the `watch` request. */
   readonly #watchers = new Map<number, Watcher>()
   readonly #feeds = new Set<Feed>()
@@ -41,13 +44,14 @@ export class EventPublisher {
   readonly #behind = new Set<number>()
   #lastId = 0
   #bytes = 0
-  #unacknowledged = 0
   #isPublishing = false
   #lastSentProgress = ''
 
-  constructor(channel: Channel, slice: TimeSlice) {
+  constructor(channel: Channel, slice: TimeSlice, clock: Clock) {
     this.#channel = channel
     this.#slice = slice
+    this.#clock = clock
+    this.#window = new EventWindow(clock)
   }
 
   /** The memory of the watchers, approximately. */
@@ -81,6 +85,8 @@ export class EventPublisher {
     if (options.after === undefined) cursor.resume(feed.history.last + 1)
     else cursor.resumeAfter(options.after)
     if (since !== undefined) cursor.resume(feed.history.firstSince(since, sequenceOf(options.after) ?? 0))
+    // This may be a slow watcher that returns from a pause. At its next pause, it discards what is in flight.
+    if (options.after !== undefined) this.#window.reset()
     const checkVersion = (eventVersion: number): void => assertKnownEvent(feed.machine, version, eventVersion)
     this.#watchers.set(id, { cursor, checkVersion })
     this.#feeds.add(feed)
@@ -103,7 +109,7 @@ export class EventPublisher {
 
   /** Records that the client has received batches of this total length. */
   acknowledge(length: number): void {
-    this.#unacknowledged -= length
+    this.#window.acknowledge(length)
     if (!this.#isPublishing) void this.#publish()
   }
 
@@ -126,19 +132,23 @@ export class EventPublisher {
     this.#isPublishing = true
     // The node may be applying entries. Waiting for a microtask lets their events share a batch.
     await Promise.resolve()
-    while (this.#behind.size > 0 && this.#unacknowledged < eventWindow)
-      if (this.#slice.isOver()) await this.#slice.next()
-      else this.#sendBatch()
+    while (this.#behind.size > 0 && !this.#window.isFull) {
+      const room = this.#window.room(this.#channel.queuedBytes)
+      // A channel does not report that its queue has drained.
+      if (room <= 0) await new Promise<void>((resolve) => this.#clock.setTimer(1, resolve))
+      else if (this.#slice.isOver()) await this.#slice.next()
+      else this.#sendBatch(room)
+    }
     this.#isPublishing = false
   }
 
   /** Takes one event of each watcher in turn, so that a busy watcher does not delay a quiet one. */
-  #sendBatch(): void {
+  #sendBatch(maxLength: number): void {
     const batch: EventBatch = { events: [], deliveries: [] }
     const attachments: Uint8Array[] = []
     const indexes = new Map<StoredEvent, number>()
     const errors: Encoded[] = []
-    let room = eventWindow - this.#unacknowledged
+    let room = maxLength
     // The iterator of a set also visits the ids that are added again.
     for (const id of this.#behind) {
       const watcher = this.#watchers.get(id) as Watcher
@@ -162,7 +172,7 @@ export class EventPublisher {
     }
     if (batch.events.length > 0) {
       const value = attach(JSON.stringify(batch), attachments)
-      this.#unacknowledged += value.length
+      this.#window.recordSent(value.length)
       this.#channel.send(encodeMessage({ type: 'events' }, value))
     }
     // The client drops the events of a watcher that has failed, so the errors follow the batch.

@@ -5,8 +5,7 @@ export interface WatchOptions {
   /**
    * The position of an event or a query, from any member.
    * @defaultValue the time of the call. The stream includes every change that any process begins later, and
-   * may begin with slightly earlier changes. A member that is not ready starts the stream once it has caught
-   * up, but before its own later commands and linearizable queries
+   * may begin with slightly earlier changes
    */
   readonly after?: string | undefined
   /** Selects the events with this key. An explicit `undefined` is an error. */

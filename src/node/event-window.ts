@@ -1,0 +1,64 @@
+/**
+ * Limits the events that a member has sent to a client, but that the client has not acknowledged.
+ *
+ * A fixed window allows only so much per round trip, so a watcher could fall behind the history on a link with
+ * capacity to spare. A large window would delay the responses to calls on a slow link. The window therefore
+ * starts at `eventWindow`, and grows only while a full window takes little longer than the fastest one did.
+ */
+
+import { eventWindow } from '../client/protocol.ts'
+import type { Clock } from '../common/clock.ts'
+
+const maxSize = 2 ** 23
+/** The time by which a grown window may delay a response. */
+const maxQueueingMs = 50
+/** A window that takes longer than this is taken to be limited by the bandwidth, and not by the distance. */
+const maxRoundTripMs = 300
+
+export class EventWindow {
+  readonly #clock: Clock
+  #size = eventWindow
+  #sent = 0
+  #acknowledged = 0
+  #roundTripMs = maxRoundTripMs
+  /** The measurement in progress: the moment at which the window was full, and `#sent` at that moment. */
+  #probe: { readonly at: number; readonly end: number } | null = null
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  get isFull(): boolean {
+    return this.#sent - this.#acknowledged >= this.#size
+  }
+
+  /**
+   * Returns the length that the next batch may have. What exceeds `eventWindow` must be on its way, because
+   * in the channel's queue it would take the member's memory, and hold back results.
+   */
+  room(queuedBytes: number): number {
+    const inFlight = this.#sent - this.#acknowledged
+    return Math.min(this.#size - inFlight, eventWindow - Math.min(inFlight, queuedBytes))
+  }
+
+  recordSent(length: number): void {
+    this.#sent += length
+    if (this.isFull) this.#probe ??= { at: this.#clock.now(), end: this.#sent }
+  }
+
+  acknowledge(length: number): void {
+    this.#acknowledged += length
+    if (this.#probe === null || this.#acknowledged < this.#probe.end) return
+
+    const tookMs = this.#clock.now() - this.#probe.at
+    this.#probe = null
+    this.#roundTripMs = Math.min(this.#roundTripMs, tookMs)
+    const factor = Math.min(2, (this.#roundTripMs + maxQueueingMs) / tookMs)
+    this.#size = Math.max(eventWindow, Math.min(maxSize, factor * this.#size))
+  }
+
+  reset(): void {
+    this.#size = eventWindow
+    this.#probe = null
+  }
+}
