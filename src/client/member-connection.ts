@@ -72,6 +72,13 @@ export class MemberConnection {
   statusAt = 0
   /** The highest revision that the member has reported, with a response or a status. */
   revision = 0
+  /** When the latest response or event arrived. */
+  deliveredAt = 0
+  /**
+   * Whether the member may have yet to apply something that the client has seen on another member. That lasts
+   * from a move until the first result, and a local query is meanwhile sent as a linearizable one.
+   */
+  mayLag = false
   /** Why the connection has ended. Its requests then get no response. */
   error: ChannelError | null = null
   onEnd: (error: Error) => void = () => {}
@@ -113,7 +120,9 @@ export class MemberConnection {
   send(request: Request, value: Encoded, onResponse: Responder): number {
     const id = this.#nextId++
     this.#responders.set(id, onResponse)
-    this.#channel.send(encodeMessage({ id, ...request }, value))
+    const header = { id, ...request }
+    if (this.mayLag && header.consistency === 'local') header.consistency = 'linearizable'
+    this.#channel.send(encodeMessage(header, value))
     return id
   }
 
@@ -147,8 +156,10 @@ export class MemberConnection {
       const { type, id, outcome, revision = 0 } = header as Header
       this.revision = Math.max(this.revision, revision)
       if (type === 'status') return this.#setStatus(value)
-      if (type === 'events') return this.onEvents(value)
       if (type === 'progress') return this.onProgress(value as string)
+      this.deliveredAt = this.#clock.now()
+      if (type === 'events') return this.onEvents(value)
+      if (outcome === 'result') this.mayLag = false
       const respond = this.#responders.get(id)
       this.#responders.delete(id)
       respond?.(outcome, value)

@@ -108,18 +108,15 @@ export class MemberSearch {
     this.problem = previous?.error ?? null
   }
 
-  /**
-   * Starts to dial each candidate, and looks for new candidates in rounds until the search is over.
-   * @param destination - the candidate to dial first, if the client is moving to it
-   */
-  async run(delayMs: number, destination?: string): Promise<void> {
+  /** Starts to dial each candidate, and looks for new candidates in rounds until the search is over. */
+  async run(delayMs: number): Promise<void> {
     if (delayMs > 0) await this.#wait(delayMs)
     const resolved = deferred()
     void this.#resolveRepeatedly(resolved.resolve)
     // A name server that does not respond must not keep the client from the addresses that it knows.
     await (this.#previous === null ? resolved.promise : this.#wait(staggerMs, resolved.promise))
     for (let round = 1; !this.#isOver; round++) {
-      for (const address of this.#candidatesInDialOrder(destination)) {
+      for (const address of this.#candidatesInDialOrder()) {
         if (this.#findings.has(address)) continue
         // If the first attempt ends early, the next candidate need not wait.
         const attemptEnded = deferred()
@@ -169,11 +166,11 @@ export class MemberSearch {
    * Within one origin, the order is random, so that clients spread over the members. The previous address has
    * just failed, so it comes last within its origin.
    */
-  #candidatesInDialOrder(destination: string | undefined): string[] {
+  #candidatesInDialOrder(): string[] {
     return [...new Set(this.#candidates)]
       .map((address) => ({
         address,
-        priority: address === destination ? -1 : priorities[this.#originOf(address)],
+        priority: priorities[this.#originOf(address)],
         tieBreaker: address === this.#previous?.address ? Infinity : this.#options.random(),
       }))
       .sort((a, b) => a.priority - b.priority || a.tieBreaker - b.tieBreaker)

@@ -3,9 +3,9 @@
  * each command, and then waits for the commit index and applies the command itself. That halves the rate of
  * sequential writes.
  *
- * A move is a failover at a moment when no command is in flight. It therefore keeps the guarantees of a
- * failover, and leaves no command in doubt. Before it, the client probes: it opens a second connection to the
- * destination, which it closes again when it leaves.
+ * No call waits for a move. The client opens a second connection to the destination, the *probe*, and keeps
+ * using its member meanwhile. It switches to the probe at a moment when no call is in flight, so its commands
+ * keep their order, and none is sent twice. If no such moment comes, the client stays.
  */
 
 import { RefusedError } from '../common/errors.ts'
@@ -23,16 +23,16 @@ const maxScore = 60
 export const maxExtraClients = 32
 /** About this many clients of a member probe per status, so that handshakes cannot occupy the leader. */
 const probesPerStatus = 4
-/** A move is given up unless the probe has succeeded and the commands in flight have ended by this time. */
+/** A move is given up unless the probe has succeeded and the calls in flight have ended by this time. */
 const moveTimeoutMs = 2000
 /** The time between two probes. It also bounds the cost of a destination that refuses or is unreachable. */
 const pauseMs = 30_000
 
 interface Move {
-  /** Shows that the destination is reachable, ready and has room, before the client leaves its member. */
   readonly probe: MemberConnection
   readonly isReturn: boolean
-  readonly deadline: number
+  /** The destination has applied everything that the client has seen before this time. */
+  readonly startedAt: number
   isConfirmed: boolean
 }
 
@@ -44,19 +44,25 @@ export class Placement {
   #home: string | null = null
   #move: Move | null = null
   #pausedUntil = -Infinity
+  /** The shortest timeout of a call since the latest probe has opened. */
+  #shortestTimeoutMs = Infinity
 
-  /** @param onConfirm - is called when `isLeaving` may have become true */
+  /** @param onConfirm - is called when `destination` may have changed */
   constructor(options: SearchOptions, onConfirm: () => void) {
     this.#options = options
     this.#onConfirm = onConfirm
   }
 
-  /** Whether the client should leave its member as soon as no command is in flight. */
-  get isLeaving(): boolean {
-    return this.#move?.isConfirmed === true && this.#move.probe.error === null
+  /** Where the client should move as soon as no call is in flight, or `null`. */
+  get destination(): Pick<Move, 'probe' | 'startedAt'> | null {
+    const move = this.#move
+    const isReady =
+      move?.isConfirmed === true && move.probe.error === null && move.probe.status?.health === 'ready'
+    return isReady ? move : null
   }
 
-  recordCall({ type, priority, consistency }: Request): void {
+  recordCall({ type, priority, consistency }: Request, timeoutMs: number): void {
+    this.#shortestTimeoutMs = Math.min(this.#shortestTimeoutMs, timeoutMs)
     // The renewals of leases have high priority. No caller waits for them.
     if (type === 'command' && priority !== 'high') this.#score = Math.min(this.#score + 1, maxScore)
     else if (consistency === 'local') this.#score = Math.max(this.#score - 1, 0)
@@ -67,7 +73,7 @@ export class Placement {
     const { transport, clock, random } = this.#options
     const now = clock.now()
     this.#score = Math.max(this.#score - 0.5, 0)
-    if (this.#move !== null && now >= this.#move.deadline) this.#endMove()
+    if (this.#move !== null && now >= this.#move.startedAt + moveTimeoutMs) this.#endMove()
 
     const isWriter = this.#score >= writerScore
     const homeIfIdle = this.#score === 0 ? this.#home : null
@@ -77,24 +83,26 @@ export class Placement {
     if (now < this.#pausedUntil || random() * clients > probesPerStatus) return
 
     const probe = new MemberConnection(transport, clock, destination)
-    const move = { probe, isReturn: !isWriter, deadline: now + moveTimeoutMs, isConfirmed: false }
+    const move = { probe, isReturn: !isWriter, startedAt: now, isConfirmed: false }
     this.#move = move
     this.#pausedUntil = now + pauseMs
     const confirm = (): void => {
       const status = probe.status as MemberStatus
       const hasRoom = !isWriter || status.clients <= clients + maxExtraClients
-      move.isConfirmed = hasRoom && status.clusterId === clusterId
+      // The probe has taken as long as a call to the destination, which may be far away.
+      const isNear = 2 * (clock.now() - now) <= this.#shortestTimeoutMs
+      this.#shortestTimeoutMs = Infinity
+      move.isConfirmed = hasRoom && isNear && status.clusterId === clusterId
       this.#onConfirm()
     }
     probe.opened.promise.then(confirm, () => {})
   }
 
-  /** Records that the client leaves the address `from`, and returns the destination. */
-  leave(from: string): string {
-    const { probe, isReturn } = this.#move as Move
+  /** Records that the client leaves the address `from`, and now uses the probe. */
+  leave(from: string): void {
+    const { isReturn } = this.#move as Move
     this.#home = isReturn ? null : (this.#home ?? from)
-    this.#endMove()
-    return probe.address
+    this.#move = null
   }
 
   /** After a failover, the client has no reason to return, and may move to the new leader at once. */

@@ -7,7 +7,7 @@
  */
 
 import { detach, type Encoded, fromReference } from '../common/encoded.ts'
-import type { CallTime } from '../machines/watch/history.ts'
+import { type CallTime, revisionAt } from '../machines/watch/history.ts'
 import type { MemberConnection } from './member-connection.ts'
 import {
   decodeError,
@@ -62,9 +62,14 @@ export class Subscription {
   /** The number of watchers that keep the client from moving. */
   #pins = 0
 
-  /** Whether the client may leave a healthy member (`placement.ts`). */
-  get canMove(): boolean {
-    return this.#pins === 0 && [...this.#registrations.values()].every(({ start }) => isPosition(start))
+  /**
+   * Returns whether the client may leave a healthy member (`placement.ts`) for one that has applied
+   * `revision`. That member would refuse a later position.
+   */
+  canMove(revision: number): boolean {
+    const canResume = ({ start }: Registration): boolean =>
+      isPosition(start) && revisionAt(start.after) <= revision
+    return this.#pins === 0 && [...this.#registrations.values()].every(canResume)
   }
 
   /**

@@ -97,26 +97,93 @@ clusterTest('a writer that waits for a lock moves, and still learns of its turn 
   expect(await Promise.race([waiting, cluster.sleep(100)])).toHaveProperty('token')
 })
 
-clusterTest('overlapping commands keep their order, and none is sent twice', async (cluster) => {
+clusterTest(
+  'overlapping commands keep their order across a move, and none is sent twice',
+  async (cluster) => {
+    await start(cluster, machines)
+    const { client, network } = await connect(cluster)
+    let sent = 0
+    network.route = (message) => {
+      if (message.includes('"type":"command"')) sent++
+      return 20
+    }
+    const { list } = client.machines
+    async function append(i: number) {
+      // A command in doubt would fail with an unknown outcome instead.
+      const failure = expect(list.fail()).rejects.toMatchObject({ name: 'HandlerError' })
+      const [previous] = await Promise.all([list.append(i), failure])
+      expect(await list.with({ consistency: 'local' }).last()).toBeGreaterThanOrEqual(i)
+      return previous
+    }
+    const results = []
+    for (let done = 0; done < 150; done += 10)
+      results.push(...(await repeat(cluster, 100, 10, (i) => append(done + i))))
+    expect(client.member).toBe('n1')
+    expect(results).toEqual(results.map((_, i) => i))
+    expect(sent).toBe(300)
+  },
+)
+
+clusterTest(
+  'no write waits for a move while a command with high priority is always in flight',
+  async (cluster) => {
+    await start(cluster, machines)
+    const { client, network, values } = await connect(cluster)
+    await values.set('session', 1)
+    network.route = () => 20
+    await Promise.all([
+      repeat(cluster, 4000, 30, (i) => values.with({ priority: 'high' }).set('lease', i)),
+      repeat(cluster, 4000, 50, (i) => values.with({ timeoutMs: 200 }).set('key', i)),
+    ])
+    expect(client.member).toBe('n2')
+  },
+)
+
+clusterTest('a sequential writer moves without a pause, although the handshake is slow', async (cluster) => {
   await start(cluster, machines)
-  const { client, network } = await connect(cluster)
-  let sent = 0
-  network.route = (message) => {
-    if (message.includes('"type":"command"')) sent++
-    return 20
+  const { client, network, values } = await connect(cluster)
+  await values.set('session', 1)
+  network.route = (message) => (message.includes('"type":"open"') ? 500 : 20)
+  for (let i = 0; i < 60; i++) {
+    const startedAt = cluster.time.now
+    await values.set('key', i)
+    expect(cluster.time.now - startedAt).toBeLessThan(60)
   }
-  const { list } = client.machines
-  const results = await repeat(cluster, 1500, 10, async (i) => {
-    // A command in doubt would fail with an unknown outcome instead.
-    const failure = expect(list.fail()).rejects.toMatchObject({ name: 'HandlerError' })
-    const [previous] = await Promise.all([list.append(i), failure])
-    expect(await list.with({ consistency: 'local' }).last()).toBeGreaterThanOrEqual(i)
-    return previous
-  })
   expect(client.member).toBe('n1')
-  expect(results).toEqual(results.map((_, i) => i))
-  expect(sent).toBe(300)
 })
+
+clusterTest('a writer stays if the leader is too far away for its timeouts', async (cluster) => {
+  await start(cluster, machines)
+  const { client, network, values } = await connect(cluster)
+  network.route = (message) => (message.includes('"type":"open"') ? 300 : 1)
+  await repeat(cluster, 3000, 20, (i) => values.with({ timeoutMs: 200 }).set('key', i))
+  expect(client.member).toBe('n2')
+})
+
+clusterTest(
+  'a local query after a move has the last write, although the new member lags',
+  async (cluster) => {
+    await start(cluster, machines)
+    const { client, network, values, write } = await connect(cluster)
+    await write()
+    // The client writes once more while its probe of node 2 is opening, and that node misses the write.
+    let written: Promise<void> | undefined
+    network.route = (message) => {
+      if (!message.includes('"name":"n2"') || !message.includes('"outcome"')) return 1
+      cluster.filter = ({ to }) => to !== cluster.node(2).id
+      written = values.set('key', -1)
+      return 20
+    }
+    await cluster.until(() => written !== undefined, 70_000)
+    await written
+    await cluster.sleep(30)
+    expect(client.member).toBe('n1')
+
+    void cluster.sleep(30).then(() => (cluster.filter = () => true))
+    expect(await values.with({ consistency: 'local' }).get('key')).toBe(-1)
+    expect(client.member).toBe('n2')
+  },
+)
 
 clusterTest('a writer follows the leadership after a failover', async (cluster) => {
   await start(cluster, machines)
