@@ -172,6 +172,100 @@ describe('an outvoted member', () => {
     })
 })
 
+describe('a slow checksum', () => {
+  // This is more than twice the timeout of a proposal.
+  const checksumMs = 11_000
+  const snapshots = { trailingEntries: 0 }
+
+  /** Starts three nodes, and returns the ids of the nodes that have called `checksum` since, once per call. */
+  async function startSlow(cluster: NodeCluster, checksumIntervalMs = 86_400_000): Promise<number[]> {
+    let calls: number[] | null = null
+    const machine = ({ id }: Host) =>
+      Object.assign(new ListMachine(), {
+        async checksum(this: ListMachine) {
+          if (calls?.push(id) !== undefined) await cluster.sleep(checksumMs)
+          return this.items.join()
+        },
+      })
+    await (await cluster.bootstrap(3, { machine, checksumIntervalMs, snapshots })).propose('a')
+    await cluster.converged()
+    calls = []
+    return calls
+  }
+
+  clusterTest(
+    'runs once after the restart of a follower, although commands keep arriving',
+    async (cluster) => {
+      const calls = await startSlow(cluster)
+      await cluster.restart(3)
+      const writes = []
+      for (let i = 0; i < 40; i++) {
+        writes.push(
+          cluster
+            .node(1)
+            .propose(i, { timeoutMs: checksumMs + 1000 })
+            .catch(() => i),
+        )
+        await cluster.sleep(1000)
+      }
+      expect(calls.toSorted((a, b) => a - b)).toEqual([1, 2, 3])
+      expect((await Promise.all(writes)).slice(13)).not.toContainEqual(expect.any(Number))
+    },
+  )
+
+  clusterTest('runs once after a restart of all members', async (cluster) => {
+    const calls = await startSlow(cluster)
+    await Promise.all(cluster.ids.map((id) => cluster.restart(id)))
+    await cluster.sleep(4 * checksumMs)
+    expect(calls.toSorted((a, b) => a - b)).toEqual([1, 2, 3])
+  })
+
+  clusterTest('of an unchanged state is reused, and still outvotes a restarted member', async (cluster) => {
+    const calls = await startSlow(cluster)
+    await cluster.restart(2)
+    await cluster.sleep(2 * checksumMs)
+    calls.length = 0
+    const node = await cluster.restart(3, {
+      machine: () => Object.assign(new ListMachine(), { checksum: () => 'other' }),
+    })
+    await cluster.until(() => node.health() === 'diverged', 1000)
+    expect(calls).toEqual([])
+  })
+
+  clusterTest('is not reused after a restore, which may have lost a part of the state', async (cluster) => {
+    await startSlow(cluster)
+    await cluster.restart(2)
+    await cluster.sleep(2 * checksumMs)
+    // Node 3 needs a snapshot for entries that take no revision.
+    cluster.partition([3], [1, 2])
+    await cluster.restart(1)
+    await cluster.sleep(2 * checksumMs)
+    await (await cluster.leader([1, 2])).snapshot()
+    const { machine } = cluster.host(3)
+    machine.restore = () => void (machine.items = [])
+    cluster.network.heal()
+    await cluster.until(() => cluster.node(3).health() === 'diverged', 3 * checksumMs)
+  })
+
+  clusterTest('leaves a whole interval for commands, even if it takes longer than that', async (cluster) => {
+    const calls = await startSlow(cluster, 10_000)
+    await cluster.until(() => calls.length === 3)
+    await cluster.node(1).propose('b', { timeoutMs: 2 * checksumMs })
+    await cluster.sleep(9000)
+    expect(calls).toHaveLength(3)
+  })
+
+  clusterTest('is requested again if the request is lost', async (cluster) => {
+    const calls = await startSlow(cluster)
+    cluster.intercept = ({ type }, send) => (type === 'propose' ? new Promise(() => {}) : send())
+    await cluster.restart(3)
+    await cluster.sleep(6000)
+    expect(calls).toEqual([])
+    cluster.intercept = (_, send) => send()
+    await cluster.until(() => calls.length === 3)
+  })
+})
+
 describe('initial states', () => {
   const machine = ({ id }: Host) => Object.assign(new ListMachine(), { items: id === 1 ? ['existing'] : [] })
 
