@@ -2,6 +2,7 @@ import { MemNetwork, MemTransport } from 'quorate-raft'
 import { locks } from 'quorate-raft/machines'
 import { openNode, restoreBackup } from 'quorate-raft/node'
 import { expect, test } from 'vitest'
+import { concatChunks } from '../../src/common/chunks.ts'
 import { systemClock } from '../../src/common/clock.ts'
 import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { ListMachine } from '../support/node-cluster.ts'
@@ -21,6 +22,21 @@ test('tokens increase from a cluster to a new one, and then to a restored one', 
   }
   expect(new Set(tokens).size).toBe(6)
   expect(tokens).toEqual(tokens.toSorted((a, b) => a - b))
+})
+
+test('tokens increase across two restores of a cluster that has formed with a clock that was ahead', async () => {
+  let offsetMs = 9 * 3_600_000
+  const tokens: number[] = []
+  await using first = await openNode({ ...alone(), machines, clock: clockAt(() => offsetMs) })
+  await first.machines.locks.request('lock', ({ token }) => tokens.push(token))
+  offsetMs = 0
+  const backup = await concatChunks(first.backup())
+  for (const member of [alone(), alone()]) {
+    await restoreBackup({ name: 'a', directory: member.directory, backup })
+    await using node = await openNode({ ...member, machines })
+    await node.machines.locks.request('lock', ({ token }) => tokens.push(token))
+  }
+  expect([...new Set(tokens)].toSorted((a, b) => a - b)).toEqual(tokens)
 })
 
 test('the first revision is replayed from the log, and the index does not skip', async () => {

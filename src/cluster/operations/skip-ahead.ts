@@ -14,6 +14,7 @@ import { argumentError } from '../../base/errors.ts'
 import type { Clock } from '../../common/clock.ts'
 import type { EntryId } from '../../core/types.ts'
 import { indexesPerMs, maxWallTime } from '../peers/time/skip-rate.ts'
+import type { SystemState } from '../state/system-state.ts'
 
 const termsPerMs = 1
 /**
@@ -23,9 +24,13 @@ const termsPerMs = 1
 const fallbackMs = 1e6
 /** Longer than the resolution of any wall clock. */
 const pauseMs = 20
+const dayMs = 86_400_000
 
-/** @throws UsageError if the clock is too far in the future */
-export async function skipAhead(from: EntryId, clock: Clock): Promise<EntryId> {
+/**
+ * Returns the new position, and the time from which it was derived.
+ * @throws UsageError if the clock is too far in the future
+ */
+export async function skipAhead(from: EntryId, clock: Clock): Promise<EntryId & { readonly now: number }> {
   const now = Math.floor(clock.wallTime())
   if (now > maxWallTime) {
     throw argumentError(
@@ -38,5 +43,24 @@ export async function skipAhead(from: EntryId, clock: Clock): Promise<EntryId> {
   await new Promise<void>((resolve) => clock.setTimer(pauseMs, resolve))
   const skip = (value: number, perMs: number): number =>
     value < now * perMs ? now * perMs : value + fallbackMs * perMs
-  return { index: skip(from.index, indexesPerMs), term: skip(from.term, termsPerMs) }
+  return { index: skip(from.index, indexesPerMs), term: skip(from.term, termsPerMs), now }
+}
+
+/**
+ * Adds the age of a backup to the numbers that have taken a fallback, here or in `SystemState.skipTo`. The
+ * fallbacks alone would give every restore of the backup the same numbers.
+ */
+export function skipAge(
+  state: Pick<SystemState, 'index' | 'term' | 'revision'>,
+  createdAt: number,
+  now: number,
+): void {
+  const ageMs = Math.floor(now - createdAt)
+  // A backup from the future has no known age. The remainder grows with the time too, except once a day.
+  const skipMs = ageMs >= 0 ? ageMs : dayMs + (ageMs % dayMs)
+  const skip = (value: number, perMs: number): number =>
+    value > now * perMs ? value + skipMs * perMs : value
+  state.index = skip(state.index, indexesPerMs)
+  state.revision = skip(state.revision, indexesPerMs)
+  state.term = skip(state.term, termsPerMs)
 }

@@ -9,6 +9,7 @@ import { clusterTest, ListMachine, type NodeCluster, type TestNode } from '../..
 import { fill, outcomeOf } from '../helpers.ts'
 import { sessionCommand } from '../sessions.ts'
 
+const hour = 3_600_000
 const year = 365 * 86_400_000
 
 /** Records the revision of each command, as a lock does for its fencing token. */
@@ -66,6 +67,27 @@ clusterTest(
       await check(await rebuild(cluster, backup))
   },
 )
+
+for (const [when, wallOffsetMs] of Object.entries({ before: 9 * hour, after: 0 }))
+  clusterTest(
+    `revisions and terms increase across restores of a backup from ${when} the correction of a clock`,
+    async (cluster) => {
+      await cluster.bootstrap(1, { machine })
+      const check = increasing()
+      await check(await rebuild(cluster, null, 9 * hour))
+      cluster.host(1).clock.wallOffsetMs = wallOffsetMs
+      const backup = await concatChunks(cluster.node(1).backup())
+      for (const laterMs of [0, 0, hour]) await check(await rebuild(cluster, backup, laterMs))
+    },
+  )
+
+clusterTest('the age of a backup does not count once the clock has passed its numbers', async (cluster) => {
+  await cluster.bootstrap(1, { machine })
+  const node = await rebuild(cluster, null, 9 * hour)
+  const restored = await rebuild(cluster, await concatChunks(node.backup()), year)
+  const { revision, term } = await restored.propose('a')
+  for (const ms of [revision / 1000, term]) expect(ms - wallEpoch - year).toBeCloseTo(cluster.time.now, -4)
+})
 
 clusterTest('a session id is not given to a second client, whatever the clock', async (cluster) => {
   const backup = await concatChunks((await cluster.bootstrap(1)).backup())
