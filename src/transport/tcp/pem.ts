@@ -15,10 +15,19 @@ export type PemPaths = Readonly<Partial<Record<PemOption, string | undefined>>>
  * A block starts a line, or directly follows another block, as after `cat` of a file without a final newline.
  * A block whose first line has been commented out therefore counts as damaged.
  */
-const block = /(?:^[^\S\r\n]*|(?<=-----)\s*)-----BEGIN ([A-Z\d ]+)-----((?:(?!-----)[^])*)-----END \1-----/gm
+const block =
+  /(?:^[^\S\r\n]*|(?<=-----)\s*)-----BEGIN ((?:[!-,.-~](?:[- ]?[!-,.-~])*)?)-----((?:(?!-----)[^])*)-----END \1-----/gm
 
-/** What remains of a BEGIN or END line. A word in a comment, such as the subject `FRONT-END`, is not one. */
-const boundary = /(?<![\p{L}\p{N}])[-–—](?:BEGIN|END)\b/u
+const comment = /^[^\S\r\n]*(?:#|;|\/\/).*/gm
+
+/**
+ * What remains of a block: a BEGIN or END line, or one with other dashes that Base64 follows. Any other text
+ * may stand between the blocks (§2), such as the subject `FRONT-END` or the heading `---BEGIN prod CA---`.
+ */
+const remnant = /-----(?:BEGIN|END)\b|(?<![\p{L}\p{N}])[-–—](?:BEGIN|END)\b.{0,80}\s*[A-Za-z\d+/]{60}/u
+
+/** As in a JSON string, or in an environment variable whose escapes nothing has interpreted. */
+const escapedNewline = /-----BEGIN [^\\\r\n]{0,80}-----(?:\\+r)?\\+n[A-Za-z\d+/]{60}/
 
 /** Returns each certificate, or for `key` each private key, as a block of its own. Skips other blocks. */
 export function readPem(option: PemOption, contents: string | Buffer, paths: PemPaths = {}): string[] {
@@ -32,28 +41,38 @@ export function readPem(option: PemOption, contents: string | Buffer, paths: Pem
   }
   const text = String(contents)
   if (text.includes('\0')) refuse('is UTF-16 or binary, such as DER. Save it as PEM in UTF-8')
-  if (boundary.test(text.replaceAll(block, '\n')))
-    refuse('has a damaged block: a BEGIN or END line is missing or altered')
+  const refuseBlock = (offset: number, problem: string): never =>
+    refuse(`has a damaged block at line ${text.slice(0, offset).split(/\r\n?|\n/).length}: ${problem}`)
+  const escaped = text.search(escapedNewline)
+  if (escaped !== -1) refuseBlock(escaped, 'its newlines are written as `\\n`. Replace them with line breaks')
+  const leftover = text.replaceAll(block, blank).replaceAll(comment, blank).search(remnant)
+  if (leftover !== -1) refuseBlock(leftover, 'a BEGIN or END line is missing or altered')
 
   const type = option === 'key' ? 'PRIVATE KEY' : 'CERTIFICATE'
-  const blocks = [...text.matchAll(block)].flatMap(([, label = '', body = ''], index) => {
+  const blocks = [...text.matchAll(block)].flatMap(({ 1: label = '', 2: body = '', index }) => {
     if (option === 'ca' && label === 'X509 CRL') refuse('has a revocation list, which would be ignored')
     const isEncrypted = label.startsWith('ENCRYPTED') || body.includes('DEK-Info:')
     if (isEncrypted) return option === 'key' ? refuse('has an encrypted key. Remove its passphrase') : []
 
-    const damaged = `has a damaged block (number ${index + 1}, ${label})`
+    const offset = text.indexOf('-----', index)
     const base64 = body.replaceAll(/\s/g, '')
-    if (!/^[A-Za-z\d+/]+=*$/.test(base64)) refuse(`${damaged}: it is not Base64`)
-    if (!label.endsWith(type)) return []
+    if (!/^[A-Za-z\d+/]+=*$/.test(base64)) refuseBlock(offset, `its ${label} is not Base64`)
+    // A label in the wrong case is refused below, instead of being skipped as another type.
+    if (!label.toUpperCase().endsWith(type)) return []
     const pem = `-----BEGIN ${label}-----\n${base64.replaceAll(/.{1,64}/g, '$&\n')}-----END ${label}-----\n`
     try {
       void (option === 'key' ? createPrivateKey(pem) : new X509Certificate(pem))
     } catch (cause) {
-      refuse(`${damaged}: ${describeCause(cause)}`)
+      refuseBlock(offset, `its ${label} cannot be read: ${describeCause(cause)}`)
     }
     return pem
   })
   return blocks.length > 0 ? blocks : refuse(`has no ${type} block`)
+}
+
+/** Replaces text with spaces, so that the rest keeps its lines and offsets. */
+function blank(text: string): string {
+  return text.replaceAll(/./g, ' ')
 }
 
 /** Returns whether a path may be a key that was passed in its place, so that an error must not show it. */

@@ -65,6 +65,15 @@ test.each([
   ['byte order marks and CRLF', `\uFEFF${tls.ca.trim()}\uFEFF${next.ca}`.replaceAll('\n', '\r\n')],
   ['indentation and comments', `# old\n${tls.ca}\nsubject=next\n${next.ca}`.replaceAll(/^/gm, '  ')],
   ['-END in a comment', `subject=CN = FRONT-END CA\n${tls.ca}# O=RE-BEGIN Ltd\n${next.ca}`],
+  [
+    'headings',
+    `# ---BEGIN prod CA---\n${tls.ca}# -----END prod CA-----\n---BEGIN NEXT---\n${next.ca}---END---`,
+  ],
+  ['a block that is commented out', tls.ca + tls.cert.replaceAll(/^/gm, '# ') + '\n' + next.ca],
+  ...['X9.42 DH PARAMETERS', 'PKCS #7 SIGNED DATA', 'a-b_c', ''].map((label) => [
+    `the label "${label}"`,
+    tls.ca + parameters.replaceAll('EC PARAMETERS', label) + next.ca,
+  ]),
   ['blocks of other types', parameters + tls.ca + tls.key + next.ca],
 ])('passes on both certificates of a CA file with %s', (_, ca) => {
   expect(readTls({ ...tls, ca }).ca).toEqual([tls, next].flatMap((one) => readTls(one).ca))
@@ -80,7 +89,16 @@ test.each([
   ['ca', 'has a damaged block', tls.ca + next.ca.slice(3)],
   ['ca', 'has a damaged block', `${tls.ca}\n# ${next.ca}`],
   ['ca', 'has a damaged block', tls.ca.trim() + next.ca.replaceAll('-----', '—')],
-  ['cert', 'has a damaged block (number 2', tls.cert + next.ca.replace(/\n.*\n/, '\n')],
+  ['ca', 'has a damaged block at line 2', `#\n${next.ca.replaceAll('-----', '---')}${tls.ca}`],
+  ['ca', 'has a damaged block at line 1', next.ca.replaceAll('CERTIFICATE', 'certificate') + tls.ca],
+  ['ca', 'has a damaged block at line 3: a BEGIN or END', `# old\r\n\r\n${next.ca.slice(0, 200)}\n${tls.ca}`],
+  ['ca', 'has a damaged block at line 1: its newlines are written as `\\n`', JSON.stringify(tls.ca)],
+  ['key', 'has a damaged block at line 1: its newlines', tls.key.replaceAll('\n', '\\r\\n')],
+  [
+    'cert',
+    `has a damaged block at line ${tls.cert.trim().split('\n').length + 2}: its CERTIFICATE cannot be read`,
+    `${tls.cert.trim()}\n\n${next.ca.replace(/\n.*\n/, '\n')}`,
+  ],
   ['cert', 'has no CERTIFICATE', tls.key],
   ['key', 'is UTF-16', utf16(tls.key)],
   ['key', 'has an encrypted key', tls.key.replaceAll(/(BEGIN|END) /g, '$1 ENCRYPTED ')],
