@@ -66,3 +66,11 @@ test.each([
   const addresses = await resolveAddresses('a', { secret, listen: '0.0.0.0:7100', join }, recorded)
   expect(addresses?.advertise).toEqual({ host, port: 7100 })
 })
+
+test('a name that `members` lists in another letter case is reported as such', async () => {
+  const members = { 'App-0': '127.0.0.1:7100', b: '127.0.0.1:7101' }
+  await expect(resolveAddresses('app-0', { members }, null)).rejects.toThrow(/`name`.*lists App-0/)
+  // With an address of its own, it is another member, which joins.
+  const addresses = await resolveAddresses('app-0', { members, listen: '127.0.0.1:7102' }, null)
+  expect(addresses?.listen.port).toBe(7102)
+})
