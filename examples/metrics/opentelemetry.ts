@@ -107,7 +107,8 @@ export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): 
  * Calls `report` at each collection, until the returned function is called.
  *
  * With cumulative temporality, the SDK repeats the last value of a series that is no longer observed, and has
- * no way to delete a series. A gauge's series that `report` stops observing therefore gets the last value NaN.
+ * no way to delete a series. A gauge's series that `report` stops observing therefore gets the last value -1.
+ * The value must be finite: JSON has no NaN or Infinity, so a Collector would refuse the whole export.
  */
 function observeSeries(
   meter: Meter,
@@ -121,6 +122,8 @@ function observeSeries(
   const callback: BatchObservableCallback = (result) => {
     const current: typeof previous = new Map()
     const observe: Observe = (instrument, value, attributes = {}) => {
+      // The quota of a node without one is infinite.
+      if (!Number.isFinite(value)) return
       result.observe(instrument, value, attributes)
       const name = gauges.get(instrument)
       if (name !== undefined) current.set(JSON.stringify([name, attributes]), [instrument, attributes])
@@ -130,7 +133,7 @@ function observeSeries(
     else report(observe)
 
     for (const [key, [gauge, attributes]] of previous)
-      if (!current.has(key)) result.observe(gauge, Number.NaN, attributes)
+      if (!current.has(key)) result.observe(gauge, -1, attributes)
     previous = current
   }
 

@@ -20,6 +20,9 @@ function observe(node: { metrics(): Metrics }) {
     const { resourceMetrics, errors } = await reader.collect()
     expect(errors).toEqual([])
     const all = resourceMetrics.scopeMetrics.flatMap(({ metrics }) => metrics)
+    // An exporter would send any other number as `null`.
+    for (const { dataPoints } of all)
+      for (const { value } of dataPoints) expect(value).toSatisfy(Number.isFinite)
     return Object.fromEntries(all.map((metric) => [metric.descriptor.name, metric]))
   }
   return { stop, collect }
@@ -62,13 +65,13 @@ test('reports the current metrics of a node at each collection', async () => {
   stop()
   sampled.mockClear()
   expect(await collect()).toMatchObject({
-    'quorate.is_leader': { dataPoints: [{ value: Number.NaN }] },
+    'quorate.is_leader': { dataPoints: [{ value: -1 }] },
     'quorate.commit.count': { dataPoints: [{ value: commit.count }] },
   })
   expect(sampled).not.toHaveBeenCalled()
 })
 
-test('exports no value for the followers of a former leader, until it leads again', async () => {
+test('exports -1 for the followers of a former leader, until it leads again', async () => {
   const cluster = await startTestCluster({ seed: 1, machines: { data: map() } })
   onTestFinished(() => cluster.stop())
   const leader = await cluster.leader()
@@ -83,7 +86,7 @@ test('exports no value for the followers of a former leader, until it leads agai
   await leader.transferLeadership()
   cluster.network.heal()
   await cluster.advance(5000)
-  expect([await active(), await active()].flat()).toEqual(Array(4).fill(Number.NaN))
+  expect([await active(), await active()].flat()).toEqual(Array(4).fill(-1))
 
   await (await cluster.leader()).transferLeadership(leader.name)
   await cluster.advance(5000)
