@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import Database from 'better-sqlite3'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import type { Application } from '../schema.ts'
 import { SqliteStateMachine } from '../sqlite-state-machine.ts'
@@ -110,4 +110,30 @@ test('opens a database on which such SQL has run, once a migration removes it fr
   await newMember.restoreFrom(member.snapshot().serialize() as AsyncIterable<Uint8Array>)
   newMember.migrate({ ...context, version: 3 })
   expect(newMember.query({ name: 'all' })).toEqual([{ at: 2 }])
+})
+
+const table = 'CREATE TABLE IF NOT EXISTS t (n, at)'
+const trigger = 'CREATE TRIGGER stamp AFTER INSERT ON t BEGIN UPDATE t SET at = CURRENT_TIMESTAMP; END'
+
+test.each([
+  ['The trigger stamp', `${table}; ${trigger}`, 'DROP TRIGGER stamp'],
+  ['The table t', 'CREATE TABLE t (n, at DEFAULT (random()))', 'ALTER TABLE t DROP at; ALTER TABLE t ADD at'],
+])('%s of an existing file is refused until it is corrected', (subject, definitions, correction) => {
+  const path = new Database(newPath()).exec(definitions).close().name
+  for (let start = 0; start < 2; start++)
+    expect(() => create({ schema: table }, path)).toThrow(`${subject} in ${path} uses`)
+  new Database(path).exec(correction).close()
+  expect(create({ schema: table }, path).load()).toEqual([])
+})
+
+test('a member whose file has such a definition warns, starts and migrates', () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  const path = new Database(existingDatabase(table)).exec(trigger).close().name
+  const application = { schema: table, migrations: ['DROP TRIGGER IF EXISTS stamp'] }
+  const member = create(application, path)
+  member.migrate(context)
+  member.close()
+  create(application, path)
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('The trigger stamp')]])
 })
