@@ -31,6 +31,12 @@ print(`${pluralize(nodes, 'node')}, seed ${seed}; 'help' lists the commands`)
 
 if (isTerminal) await runTerminal(session, prompt, { input: stdin, output: stdout, tickMs })
 else {
-  const lines = createInterface({ input: stdin, crlfDelay: Infinity })
-  if ((await runScript(session, lines, { print, printError: console.error })) > 0) process.exitCode = 1
+  const failed = await runScript(session, readLines(), { print, printError: console.error })
+  if (failed > 0) process.exitCode = 1
+}
+
+/** Latin-1 keeps every byte, whereas decoding as UTF-8 would silently replace the invalid ones. */
+async function* readLines(): AsyncGenerator<Buffer> {
+  const input = stdin.setEncoding('latin1')
+  for await (const line of createInterface({ input, crlfDelay: Infinity })) yield Buffer.from(line, 'latin1')
 }

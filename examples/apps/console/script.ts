@@ -1,5 +1,6 @@
 /** Non-interactive mode: runs commands from a file or pipe. */
 
+import { isUtf8 } from 'node:buffer'
 import { pluralize } from '../../scenarios/format.ts'
 import { InputError } from './command.ts'
 import { execute, isBlank } from './execute.ts'
@@ -17,18 +18,20 @@ export interface ScriptOutput {
 /** Runs a script and returns the number of commands that failed. */
 export async function runScript(
   session: Session,
-  lines: AsyncIterable<string>,
+  lines: AsyncIterable<Buffer>,
   output: ScriptOutput,
 ): Promise<number> {
   let [lineNumber, failed] = [0, 0]
   settle(session)
-  for await (const line of lines) {
+  for await (const bytes of lines) {
+    const line = bytes.toString()
     lineNumber++
     if (line.trim() === '') continue
     output.print(`> ${line.trim()}`)
     // A comment must not advance the time.
     if (isBlank(line)) continue
     try {
+      if (!isUtf8(bytes)) throw new InputError('the input is not UTF-8; save it as UTF-8')
       if (execute(session, line, output.print) === 'quit') break
       settle(session)
     } catch (error) {

@@ -21,7 +21,7 @@ afterAll(() => {
 })
 
 /** Runs the console in a child process with `input` on stdin. */
-function run(input: string, ...args: string[]): Promise<ProcessResult> {
+function run(input: string | Buffer, ...args: string[]): Promise<ProcessResult> {
   const program = new TestProcess([...main, ...args], { cwd })
   program.child.stdin.on('error', () => {}).end(input)
   return program.result()
@@ -51,6 +51,14 @@ test('accepts empty input and rejects binary input', async () => {
   const { code, out } = await run('\ufffd\u0000\u0007\n')
   expect(code).toBe(1)
   expect(out).toContain('! line 1: the input is UTF-16 or binary')
+})
+
+test('refuses a command in Latin-1, but not in UTF-8, and ignores the encoding of a comment', async () => {
+  const latin1 = Buffer.from('# caf\u00e9\nsubmit caf\u00e9\n', 'latin1')
+  const { out, error } = await run(Buffer.concat([latin1, Buffer.from('submit caf\u00e9\ufffd\n')]))
+  expect(out).toContain('! line 2: the input is not UTF-8')
+  expect(out).toContain(': "caf\u00e9\ufffd"\n')
+  expect(error).toBe('1 command failed\n')
 })
 
 test('exits with 2 for an invalid option', async () => {

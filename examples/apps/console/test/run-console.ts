@@ -26,6 +26,6 @@ export async function outputOf(script: string, nodes = 3, seed = 9): Promise<rea
   return out.filter((line) => !line.startsWith('> '))
 }
 
-async function* linesOf(script: string): AsyncGenerator<string> {
-  yield* await Promise.resolve(script.split('\n').map((line) => line.trim()))
+async function* linesOf(script: string): AsyncGenerator<Buffer> {
+  yield* await Promise.resolve(script.split('\n').map((line) => Buffer.from(line.trim())))
 }
