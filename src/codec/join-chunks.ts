@@ -8,16 +8,20 @@ const chunkBytes = 1024 * 1024
  *
  * A snapshot may have a chunk for each row. Storing those separately would be slow, because even a small
  * chunk takes at least one turn of the event loop.
+ * @param options - `reusesBuffer` makes a chunk valid only until the next one is requested
  */
 export async function* joinChunks(
   chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  { reusesBuffer = false }: { readonly reusesBuffer?: boolean } = {},
 ): AsyncGenerator<Uint8Array> {
   const joined = new ByteWriter()
   for await (let chunk of chunks) {
     checkBytes('chunk', chunk)
     while (joined.length + chunk.length >= chunkBytes) {
       const missing = chunkBytes - joined.length
-      yield joined.raw(chunk.subarray(0, missing)).take(chunkBytes)
+      joined.raw(chunk.subarray(0, missing))
+      yield reusesBuffer ? joined.view() : joined.take(chunkBytes)
+      joined.clear()
       chunk = chunk.subarray(missing)
     }
     joined.raw(chunk)
