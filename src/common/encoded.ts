@@ -3,8 +3,9 @@
  * bytes, which are copied without escaping or conversion. A small value is a string, which takes less memory.
  */
 
+import { allocateBody, withHead } from '../base/headroom.ts'
 import { createAllocator } from '../base/slab.ts'
-import { ByteReader, decodeText, encodeText, putVarint } from '../codec/bytes.ts'
+import { ByteReader, decodeText, encodeText, putBytes, putVarint } from '../codec/bytes.ts'
 import { varintSize } from '../core/entry-size.ts'
 
 /** A text, the UTF-8 of a text, or a container of a text and its attachments. The bytes never change. */
@@ -22,16 +23,15 @@ const textEncoder = /* @__PURE__ */ new TextEncoder()
 export function toBytes(encoded: Encoded): Uint8Array {
   if (typeof encoded !== 'string') return encoded
   // Tries the slab first, because `encodeText` allocates a buffer each time. Only ASCII text fits.
-  const bytes = allocate(encoded.length)
+  const bytes = allocateBody(encoded.length, allocate)
   return textEncoder.encodeInto(encoded, bytes).read === encoded.length ? bytes : encodeText(encoded)
 }
 
 export function prefixed(prefix: string, encoded: Encoded): Encoded {
   if (typeof encoded === 'string') return prefix + encoded
   const head = toBytes(prefix)
-  const bytes = new Uint8Array(head.length + encoded.length)
+  const bytes = withHead(head.length, encoded)
   bytes.set(head)
-  bytes.set(encoded, head.length)
   return bytes
 }
 
@@ -55,15 +55,23 @@ export function fromReference(reference: Reference, attachments: readonly Uint8A
 /** Returns a container, or the text itself if there are no attachments. */
 export function attach(text: string, attachments: readonly Uint8Array[]): Encoded {
   if (attachments.length === 0) return text
-  const parts = [toBytes(text), ...attachments]
-  const bytes = allocate(parts.reduce((sum, { length }) => sum + varintSize(length) + length, 1))
+  const bytes = joinParts([toBytes(text), ...attachments], 1)
   bytes[0] = containerMark
-  let offset = 1
-  for (const part of parts) {
-    offset = putVarint(bytes, offset, part.length)
-    bytes.set(part, offset)
-    offset += part.length
-  }
+  return bytes
+}
+
+/**
+ * Returns `start` zeros, followed by each part with its length as a varint. The result may share its memory
+ * with the last part (base/headroom.ts).
+ * @param parts - at least one
+ */
+export function joinParts(parts: readonly Uint8Array[], start = 0): Uint8Array {
+  const last = parts.at(-1) as Uint8Array
+  const size = parts.reduce((sum, { length }) => sum + varintSize(length) + length, start)
+  const bytes = withHead(size - last.length, last, allocate)
+  let offset = start
+  for (const part of parts.slice(0, -1)) offset = putBytes(bytes, offset, part)
+  putVarint(bytes, offset, last.length)
   return bytes
 }
 

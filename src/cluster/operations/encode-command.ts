@@ -3,7 +3,7 @@
 import { argumentError, describeCause, unexpectedArgumentError } from '../../base/errors.ts'
 import { isBytes } from '../../base/validate.ts'
 import { encodeText } from '../../codec/bytes.ts'
-import { isBuiltIn } from '../../common/codecs.ts'
+import { encodePrivately, isBuiltIn } from '../../common/codecs.ts'
 import { CommandRejectedError } from '../../common/errors.ts'
 import type { Config } from '../runtime/config.ts'
 
@@ -23,7 +23,7 @@ export function encodeCommand(
 
   const codec = codecs.command
   const advice = 'Check the command and the codec'
-  const bytes: unknown = codec.encode(command)
+  const bytes: unknown = encodePrivately(codec, command)
   if (!isBytes(bytes)) throw unexpectedArgumentError('codecs.command.encode()', 'a Uint8Array', advice, bytes)
   const size = bytes.length + (condition === undefined ? 0 : encodeText(condition).length)
   if (size > maxCommandBytes) {

@@ -144,7 +144,10 @@ export class Intake {
     const refusals = this.#findUndecodable(envelopes)
     // Nothing is appended, and the follower submits the other commands of the batch again.
     if (refusals.length > 0) return responseFor([], noIndex, refusals)
-    return core.request((raw) => this.#appendAdmitted(raw, entries, term, envelopes))
+    // The leader writes its time into the entries. The transport may still hold the request, and in the same
+    // process, so may the follower.
+    const copies = entries.map((entry) => entry.slice())
+    return core.request((raw) => this.#appendAdmitted(raw, copies, term, envelopes))
   }
 
   /**

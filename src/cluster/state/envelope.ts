@@ -10,6 +10,7 @@
  * (`decodeEnvelopes`).
  */
 
+import { withHead } from '../../base/headroom.ts'
 import { createAllocator } from '../../base/slab.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { crc32 } from '../../codec/crc32.ts'
@@ -248,11 +249,10 @@ function encodeCommand(operation: CommandOperation): Uint8Array {
   else writer.byte(id === null ? kinds.keyedCommand : kinds.keyedSessionCommand).text(idempotencyKey)
   if (id !== null) writer.uvarint(id.session).uvarint(id.sequence).uvarint(id.acknowledged)
 
-  // The bytes of the command bypass `writer`, so that they are copied only once.
+  // The bytes of the command bypass `writer`, so that they are copied at most once.
   writer.uvarint(command.length)
-  const data = allocate(writer.length + command.length)
+  const data = withHead(writer.length, command, allocate)
   writer.copyTo(data)
-  data.set(command, writer.length)
   return data
 }
 

@@ -8,7 +8,8 @@
  */
 
 import { isUint } from '../../../base/validate.ts'
-import { ByteReader, ByteWriter, decodeText, encodeText } from '../../../codec/bytes.ts'
+import { ByteReader, decodeText, encodeText } from '../../../codec/bytes.ts'
+import { joinParts, toBytes } from '../../../common/encoded.ts'
 import {
   IncompleteChangeError,
   OutcomeUnknownError,
@@ -29,14 +30,10 @@ export interface RequestEnvelope<Request> {
   readonly payloads: readonly Uint8Array[]
 }
 
+/** The request may share its memory with the last payload, which must not change afterward. */
 export function encodeRequest(envelope: RequestEnvelope<object>): Uint8Array {
   const { request, fingerprint, incarnation, payloads } = envelope
-  // An estimate of the header's size, and the payloads with their length prefixes.
-  let size = 192
-  for (const payload of payloads) size += payload.length + 4
-  const writer = new ByteWriter(size).text(JSON.stringify({ ...request, fingerprint, incarnation }))
-  for (const payload of payloads) writer.bytes(payload)
-  return writer.view()
+  return joinParts([toBytes(JSON.stringify({ ...request, fingerprint, incarnation })), ...payloads])
 }
 
 /** Throws if the request is malformed or of an unknown type. */
