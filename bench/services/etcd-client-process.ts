@@ -65,6 +65,8 @@ async function entriesOf(prefix: string): Promise<[string, unknown][]> {
 }
 
 const leaseSeconds = 10
+/** As with quorate, the registered keys of a process share one lease. */
+let registrations: Pick<Client, 'put'> | undefined
 const fenceKey = `fence/${process.pid}`
 let fence: ReturnType<Put['exec']> | undefined
 
@@ -81,7 +83,8 @@ await serveApplication(
     isLeader: () => member.maintenance.status().then(({ leader, header }) => leader === header.member_id),
     set: (key, value) => put(key, value).exec(),
     setFenced,
-    register: (key, value) => client.lease(leaseSeconds).put(key).value(JSON.stringify(value)).exec(),
+    register: (key, value) =>
+      (registrations ??= client.lease(leaseSeconds)).put(key).value(JSON.stringify(value)).exec(),
     get: (key, isBytes) => (isBytes ? client.get(key).buffer() : client.get(key).json()),
     // A transaction of etcd3 needs a condition. This one always holds.
     update: (entries) =>

@@ -103,7 +103,7 @@ export async function* measureIdle({ quorate, etcd }: Clusters, plan: Plan): Asy
   yield { name: 'idle memory, MB', member: perInstance(ours.memory), etcd: perInstance(theirs.memory) }
 }
 
-/** Ten clients keep keys alive. With etcd, each key has its own lease. */
+/** Ten clients keep keys alive. On both sides, each client has one lease. */
 export async function* measureRegistered(clusters: Clusters, plan: Plan): AsyncGenerator<Measurement> {
   const keysPerClient = Math.ceil(plan.registeredKeys / registeringClients)
   const total = keysPerClient * registeringClients
