@@ -5,12 +5,13 @@ import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { hidePassword } from '../base/errors.ts'
 import { timeoutHint } from '../common/errors.ts'
-import type {
-  AdminRequest,
-  AdminRequests,
-  AdminResponse,
-  AdminType,
-  MemberView,
+import {
+  type AdminRequest,
+  type AdminRequests,
+  type AdminResponse,
+  type AdminType,
+  encodeRequest,
+  type MemberView,
 } from '../node/admin-protocol.ts'
 import { isChange } from '../node/admin-service.ts'
 import { addressesOf, isAddress, parseAddress } from '../transport/tcp/address.ts'
@@ -126,7 +127,7 @@ export class Client {
       bytes = yield* requestAdmin(
         this.#context,
         parseAddress(endpoint),
-        Buffer.from(JSON.stringify({ timeoutMs, ...request })),
+        encodeRequest({ timeoutMs, ...request }),
         request.type === 'status' ? (timeoutMs ?? statusTimeoutMs) : maxSilenceMs,
         signal,
       )

@@ -22,9 +22,15 @@ export type OptionName =
   | 'limit'
   | 'name'
   | 'records'
+  | 'file'
+  | 'as'
+  | 'ttl-ms'
+  | 'expected-revision'
+  | 'all'
+  | 'overwrite'
 
 export type ConnectionOptionName = 'endpoints' | 'cluster' | 'secret-file' | 'ca' | 'cert' | 'key' | 'timeout'
-type FlagName = 'json' | 'yes' | 'watch' | 'local' | 'records'
+type FlagName = 'json' | 'yes' | 'watch' | 'local' | 'records' | 'all' | 'overwrite'
 
 export type Values = { readonly [Name in OptionName]?: Name extends FlagName ? boolean : string }
 
@@ -53,11 +59,17 @@ export const options: Readonly<Record<OptionName, Option>> = {
   machine: { value: 'NAME', help: 'The name in the `machines` option, if several would fit' },
   token: { value: 'TOKEN', help: 'Affect only the holder with this token' },
   backup: { value: 'FILE', help: 'Read this backup instead of a running cluster' },
-  prefix: { value: 'TEXT', help: 'Print only the keys that start with this text' },
+  prefix: { value: 'TEXT', help: 'Select only the keys that start with this text' },
   after: { value: 'KEY', help: 'Print only the keys that follow this one' },
   limit: { value: 'COUNT', help: 'The maximum number of rows, up to 10000 (100)' },
   name: { value: 'NAME', help: 'The `name` with which the member will start' },
   records: { help: 'Also print each record of the log' },
+  file: { value: 'FILE', help: 'Read the value from a file, or from standard input with -' },
+  as: { value: 'json|text|bytes', help: 'What the input of a value is' },
+  'ttl-ms': { value: 'MS', help: 'Delete the key after this many milliseconds' },
+  'expected-revision': { value: 'REV', help: 'Require this revision, or a missing key with 0' },
+  all: { help: 'Allow an empty prefix, which selects all keys' },
+  overwrite: { help: 'Also change the keys that exist with another value' },
 }
 
 export interface Invocation {

@@ -1,9 +1,10 @@
 /**
  * The requests of the `quorate-raft` command, and their responses (docs/reference/formats.md). Both are
- * JSON.
+ * JSON, and a request may have an attachment.
  */
 
 import type { ClusterStatus } from '../cluster/operations/cluster-status.ts'
+import { attach, detach, toBytes } from '../common/encoded.ts'
 import type { Health } from '../common/health.ts'
 import type { JobMetrics } from '../common/job-metrics.ts'
 import type { MachineInfo } from '../machines/access.ts'
@@ -36,6 +37,8 @@ export interface LocalFacts {
   readonly failingLinks?: readonly FailingLink[]
   /** The member's quota, or `null` if it is infinite. */
   readonly maxDataBytes: number | null
+  /** A member that reports this limit also serves `readMachine` and `changeMachine`. */
+  readonly maxCommandBytes?: number
   /** Risks that do not affect the member's health. */
   readonly warnings: readonly string[]
 }
@@ -72,6 +75,14 @@ interface MachineRequest {
   call: string
 }
 
+interface OperationRequest {
+  /**
+   * The name of the machine, the name of an operation (machines/api/operation.ts) and the arguments, as an
+   * encoded array. It follows the JSON, because base64 would make a value too large for a request.
+   */
+  attachment: Uint8Array
+}
+
 /** The arguments and the result of each type of request. */
 export interface AdminRequests {
   status: { args: object; result: MemberView }
@@ -87,6 +98,9 @@ export interface AdminRequests {
   /** The results are in the encoding of `jsonCodec`. */
   queryMachine: { args: MachineRequest; result: string }
   commandMachine: { args: MachineRequest; result: string }
+  /** Each item of the operation precedes the result, encoded in a `data` frame. */
+  readMachine: { args: OperationRequest; result: null }
+  changeMachine: { args: OperationRequest; result: null }
   listTables: { args: StateRequest; result: readonly { name: string; tables: readonly TableInfo[] }[] }
   readRows: { args: StateRequest & { machine: string; table: string; range: TableRange }; result: RowPage }
 }
@@ -109,3 +123,20 @@ export interface AdminFailure {
 export type AdminResponse<Type extends AdminType> =
   | { readonly result: AdminRequests[Type]['result'] }
   | { readonly error: AdminFailure }
+
+export function encodeRequest({
+  attachment,
+  ...fields
+}: Partial<OperationRequest> & AdminRequest<AdminType>): Uint8Array {
+  return toBytes(attach(JSON.stringify(fields), attachment === undefined ? [] : [attachment]))
+}
+
+/** Returns `null` if the request is malformed. */
+export function decodeRequest(bytes: Uint8Array): { readonly type?: unknown } | null {
+  try {
+    const [text, [attachment]] = detach(bytes)
+    return { ...(JSON.parse(text) as object), attachment } as object
+  } catch {
+    return null
+  }
+}

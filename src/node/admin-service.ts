@@ -7,19 +7,34 @@ import { argumentError, describeValue, isRaftError, OptionsError } from '../base
 import type { CallOptions } from '../cluster/api/options.ts'
 import type { StartedNode } from '../cluster/operations/start.ts'
 import type { RaftNode } from '../cluster/raft-node.ts'
-import { parseValue, stringifyValue } from '../common/codecs.ts'
-import { RefusedError, withoutFix } from '../common/errors.ts'
+import { serialize, stringifyValue } from '../common/codecs.ts'
+import { toBytes } from '../common/encoded.ts'
+import { overloadedError, RefusedError, withoutFix } from '../common/errors.ts'
 import type { Log } from '../common/logger.ts'
 import { memberIds } from '../core/conf-state.ts'
 import type { MachineAccess } from '../machines/access.ts'
 import { listTables, readRows } from '../machines/data/rows.ts'
 import { accessMachines } from '../machines/machine-set.ts'
 import type { AdminCall, AdminHandler } from '../transport/tcp/admin-call.ts'
-import type { AdminRequest, AdminRequests, AdminResponse, AdminType, LocalFacts } from './admin-protocol.ts'
+import { maxAdminConnections } from '../transport/tcp/admin-stream.ts'
+import { decodeCall, describeCall } from './admin-machine-call.ts'
+import {
+  type AdminRequest,
+  type AdminRequests,
+  type AdminResponse,
+  type AdminType,
+  decodeRequest,
+  type LocalFacts,
+} from './admin-protocol.ts'
 import { type Access, authorize } from './authorize.ts'
 import { listFailingLinks } from './failing-links.ts'
 
 type Node = RaftNode<never, unknown, never, unknown>
+
+/** The room in a request beyond `maxCommandBytes`, and the whole limit until the member has started. */
+const requestOverhead = 4096
+/** A watch holds its connection for days, so some connections are left for `status` and for changes. */
+const maxOpenReads = maxAdminConnections - 4
 
 type Handlers = {
   readonly [Type in AdminType]: {
@@ -29,6 +44,8 @@ type Handlers = {
      * member refuses a `change`.
      */
     readonly kind: 'query' | 'read' | 'download' | 'change'
+    /** Returns what the log shows of the arguments. The default is all of them. */
+    describe?(args: AdminRequests[Type]['args']): string
     run(
       member: Node,
       args: AdminRequests[Type]['args'],
@@ -90,8 +107,10 @@ const handlers: Handlers = {
     },
   },
   listMachines: { kind: 'query', run: (_member, _args, _options, { machines }) => machines.list() },
-  queryMachine: { kind: 'read', run: machineCaller('queries') },
-  commandMachine: { kind: 'change', run: machineCaller('commands') },
+  queryMachine: methodHandler('read'),
+  commandMachine: methodHandler('change'),
+  readMachine: operationHandler('read'),
+  changeMachine: operationHandler('change'),
   listTables: {
     kind: 'read',
     async run(member, { isLocal }, options, { machines }) {
@@ -113,26 +132,30 @@ export function isChange(type: AdminType): boolean {
   return handlers[type].kind === 'change'
 }
 
-function machineCaller(type: 'commands' | 'queries'): Handlers['queryMachine']['run'] {
-  return async (_, request, options, { machines }) => {
-    const call = parseCall(request.call)
-    const caller = machines.find(call[0]).machine
-    return stringifyValue(await machines.call(type, call, options, { caller }))
+function methodHandler(kind: 'read' | 'change'): Handlers['queryMachine'] {
+  return {
+    kind,
+    describe: ({ call }) => describeCall(decodeCall(call)),
+    async run(_, { call }, options, { machines }) {
+      const parsed = decodeCall(call)
+      const caller = machines.find(parsed[0]).machine
+      const type = kind === 'change' ? 'commands' : 'queries'
+      return stringifyValue(await machines.call(type, parsed, options, { caller }))
+    },
   }
 }
 
-function parseCall(text: string): readonly unknown[] {
-  try {
-    const call = parseValue(text)
-    if (Array.isArray(call)) return call
-  } catch {
-    // Reported below.
+function operationHandler(kind: 'read' | 'change'): Handlers['readMachine'] {
+  return {
+    kind,
+    describe: ({ attachment }) => describeCall(decodeCall(attachment)),
+    async run(_, { attachment }, { timeoutMs }, { machines, send, signal }) {
+      const call = decodeCall(attachment)
+      for await (const item of machines.operate(kind === 'change', call, { timeoutMs, signal }))
+        await send(toBytes(serialize(item)))
+      return null
+    },
   }
-  throw argumentError(
-    `Expected an encoded array as the call of a machine, got ${describeValue(text)}`,
-    '',
-    text,
-  )
 }
 
 export class AdminService {
@@ -144,6 +167,7 @@ export class AdminService {
   readonly #name: string
   readonly #access: boolean | 'read-only'
   readonly #log: Log
+  readonly #openReads = new Set<AdminCall>()
 
   /** @throws OptionsError if `access` is not a value of the `admin` option */
   constructor(name: string, access: unknown, log: Log) {
@@ -156,9 +180,11 @@ export class AdminService {
 
   /** `null` if the transport must refuse admin connections. */
   get handler(): AdminHandler | null {
-    return this.#access === false
-      ? null
-      : async (call) => Buffer.from(JSON.stringify(await this.#serve(call)))
+    if (this.#access === false) return null
+    return {
+      maxRequestBytes: () => (this.node?.config.maxCommandBytes ?? 0) + requestOverhead,
+      serve: async (call) => Buffer.from(JSON.stringify(await this.#serve(call))),
+    }
   }
 
   #facts(): LocalFacts {
@@ -180,6 +206,7 @@ export class AdminService {
         .map((id) => peers.nameOf(id)),
       failingLinks: listFailingLinks(this.node as StartedNode),
       maxDataBytes: config.maxDataBytes === Infinity ? null : config.maxDataBytes,
+      maxCommandBytes: config.maxCommandBytes,
       warnings: this.warnings,
     }
   }
@@ -191,8 +218,10 @@ export class AdminService {
       const { type, timeoutMs, ...args } = parse(request)
       const handler: Handlers[AdminType] = handlers[type]
       // The time makes each message distinct. The log would otherwise omit a repeated action.
-      if (handler.kind !== 'query')
-        action = `${type} ${JSON.stringify(args)} from ${caller} at ${new Date().toISOString()}`
+      if (handler.kind !== 'query') {
+        const subject = handler.describe?.(args as never) ?? JSON.stringify(args)
+        action = `${type} ${subject} from ${caller} at ${new Date().toISOString()}`
+      }
 
       if (handler.kind === 'change' && this.#access === 'read-only') {
         throw argumentError(
@@ -208,6 +237,8 @@ export class AdminService {
         )
       }
       await authorize(this.node, names, accessOf(handler.kind, args), { timeoutMs, signal })
+      if (type === 'readMachine' && this.#openReads.add(call).size > maxOpenReads)
+        throw overloadedError(`${this.#name} already serves ${maxOpenReads} watches, lists and exports`)
 
       // The default logger omits `info`.
       if (action !== null)
@@ -228,6 +259,8 @@ export class AdminService {
       const code = isRaftError(err) ? err.code : 'ERR_STATE_MACHINE'
       const reason = isRaftError(err) && 'reason' in err ? String(err.reason) : undefined
       return { error: { code, reason, message } }
+    } finally {
+      this.#openReads.delete(call)
     }
   }
 }
@@ -238,13 +271,8 @@ function accessOf(kind: Handlers[AdminType]['kind'], args: object): Access {
 }
 
 function parse(bytes: Uint8Array): AdminRequest<AdminType> {
-  let request: unknown
-  try {
-    request = JSON.parse(new TextDecoder().decode(bytes))
-  } catch {
-    // Reported below.
-  }
-  const { type } = (request ?? {}) as { readonly type?: unknown }
+  const request = decodeRequest(bytes)
+  const type = request?.type
   if (typeof type === 'string' && Object.hasOwn(handlers, type)) return request as AdminRequest<AdminType>
   throw argumentError(`This release of quorate has no admin request of type ${describeValue(type)}`, '', type)
 }

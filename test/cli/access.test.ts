@@ -136,7 +136,7 @@ test('malformed, oversized and excess requests leave the member unaffected', asy
     ['{"type":"revoke","name":{}}', 'not a name'],
     ['{"type":"removeMember"}', 'a membership change'],
     ['{"type":"transferLeadership","timeoutMs":"x"}', 'timeoutMs'],
-    [' '.repeat(2 ** 20), ''],
+    [' '.repeat(2 ** 21), ''],
   ] as const) {
     const socket = await open()
     let response = ''
@@ -147,7 +147,7 @@ test('malformed, oversized and excess requests leave the member unaffected', asy
     await new Promise((resolve) => socket.once('close', resolve))
     expect(response).toContain(expected)
   }
-  expect(member.logs.warn.join()).toContain('the limit is 4096')
+  expect(member.logs.warn.join()).toContain(`the limit is ${2 ** 20 + 4096}`)
 
   const idle = await Promise.all(Array.from({ length: maxAdminConnections }, open))
   expect((await quorate('status', ...at(member))).error).toContain('16 admin connections')

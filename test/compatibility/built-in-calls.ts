@@ -65,6 +65,10 @@ export async function callBuiltIns(connect: Connect, cluster: NodeCluster): Prom
   const worker = await connect('worker', builtIns)
   await worker.machines.values.register('worker', 1)
   await worker.close()
+
+  const reader = await connect('reader', builtIns)
+  for (const key of ['fenced', 'missing']) await reader.machines.values.describe(key)
+  await reader.close()
 }
 
 async function callMap({ values }: Caller, cluster: NodeCluster): Promise<void> {

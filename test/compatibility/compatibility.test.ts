@@ -1,6 +1,6 @@
 /** Reads what each released version wrote to disk and to the network (docs/reference/compatibility.md). */
 
-import { cpSync, createReadStream, readdirSync, readFileSync, statSync } from 'node:fs'
+import { cpSync, createReadStream, existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { gunzipSync } from 'node:zlib'
@@ -32,7 +32,8 @@ import { frame, RawClient } from '../transport/tcp/nodes.ts'
 import { commonOptions, type Connection, list, machines, migratedMachines } from './application.ts'
 
 const fixtures = fileURLToPath(new URL('fixtures', import.meta.url))
-const versions = readdirSync(fixtures)
+// A release that changes no format has only the traffic of its built-in machines.
+const versions = readdirSync(fixtures).filter((version) => existsSync(join(fixtures, version, 'node')))
 /** The versions that share no protocol version with this release. */
 const refusedPeers = ['1.0.0-rc.1']
 const compatiblePeers = versions.filter((version) => !refusedPeers.includes(version))

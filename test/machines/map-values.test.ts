@@ -10,44 +10,11 @@ import { pack } from '../../src/machines/built-in/map-values.ts'
 import { MachineSet } from '../../src/machines/machine-set.ts'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest } from '../support/node-cluster.ts'
+import { anyValue } from './any-value.ts'
 import { memberCaller } from './callers.ts'
 import { accessOf, start, take } from './cluster.ts'
 
 const machines = { values: map<unknown>() }
-
-/** The lengths lie on both sides of those at which the encoding changes. */
-const length = fc.constantFrom(0, 3, 255, 256, 2047, 2048, 5000)
-const unit = fc.oneof(
-  fc.string({ unit: 'binary' }),
-  fc.constantFrom('!', '~', "'", '@', '"', '\n', '\ufeff', '\ud800'),
-)
-const text = fc.oneof(
-  unit,
-  fc.constant('__proto__'),
-  fc.tuple(unit, length).map(([first, size]) => first.padEnd(size, 'x')),
-)
-const bytes = fc
-  .tuple(fc.nat(255), length)
-  .map(([first, size]) => new Uint8Array(size).map((_, i) => first + i))
-const { value: anyValue } = fc.letrec((tie) => {
-  const entries = fc.array(fc.tuple(text, tie('value')), { maxLength: 3 })
-  const items = fc.array(tie('value'), { maxLength: 3 })
-  return {
-    value: fc.oneof(
-      { maxDepth: 2 },
-      fc.constantFrom(undefined, null, true, -0, Infinity),
-      text,
-      fc.oneof(fc.double({ noNaN: true }), fc.bigInt(), fc.date({ noInvalidDate: true })),
-      bytes,
-      bytes.map((one) => Buffer.from(one)),
-      items,
-      items.map((list) => new Set(list)),
-      entries.map((list) => new Map(list)),
-      entries.map((list) => Object.fromEntries(list)),
-      entries.map((list) => Object.setPrototypeOf(Object.fromEntries(list), null) as object),
-    ),
-  }
-})
 
 async function expectValue(values: MapClient<unknown>, after: string, value: unknown): Promise<void> {
   deepStrictEqual(await values.get('key'), value)

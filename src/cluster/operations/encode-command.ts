@@ -16,6 +16,7 @@ export function encodeCommand(
   { codecs, maxCommandBytes }: Config<'codecs' | 'maxCommandBytes'>,
   command: unknown,
   condition?: string,
+  extraBytes = 0,
 ): Uint8Array {
   // A state machine that throws on a missing command would stop every node, again after each restart.
   if (command === undefined)
@@ -26,7 +27,7 @@ export function encodeCommand(
   const bytes: unknown = encodePrivately(codec, command)
   if (!isBytes(bytes)) throw unexpectedArgumentError('codecs.command.encode()', 'a Uint8Array', advice, bytes)
   const size = bytes.length + (condition === undefined ? 0 : encodeText(condition).length)
-  if (size > maxCommandBytes) {
+  if (size > maxCommandBytes + extraBytes) {
     const problem = `The encoded command has ${size} bytes, and the limit is ${maxCommandBytes}`
     throw argumentError(problem, 'Split the command, or raise `maxCommandBytes`', size)
   }

@@ -64,6 +64,8 @@ export interface CallDetails {
   readonly caller?: VersionRange
   /** See `CommandOperation.condition`. */
   readonly condition?: string | undefined
+  /** The bytes by which the command may exceed `maxCommandBytes`. A message has room for a few hundred. */
+  readonly extraBytes?: number
   /** Refuses the call with `migrating` instead of waiting for the migration. */
   readonly failsIfMigrating?: boolean
   /** For the commands of timers and migrations, which a split member does not refuse. */
@@ -104,7 +106,7 @@ export function createCalls(node: StartedNode): NodeCalls {
         type: 'command',
         requestId,
         idempotencyKey: options.idempotencyKey ?? null,
-        command: encodeCommand(config, command, details.condition),
+        command: encodeCommand(config, command, details.condition, details.extraBytes),
         version: versionOf(config, command),
         caller: details.caller,
         condition: details.condition,

@@ -9,6 +9,11 @@ export interface Overdue {
   readonly isOverdue: (timer: string) => boolean
 }
 
+export interface BuiltInQueryContext<State> extends QueryContext<State>, Overdue {
+  /** Returns the time until a timer is due, which is 0 once it is, or `null` if there is no such timer. */
+  readonly remainingMs: (timer: string) => number | null
+}
+
 export interface BuiltInContext<State, Event = unknown> extends CommandContext<State, Event>, Overdue {
   /** With `row`, which the same handler must write, the event takes its `value` from there. See `rowForm`. */
   readonly emit: (event: Event | Omit<Event, 'value'>, row?: Encoded) => void
@@ -22,7 +27,7 @@ export function defineBuiltIn<State extends object, Commands, Queries, Event, Cl
     'commands' | 'queries' | 'onTimer'
   > & {
     readonly commands: Checked<Commands, BuiltInContext<State, Event>, Schemas>
-    readonly queries: Checked<Queries, QueryContext<State> & Overdue, Schemas>
+    readonly queries: Checked<Queries, BuiltInQueryContext<State>, Schemas>
     readonly onTimer: (context: BuiltInContext<State, Event>, key: string) => void
   },
 ): Machine<Client> {

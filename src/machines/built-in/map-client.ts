@@ -8,8 +8,16 @@ import { argumentError } from '../../base/errors.ts'
 import type { ClientContext, MachineCallOptions } from '../api/client.ts'
 import type { WatchOptions, WatchStream } from '../api/watch.ts'
 import { follow, type Followed, type FollowOptions } from './follow.ts'
-import type { MapEntry, MapEvent, MapPage, MapRange, MapUpdate, SetOptions } from './map-types.ts'
-import { pack, packUpdates, unpack } from './map-values.ts'
+import type {
+  KeyDescription,
+  MapEntry,
+  MapEvent,
+  MapPage,
+  MapRange,
+  MapUpdate,
+  SetOptions,
+} from './map-types.ts'
+import { pack, packUpdates, unpack, unpackEntry } from './map-values.ts'
 import { createRegister, type LeaseCalls, type RegisterOptions, type Registration } from './registration.ts'
 
 /** The commands and queries of a map. Values are copied, and compared by their contents. */
@@ -18,6 +26,11 @@ export interface MapMethods<Value> {
   readonly get: (key: string) => Promise<Value | undefined>
   /** Returns the value and the revision of its write, or `undefined` if the key is missing. */
   readonly getEntry: (key: string) => Promise<MapEntry<Value> | undefined>
+  /**
+   * Like `getEntry`, with the remaining time to live and whether the key is registered.
+   * @throws RefusedError (`unknown-command`) if the member of a client runs 1.0.0-rc.2. Upgrade the members
+   */
+  readonly describe: (key: string) => Promise<KeyDescription<Value> | undefined>
   /**
    * Sets a key to a value of the default codec. Like every write, fails with `ERR_INVALID_ARGUMENT`
    * if the value is `undefined`, contains `NaN` or an invalid `Date`, or has more than 128 levels.
@@ -157,10 +170,8 @@ function withPacking<Value>(calls: AllCalls<Value>): AllCalls<Value> {
   return {
     ...calls,
     get: async (key) => unpack(await calls.get(key)),
-    async getEntry(key) {
-      const entry = await calls.getEntry(key)
-      return entry && { ...entry, value: unpack(entry.value) }
-    },
+    getEntry: async (key) => unpackEntry(await calls.getEntry(key)),
+    describe: async (key) => unpackEntry(await calls.describe(key)),
     async list(range) {
       const page = await calls.list(range)
       for (const entry of page.entries) entry[1] = unpack(entry[1])

@@ -34,6 +34,7 @@ export function mapSchemas(): ReadonlyMap<string, readonly StandardSchema[]> {
       registrations: [leaseName, optional(registrationId)],
       get: [text],
       getEntry: [text],
+      describe: [text],
       list: [optional(schema<MapRange>('a range', checkRange))],
     }),
   )

@@ -8,11 +8,11 @@
 import { parseValue } from '../../common/codecs.ts'
 import type { Encoded } from '../../common/encoded.ts'
 import { CommandRejectedError } from '../../common/errors.ts'
-import type { BuiltInContext, Overdue } from '../api/built-in.ts'
+import type { BuiltInContext, BuiltInQueryContext, Overdue } from '../api/built-in.ts'
 import { splitRevisionRow, toRevisionRow } from '../data/revision-row.ts'
 import type { BufferedTable, ReadonlyTable, Table } from '../data/table.ts'
 import { type LeaseState, type Removal, takeOver, timerOf } from './map-leases.ts'
-import type { MapChange, MapEntry, MapPage, MapRange } from './map-types.ts'
+import type { KeyDescription, MapChange, MapEntry, MapPage, MapRange } from './map-types.ts'
 import { fromStored, toStored } from './map-values.ts'
 
 /** These limits bound the time for which one call blocks the event loop. */
@@ -28,6 +28,10 @@ type MapContext<Value> = BuiltInContext<MapState<Value>, MapChange<Value>>
 /** The context of a command or a query. */
 type ReadContext = Overdue & { readonly state: { readonly values: ReadonlyTable<unknown> } }
 
+export interface DescribeContext extends Omit<BuiltInQueryContext<unknown>, 'state'> {
+  readonly state: Readonly<Record<'values' | 'owners', ReadonlyTable<unknown>>>
+}
+
 function storedEntry(values: ReadonlyTable<unknown>, key: string): MapEntry<Encoded> | undefined {
   const row = (values as BufferedTable).getEncoded(key)
   return row === undefined ? undefined : splitRevisionRow(row)
@@ -36,6 +40,15 @@ function storedEntry(values: ReadonlyTable<unknown>, key: string): MapEntry<Enco
 export function getEntry(context: ReadContext, key: string): MapEntry<unknown> | undefined {
   const entry = context.isOverdue(timerOf(key)) ? undefined : storedEntry(context.state.values, key)
   return entry && { value: fromStored(entry.value), revision: entry.revision }
+}
+
+/** The value is in its stored form. */
+export function describeKey(context: DescribeContext, key: string): KeyDescription<Encoded> | undefined {
+  const { values, owners } = context.state
+  const entry = context.isOverdue(timerOf(key)) ? undefined : storedEntry(values, key)
+  if (entry === undefined) return undefined
+  const { value, revision } = entry
+  return { value, revision, expiresInMs: context.remainingMs(timerOf(key)), isRegistered: owners.has(key) }
 }
 
 /** Sets the value of a key, and leaves its time to live as it is. */

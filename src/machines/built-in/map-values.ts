@@ -66,6 +66,12 @@ export function unpack<Value>(packed: Value): Value {
   return isBytes(packed) ? (parseValue(packed) as Value) : packed
 }
 
+export function unpackEntry<Entry extends { readonly value: unknown }>(
+  entry: Entry | undefined,
+): Entry | undefined {
+  return entry && { ...entry, value: unpack(entry.value) }
+}
+
 function isLarge(packed: unknown): packed is Uint8Array {
   return isBytes(packed) && packed.length >= largeLength
 }

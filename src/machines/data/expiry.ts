@@ -64,10 +64,14 @@ export class ExpiryClock {
     return record(now, totalMs + (hasKeptRunning ? 0 : Math.max(0, changeMs - toleranceMs)))
   }
 
-  /** Returns the time up to which a query regards timers as overdue. */
-  readForQuery(store: Store, estimateTime: () => TimeInTerm | null): number {
+  /** Returns the time of a query, and the time up to which it regards timers as overdue. */
+  readForQuery(
+    store: Store,
+    estimateTime: () => TimeInTerm | null,
+  ): { elapsed: number; overdueUpTo: number } {
     const now = this.needsDowntime(store) ? estimateTime() : null
-    return now === null ? -Infinity : this.read(store, now).elapsed - overdueMs
+    const elapsed = now === null ? -Infinity : this.read(store, now).elapsed
+    return { elapsed, overdueUpTo: elapsed - overdueMs }
   }
 }
 

@@ -1,11 +1,13 @@
 /** Runs a query of a machine on the applied rows of this replica, for `MachineSet`. */
 
 import { copyValue } from '../../common/plain-data.ts'
+import type { BuiltInQueryContext } from '../api/built-in.ts'
 import type { QueryContext } from '../api/definition.ts'
 import { copyRejection, tooSlowError } from '../api/errors.ts'
 import { validateArguments } from '../api/schema.ts'
 import { refusePromise } from '../api/synchronous.ts'
-import { isDue } from '../data/timers.ts'
+import type { Store } from '../data/store.ts'
+import { isDue, remainingMs } from '../data/timers.ts'
 import { storedVersion } from '../releases/migrations.ts'
 import type { History } from '../watch/history.ts'
 import type { Instance } from './instance.ts'
@@ -30,10 +32,7 @@ export function runQuery(instance: Instance, method: string, input: unknown[], v
     const store = instance.view(version)
     const transaction = instance.begin(store, assertInTime)
     const context = new LazyQueryContext(transaction.state, storedVersion(store), instance.history)
-    if (instance.machine.isBuiltIn) {
-      const time = instance.clock.readForQuery(store, instance.owner.now)
-      context.isOverdue = (key) => isDue(store, key, time)
-    }
+    if (instance.machine.isBuiltIn) Object.assign(context, readTimers(instance, store))
     try {
       const result = copyValue(refusePromise(query(context, ...args)))
       // The application may have caught the exception of a table.
@@ -49,11 +48,33 @@ export function runQuery(instance: Instance, method: string, input: unknown[], v
   }
 }
 
+/** Returns the context that a query of a built-in machine would have now. It stays valid, and never changes. */
+export function captureContext(instance: Instance): BuiltInQueryContext<unknown> {
+  const { history, upgrade } = instance
+  const store = instance.view(upgrade.activeVersion).clone()
+  return {
+    state: instance.begin(store).state,
+    version: storedVersion(store),
+    position: history.positionOf(history.last),
+    ...readTimers(instance, store),
+  }
+}
+
+function readTimers(
+  instance: Instance,
+  store: Store,
+): Pick<BuiltInQueryContext<unknown>, 'isOverdue' | 'remainingMs'> {
+  const { elapsed, overdueUpTo } = instance.clock.readForQuery(store, instance.owner.now)
+  return {
+    isOverdue: (key) => isDue(store, key, overdueUpTo),
+    remainingMs: (key) => remainingMs(store, key, elapsed),
+  }
+}
+
 /** Computes the position only for the queries that use it. */
 class LazyQueryContext implements QueryContext<unknown> {
   readonly state: unknown
   readonly version: number
-  declare isOverdue?: (key: string) => boolean
   readonly #history: History
 
   constructor(state: unknown, version: number, history: History) {

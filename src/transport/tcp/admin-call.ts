@@ -13,5 +13,9 @@ export interface AdminCall {
   readonly send: (data: Uint8Array) => Promise<void>
 }
 
-/** Returns the response to a request. The handler must not reject. */
-export type AdminHandler = (call: AdminCall) => Promise<Uint8Array>
+export interface AdminHandler {
+  /** Returns the limit for the request of a connection that has been authenticated. */
+  maxRequestBytes(): number
+  /** Returns the response to a request. It must not reject. */
+  serve(call: AdminCall): Promise<Uint8Array>
+}

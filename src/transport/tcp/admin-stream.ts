@@ -19,7 +19,6 @@ import { encodeHeader, FrameReader, FrameType } from './framing.ts'
 /** The limit is low because each connection may hold a backup that is staged in the snapshot store. */
 export const maxAdminConnections = 16
 
-const maxRequestBytes = 4096
 const maxResponseBytes = 64 * 2 ** 20
 
 /**
@@ -64,14 +63,14 @@ export function serveAdminStream(
     clearTimeout(timer)
     if (isRevoked()) return void socket.destroy()
     timer = setInterval(() => write(FrameType.pong, Buffer.alloc(4)), options.pingIntervalMs)
-    const response = await handler({ request, caller, names, signal, send })
+    const response = await handler.serve({ request, caller, names, signal, send })
     clearInterval(timer)
     write(FrameType.response, response)
     socket.setTimeout(readTimeoutMs, () => socket.destroy()).destroySoon()
   }
 
   let hasRequest = false
-  const reader = new FrameReader({ [FrameType.request]: maxRequestBytes }, (_, request) => {
+  const reader = new FrameReader({ [FrameType.request]: handler.maxRequestBytes() }, (_, request) => {
     // A connection carries one request. Further requests are dropped.
     if (hasRequest) return
     hasRequest = true

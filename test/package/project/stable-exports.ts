@@ -32,6 +32,7 @@ import {
   type Machines,
   type MachinesOptions,
   map,
+  type KeyDescription,
   type MapChange,
   type MapClient,
   type MapEntry,
@@ -204,8 +205,10 @@ export async function useRecipes(app: MachineClients<App>, signal: AbortSignal):
 
   const entry: MapEntry<number> | undefined = await app.prices.getEntry('tea')
   await app.prices.update([{ key: 'tea', value: 6, expectedRevision: entry?.revision }])
+  const description: KeyDescription<number> | undefined = await app.prices.describe('tea')
   const increment = (fence: Fence): Promise<number> => app.prices.with({ fence }).increment('tea', 2)
   const seen: unknown[] = [
+    description?.expiresInMs,
     await app.locks
       .request('import', { limit: 3 }, increment)
       .catch((error: unknown) => error instanceof ResultOutdatedError),

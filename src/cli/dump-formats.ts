@@ -1,0 +1,113 @@
+/**
+ * Reads a **dump**: the output of `etcdctl get -w json` or of `consul kv export`. Both are one JSON value,
+ * with the values of the keys in base64.
+ */
+
+import { constants, isUtf8 } from 'node:buffer'
+import { usageError } from './errors.ts'
+import type { AddEntry } from './export-format.ts'
+import { decodeBase64, decodeFile, InputError, parseJson, reading, type ValueType } from './input.ts'
+import { isRecord } from './tagged-json.ts'
+import { formatBytes, printable } from './terminal.ts'
+
+/** The numbers of keys that a map cannot take over as they are. */
+export interface Omissions {
+  /** The keys of etcd that are skipped, because a dump does not say when their lease ends. */
+  leased: number
+  /** The folders of Consul that are skipped, because their empty value is not JSON. */
+  folders: number
+  /** The keys of Consul that are imported without their `flags`. */
+  droppedFlags: number
+}
+
+export function isDump(bytes: Buffer): boolean {
+  return /^\s*(\[|\{\s*"(header|kvs|count|more)")/.test(bytes.toString('utf8', 0, 1024))
+}
+
+/**
+ * @param name - names the file in errors
+ * @throws CommandError that names the line and the entry
+ */
+export function readDump(bytes: Buffer, name: string, type: ValueType, add: AddEntry): Omissions {
+  const subject = (): string => `The dump in ${name}`
+  if (bytes.length > constants.MAX_STRING_LENGTH)
+    throw usageError(`${subject()} exceeds ${formatBytes(constants.MAX_STRING_LENGTH)}. Dump it by prefix`)
+  const text = reading(subject, () => decodeFile(bytes))
+  const dump = reading(subject, () => parseDump(text))
+  const isConsul = Array.isArray(dump)
+  const entries: unknown[] = isConsul ? dump : reading(subject, () => etcdEntries(dump as object))
+
+  const omissions = { leased: 0, folders: 0, droppedFlags: 0 }
+  for (const [i, entry] of entries.entries()) {
+    let key: string | undefined
+    const describeEntry = (): string =>
+      `Entry ${i + 1}${key === undefined ? '' : ` (${printable(key)})`} on line ${lineOfEntry(text, i)} of ${name}`
+    reading(describeEntry, () => {
+      if (!isRecord(entry) || typeof entry['key'] !== 'string') throw new InputError('has no string as `key`')
+      if (Number(entry['lease'] ?? 0) !== 0) return void omissions.leased++
+      key = isConsul ? entry['key'] : toText(toBytes(entry['key'], 'key'), 'key')
+      const value = toBytes(entry['value'] ?? '', 'value')
+      if (isConsul && type === 'json' && key.endsWith('/') && value.length === 0)
+        return void omissions.folders++
+      if (Number(entry['flags'] ?? 0) !== 0) omissions.droppedFlags++
+      return add({ key, value: toValue(value, type) })
+    })
+  }
+  return omissions
+}
+
+/** `parseJson` would refuse the 64-bit ids of etcd, which need not be exact here. */
+function parseDump(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch (error) {
+    // The message may quote the input, so only its position is used.
+    const position = /at position (\d+)/.exec((error as Error).message)?.[1]
+    const place = position === undefined ? '' : ` on line ${lineAt(text, Number(position))}`
+    throw new InputError(`is not valid JSON${place}. It may have been cut short`)
+  }
+}
+
+function etcdEntries({
+  kvs = [],
+  more,
+  count,
+}: {
+  kvs?: unknown
+  more?: unknown
+  count?: unknown
+}): unknown[] {
+  if (more === true)
+    throw new InputError('has `more: true`, so it lacks keys. Run `etcdctl get` without --limit')
+  if (!Array.isArray(kvs) || (kvs.length === 0 && Number(count) > 0))
+    throw new InputError('has no array `kvs`. Run `etcdctl get "" --prefix -w json`')
+  return kvs
+}
+
+function toBytes(base64: unknown, part: string): Uint8Array {
+  const bytes = decodeBase64(base64)
+  if (bytes === null) throw new InputError(`has a ${part} that is not base64`)
+  return bytes
+}
+
+/** A byte order mark is kept, because it is part of the data. */
+function toText(bytes: Uint8Array, part: string, fix = ''): string {
+  if (!isUtf8(bytes)) throw new InputError(`has a ${part} that is not UTF-8${fix}`)
+  return Buffer.from(bytes).toString()
+}
+
+/** The JSON of another system has no tags. */
+function toValue(bytes: Uint8Array, type: ValueType): unknown {
+  if (type === 'bytes') return bytes
+  const text = toText(bytes, 'value', '. To keep the values as bytes, pass --as bytes')
+  if (type === 'text') return text
+  return parseJson(text.replace(/^\uFEFF/, ''), '. To keep the values as strings, pass --as text')
+}
+
+function lineOfEntry(text: string, index: number): number {
+  return lineAt(text, [...text.matchAll(/"key"\s*:/g)][index]?.index ?? text.trimEnd().length)
+}
+
+function lineAt(text: string, position: number): number {
+  return text.slice(0, position).split('\n').length
+}

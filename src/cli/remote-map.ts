@@ -1,0 +1,180 @@
+/** Reaches one map of a running cluster, through the operations of machines/built-in/map-operations.ts. */
+
+import { parseValue, serialize, stringifyValue } from '../common/codecs.ts'
+import { toBytes } from '../common/encoded.ts'
+import { valueLimits } from '../common/plain-data.ts'
+import type {
+  KeyChange,
+  MapOperations,
+  ScannedKey,
+  WriteResult,
+} from '../machines/built-in/map-operations.ts'
+import type { KeyDescription } from '../machines/built-in/map-types.ts'
+import { pack, unpackEntry, validateValue } from '../machines/built-in/map-values.ts'
+import type { Client, Reached } from './client.ts'
+import type { Invocation } from './command.ts'
+import { connect } from './connect.ts'
+import { CommandError, exitCodes } from './errors.ts'
+import type { FileEntry } from './export-format.ts'
+import { InputError } from './input.ts'
+import { printable, type Progress } from './terminal.ts'
+
+type Name = keyof MapOperations
+type Arguments<N extends Name> = Parameters<MapOperations[N]['run']> extends [unknown, ...infer A] ? A : never
+type Item<N extends Name> = ReturnType<MapOperations[N]['run']> extends AsyncIterable<infer I> ? I : never
+
+/** A change of a key, with the size of its value. */
+export interface PendingChange extends KeyChange {
+  readonly bytes: number
+}
+
+/** The limit of a map's `update`. */
+const maxBatchKeys = 1000
+/** A larger batch is no faster, and delays the commands of the application for longer. */
+const maxBatchBytes = 2 ** 19
+
+export class RemoteMap {
+  readonly name: string
+  readonly #client: Client
+  #member: Reached
+
+  private constructor(name: string, client: Client, member: Reached) {
+    this.name = name
+    this.#client = client
+    this.#member = member
+  }
+
+  /**
+   * Opens the map that the first argument names.
+   * @throws CommandError if there is no such map, or no member supports the commands for maps
+   */
+  static async open(invocation: Invocation): Promise<RemoteMap> {
+    const [name] = invocation.args
+    const { client, views } = await connect(invocation)
+    const member = findCapable(views)
+    const machines = await client.call(member.endpoint, { type: 'listMachines' })
+    const names = machines.filter(({ kind }) => kind === 'map').map((machine) => machine.name)
+    if (names.includes(name)) return new RemoteMap(name, client, member)
+    const known = names.map(printable).join(', ') || 'none'
+    throw new CommandError('ERR_REFUSED', `No map is named ${printable(name)}. The maps are ${known}`)
+  }
+
+  get maxCommandBytes(): number {
+    return this.#member.maxCommandBytes as number
+  }
+
+  /** Chooses a member of the same cluster again, after a failure of the previous one. */
+  async reconnect(): Promise<void> {
+    const { views } = await this.#client.survey()
+    const { clusterId } = this.#member
+    const ready = views.filter((view) => view.clusterId === clusterId && view.health === 'ready')
+    if (ready.length === 0) throw new CommandError('ERR_REFUSED', 'No member is ready')
+    this.#member = findCapable(ready)
+  }
+
+  async describe(key: string): Promise<KeyDescription<unknown> | undefined> {
+    const call = stringifyValue([this.name, 'describe', key])
+    const result = await this.#client.call(this.#member.endpoint, { type: 'queryMachine', call })
+    return unpackEntry(parseValue(result) as KeyDescription<unknown> | undefined)
+  }
+
+  /** Yields the items of an operation that only reads. */
+  read<N extends 'scan' | 'watch'>(operation: N, ...args: Arguments<N>): AsyncGenerator<Item<N>> {
+    return this.#run('readMachine', operation, args)
+  }
+
+  async change<N extends 'set' | 'delete' | 'import'>(operation: N, ...args: Arguments<N>): Promise<Item<N>> {
+    let result: unknown
+    for await (result of this.#run('changeMachine', operation, args));
+    return result as Item<N>
+  }
+
+  /** Returns the keys without their values. */
+  async keys(prefix: string, selection: 'keys' | 'registered-keys'): Promise<ScannedKey[]> {
+    const keys: ScannedKey[] = []
+    for await (const page of this.read('scan', prefix, selection)) keys.push(...page)
+    return keys
+  }
+
+  /**
+   * Packs the value of an entry.
+   * @throws InputError if the map cannot hold the entry
+   */
+  prepare({ key, value, ttlMs }: FileEntry): PendingChange {
+    const packed = pack(value)
+    // The message of `validateValue` would name properties of the value.
+    if (validateValue(packed) !== null)
+      throw new InputError(`is undefined, too large, or has more than ${valueLimits.row.depth} levels`)
+    const options = ttlMs === undefined ? [] : [{ ttlMs }]
+    const bytes = Buffer.byteLength(serialize([this.name, 'set', key, packed, ...options]))
+    if (bytes <= this.maxCommandBytes) return { key, value: packed, ttlMs, bytes }
+    throw new InputError(
+      `needs a command of ${bytes} bytes, and the members' \`maxCommandBytes\` is ${this.maxCommandBytes}`,
+    )
+  }
+
+  /**
+   * Makes the changes in batches, each of which is atomic.
+   * @param mayReplace - whether a key that exists with another value is changed
+   */
+  async write(
+    operation: 'delete' | 'import',
+    changes: readonly PendingChange[],
+    mayReplace: boolean,
+    progress: Progress,
+  ): Promise<WriteResult> {
+    const total = { changed: 0, unchanged: 0, kept: [] as string[] }
+    const bytesOf = (some: readonly PendingChange[]): number => some.reduce((sum, one) => sum + one.bytes, 0)
+    progress.total = bytesOf(changes)
+    for (const batch of toBatches(changes, Math.min(maxBatchBytes, this.maxCommandBytes / 2))) {
+      const { changed, unchanged, kept } = await this.change(operation, batch, mayReplace)
+      total.changed += changed
+      total.unchanged += unchanged
+      total.kept.push(...kept)
+      progress.done += bytesOf(batch)
+    }
+    return total
+  }
+
+  async *#run<N extends Name>(
+    type: 'readMachine' | 'changeMachine',
+    operation: N,
+    args: readonly unknown[],
+  ): AsyncGenerator<Item<N>> {
+    const attachment = toBytes(serialize([this.name, operation, ...args]))
+    for await (const item of this.#client.stream(this.#member.endpoint, { type, attachment }))
+      yield parseValue(item) as Item<N>
+  }
+}
+
+/**
+ * A member of 1.0.0-rc.2 would close the connection at a large request, and log the values of a small one.
+ * Any later member will do, because it sends the leader only commands that 1.0.0-rc.2 has too.
+ */
+function findCapable(views: readonly Reached[]): Reached {
+  const member = views.find(({ maxCommandBytes }) => maxCommandBytes !== undefined)
+  if (member !== undefined) return member
+  throw new CommandError(
+    'ERR_REFUSED',
+    'The members that respond run a release of quorate without the commands for maps. Upgrade them to 1.0.0-rc.3 or later',
+    exitCodes.cannotRun,
+  )
+}
+
+function* toBatches(changes: readonly PendingChange[], maxBytes: number): Generator<PendingChange[]> {
+  let batch: PendingChange[] = []
+  let size = 0
+  for (const change of changes) {
+    // The effect of a batch may have four times `maxCommandBytes`. It repeats a key in its row, its event and
+    // its timers, each with some bytes of its own.
+    const weight = change.bytes + Buffer.byteLength(JSON.stringify(change.key)) + 128
+    if (batch.length === maxBatchKeys || (batch.length > 0 && size + weight > maxBytes)) {
+      yield batch
+      batch = []
+      size = 0
+    }
+    batch.push(change)
+    size += weight
+  }
+  if (batch.length > 0) yield batch
+}

@@ -1,0 +1,29 @@
+/**
+ * An **operation** is work that a built-in machine offers to the `quorate-raft` command. It runs on the member
+ * that the command has reached, and combines the machine's commands and queries. It is not replicated, so it
+ * works with a leader of an earlier release.
+ */
+
+import type { Clock } from '../../common/clock.ts'
+
+export interface OperationContext<Client, QueryContext> {
+  /** The machine, as `node.machines` has it. */
+  readonly client: Client
+  readonly clock: Clock
+  /** Aborted when the operator's connection closes. */
+  readonly signal: AbortSignal
+  /** Runs a command or a query, without the machine's `client`. */
+  readonly call: (method: string, ...args: unknown[]) => Promise<unknown>
+  /** Returns the applied state at the present time. Later commands do not affect the result. */
+  readonly capture: () => QueryContext
+}
+
+export interface Operation {
+  /** Whether a read-only member refuses the operation. */
+  readonly isChange: boolean
+  /**
+   * Yields values of the default codec. The first argument is logged: it is a key or a prefix, or an array of
+   * objects with a `key`.
+   */
+  readonly run: (context: never, ...args: never[]) => AsyncIterable<unknown>
+}
