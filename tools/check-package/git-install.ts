@@ -3,7 +3,7 @@
  */
 
 import assert from 'node:assert/strict'
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { type Packed, run } from './project.ts'
@@ -23,4 +23,13 @@ export async function checkGitInstall(root: string, { staged }: Packed): Promise
   const program = 'typeof require("quorate-raft").RawNode'
   assert.equal(await run(process.execPath, ['--print', program], folder), 'function\n')
   assert.match(await run(join(folder, 'node_modules/.bin/quorate-raft'), ['--version'], folder), /\d\.\d/)
+}
+
+/** In a clone, npx runs `prepare` too, which must not replace the files of a running member. */
+export async function checkNpxInClone(root: string, { staged }: Packed): Promise<void> {
+  const builtAt = (): number => statSync(join(staged, 'dist/index.js')).mtimeMs
+  const before = builtAt()
+  const cache = `--cache=${join(root, 'npx-cache')}`
+  assert.match(await run('npm', ['exec', cache, '--', 'quorate-raft', '--version'], staged), /\d\.\d/)
+  assert.equal(builtAt(), before)
 }
