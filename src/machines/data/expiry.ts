@@ -104,21 +104,22 @@ export interface Tick {
 
 type Now = Pick<Tick, 'term' | 'elapsed'>
 
-/** The time after the last tick of a term is not counted, so each new leader extends a lease a little. */
-const ticksPerLease = 20
+/** Each tick is a log entry. A change of leader extends a lease by the interval in which it happens. */
+const ticksPerLease = 4
 /** The ticks of a term start at this interval and slow down, so that most of a short term counts too. */
 const firstIntervalMs = 10
 const intervalGrowth = 1.25
 /**
- * A leader whose tick is late by more than this share of a lease has stalled. It has accepted no renewals
- * either, so the rest of the delay is not counted.
+ * A leader has stalled if the time since its tick exceeds both this multiple of the interval and this share of
+ * a lease. It has accepted no renewals either, so the rest of the delay is not counted.
  */
-const maxLateShare = 0.2
+const stalledIntervals = 1.2
+const stalledShare = 0.2
 
 export function leaderTimeAt(last: Tick | null, { term, elapsed }: Now, shortestTtlMs: number): number {
   if (last === null) return 0
   if (last.term !== term) return last.leaderTime
-  const maxMs = last.intervalMs + maxLateShare * shortestTtlMs
+  const maxMs = Math.max(stalledIntervals * last.intervalMs, stalledShare * shortestTtlMs)
   return last.leaderTime + Math.min(elapsed - last.elapsed, maxMs)
 }
 
