@@ -13,10 +13,12 @@ function stepClocks(cluster: NodeCluster, offsetMs: number): void {
   for (const id of ids) cluster.host(id).clock.wallOffsetMs = offsetMs
 }
 
-async function crashAll(cluster: NodeCluster, downMs: number): Promise<void> {
+async function crashAll(cluster: NodeCluster, downMs: number, errorMs = 0): Promise<void> {
   for (const id of ids) cluster.crash(id)
   await cluster.sleep(downMs)
-  await Promise.all(ids.map((id) => cluster.start(id)))
+  const starts = ids.map((id) => cluster.start(id))
+  stepClocks(cluster, errorMs)
+  await Promise.all(starts)
 }
 
 for (const [idleMs, downMs] of [
@@ -89,4 +91,92 @@ describe('a step of the clocks expires nothing', () => {
       await sequel(cluster)
       expect(await on(3).values.compareAndSet('key', 1, 2)).toBe(true)
     })
+})
+
+describe('a correction of the clocks is no downtime', () => {
+  const yearMs = 365 * dayMs
+
+  /** Starts all members again with this error in their clocks. */
+  async function reboot(cluster: NodeCluster, errorMs: number, downMs = 0): Promise<void> {
+    await crashAll(cluster, downMs, errorMs)
+    await cluster.sleep(5000)
+  }
+
+  async function step(cluster: NodeCluster, errorMs: number): Promise<void> {
+    stepClocks(cluster, errorMs)
+    await cluster.sleep(5000)
+  }
+
+  const histories: Record<string, [change: typeof step, errorMs: number][]> = {
+    'a start with the clocks behind': [
+      [reboot, -yearMs],
+      [reboot, 0],
+    ],
+    'a step back while running': [
+      [step, -yearMs],
+      [reboot, 0],
+    ],
+    'a correction while running': [
+      [reboot, -yearMs],
+      [step, 0],
+    ],
+    'a correction in several starts': [
+      [reboot, -yearMs],
+      [reboot, -yearMs],
+      [reboot, -300 * dayMs],
+      [reboot, 0],
+    ],
+    'a step forward and back while running': [
+      [step, yearMs],
+      [step, 0],
+    ],
+    'a step forward, and a start that lacks it': [
+      [step, yearMs],
+      [reboot, 0],
+      [reboot, yearMs],
+    ],
+  }
+  for (const [title, changes] of Object.entries(histories))
+    clusterTest(`after ${title}, keys stay, and a later outage counts`, async (cluster) => {
+      const on = await start(cluster, machines)
+      await on(1).values.set('hour', 1, { ttlMs: 3_600_000 })
+      await on(1).values.set('month', 1, { ttlMs: 30 * dayMs })
+      for (const [change, errorMs] of changes) await change(cluster, errorMs)
+      for (const id of ids) expect((await on(id).values.list()).entries).toHaveLength(2)
+
+      // To the members, this is an outage of an hour.
+      await reboot(cluster, changes.at(-1)![1] + 3_600_000)
+      expect((await on(1).values.list()).entries).toEqual([['month', 1]])
+    })
+
+  clusterTest('an outage during the correction counts', async (cluster) => {
+    const on = await start(cluster, machines)
+    await on(1).values.set('key', 1, { ttlMs: 60_000 })
+    await reboot(cluster, -yearMs)
+    await reboot(cluster, 0, 60_000)
+    expect(await on(1).values.get('key')).toBeUndefined()
+  })
+
+  clusterTest(
+    'a key that is set while the clocks are behind does not count an earlier outage',
+    async (cluster) => {
+      const on = await start(cluster, machines)
+      await on(1).values.set('earlier', 1, { ttlMs: 30 * dayMs })
+      await reboot(cluster, -yearMs, 120_000)
+      await on(1).values.set('key', 1, { ttlMs: 60_000 })
+      await reboot(cluster, 0)
+      expect(await on(1).values.get('key')).toBe(1)
+      await reboot(cluster, 0, 60_000)
+      expect(await on(1).values.get('key')).toBeUndefined()
+    },
+  )
+
+  clusterTest('a small step back does not hide a later outage', async (cluster) => {
+    const on = await start(cluster, machines)
+    await on(1).values.set('earlier', 1, { ttlMs: 30 * dayMs })
+    await step(cluster, -3000)
+    await on(1).values.set('key', 1, { ttlMs: 60_000 })
+    await reboot(cluster, -3000, 70_000)
+    expect(await on(1).values.get('key')).toBeUndefined()
+  })
 })

@@ -8,7 +8,15 @@ export type TimeInTerm = ClusterTime & { readonly term: number }
 /** The clock of a machine's `context.elapsed`, and of the timers that it sets with `afterMs`. */
 export type TimerClock = 'elapsed' | 'elapsed-with-downtime'
 
-type Row = readonly [term: number, offsetMs: number, totalMs: number]
+/** Release 1.0.0-rc.2 ignores the {@link Steps}, and drops them when it writes the row. */
+type Row = readonly [term: number, offsetMs: number, totalMs: number, ...steps: Steps]
+/**
+ * - `steppedMs` is the sum of the offset's changes that were no downtime. While it is negative, the clocks may
+ *   be behind, and growth of the offset first counts as their correction.
+ * - `doubtMs` is set if a timer was set meanwhile. Clocks that start behind hide the preceding outage until
+ *   their correction, and that outage must not count for such a timer. This much more is therefore ignored.
+ */
+type Steps = readonly [steppedMs?: number, doubtMs?: number]
 type Reading = { readonly elapsed: number; readonly writes: readonly Write[] }
 
 /** The offset varies a little with each comparison of the clocks. A smaller change is not recorded. */
@@ -46,22 +54,31 @@ export class ExpiryClock {
     return this.#clock === 'elapsed-with-downtime' && store.rows('timers').size > 0
   }
 
-  /** Returns the time, and the write that records its downtime, unless the row is current. */
-  read(store: Store, now: TimeInTerm): Reading {
+  /**
+   * Returns the time, and the write that records its downtime, unless the row is current.
+   * @param setsTimer - whether the write will accompany a new timer
+   */
+  read(store: Store, now: TimeInTerm, setsTimer = false): Reading {
     if (this.#clock === 'elapsed') return { elapsed: now.elapsed, writes: [] }
     const row = readRow(store)
-    if (row === undefined) return record(now, 0)
+    if (row === undefined) return record(now, 0, [])
 
-    const [recordedTerm, recordedOffsetMs, totalMs] = row
+    const [recordedTerm, recordedOffsetMs, totalMs, steppedMs = 0, doubtMs = 0] = row
     const changeMs = now.timestamp - now.elapsed - recordedOffsetMs
-    const isCurrent = recordedTerm === now.term && Math.abs(changeMs) <= toleranceMs
+    const isSameTerm = recordedTerm === now.term
+    const isCurrent = isSameTerm && Math.abs(changeMs) <= toleranceMs && !(setsTimer && doubtMs < -steppedMs)
     if (isCurrent) return { elapsed: now.elapsed + totalMs, writes: [] }
+
+    // A step back that undoes a step forward of the same term is a correction. Any other may be an error.
+    const sumMs = (isSameTerm ? steppedMs : Math.min(0, steppedMs)) + changeMs
+    if (sumMs < -toleranceMs) return record(now, totalMs, [sumMs, Math.max(doubtMs, setsTimer ? -sumMs : 0)])
 
     // This process knows the leader of the current term, even if `#firstTerm` does not reflect that yet.
     const hasKeptRunning = Math.min(now.term, this.#firstTerm) <= recordedTerm
+    if (hasKeptRunning) return record(now, totalMs, sumMs > toleranceMs ? [sumMs] : [])
     // A key may have been written at an offset up to the tolerance above the recorded one. The tolerance is
     // subtracted, so that such a key does not expire early.
-    return record(now, totalMs + (hasKeptRunning ? 0 : Math.max(0, changeMs - toleranceMs)))
+    return record(now, totalMs + Math.max(0, sumMs - doubtMs - toleranceMs), [])
   }
 
   /** Returns the time of a query, and the time up to which it regards timers as overdue. */
@@ -75,8 +92,8 @@ export class ExpiryClock {
   }
 }
 
-function record({ term, timestamp, elapsed }: TimeInTerm, totalMs: number): Reading {
-  const row: Row = [term, timestamp - elapsed, totalMs]
+function record({ term, timestamp, elapsed }: TimeInTerm, totalMs: number, steps: Steps): Reading {
+  const row: Row = [term, timestamp - elapsed, totalMs, ...steps]
   return { elapsed: elapsed + totalMs, writes: [['meta', 'downtime', JSON.stringify(row)]] }
 }
 

@@ -31,7 +31,7 @@ export function runHandler(
   const { maxEffectBytes } = draft.limits
   const { term, revision, timestamp } = entry
   const [store, initialWrites] = draft.withInitialValues(instance, entry)
-  const { elapsed, writes: clockWrites } = instance.clock.read(store, entry)
+  const { elapsed, writes: clockWrites } = instance.clock.read(store, entry, true)
   const aliases = machine.checksSharedObjects ? new Aliases() : undefined
   const transaction = instance.begin(store, draft.guard.assertInTime, aliases)
 
