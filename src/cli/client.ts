@@ -1,7 +1,6 @@
 /** Connects to the members of a running cluster. */
 
 import { setMaxListeners } from 'node:events'
-import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { hidePassword } from '../base/errors.ts'
 import { timeoutHint } from '../common/errors.ts'
@@ -19,10 +18,10 @@ import { requestAdmin } from '../transport/tcp/admin-stream.ts'
 import { TransportContext } from '../transport/tcp/context.ts'
 import { connectionError } from '../transport/tcp/errors.ts'
 import { resolveTcpOptions } from '../transport/tcp/options.ts'
-import { mayBeKey } from '../transport/tcp/pem.ts'
 import { readTls } from '../transport/tcp/tls.ts'
 import type { ConnectionOptionName, Values } from './command.ts'
 import { CommandError, exitCodes, fromFailure, toCommandError, toReadError, usageError } from './errors.ts'
+import { readCredential } from './read-credential.ts'
 import type { Terminal } from './terminal.ts'
 
 /** A member's view, with the address at which the command has reached it. */
@@ -64,13 +63,7 @@ export class Client {
       options[name] ?? (env[`QUORATE_${name.toUpperCase().replace('-', '_')}`] || undefined)
     const read = (name: ConnectionOptionName): string | undefined => {
       const path = setting(name)
-      try {
-        return path === undefined ? path : readFileSync(path, 'utf8')
-      } catch (error) {
-        // The value may be the secret or the key itself.
-        const file = name === 'secret-file' || mayBeKey(path ?? '') ? 'the file' : `the file ${path}`
-        throw usageError(`Cannot read ${file} of --${name}: ${(error as NodeJS.ErrnoException).code}`)
-      }
+      return path === undefined ? path : readCredential(name, path)
     }
     this.endpoints = (setting('endpoints') ?? '127.0.0.1:7100').split(',').map((endpoint) => endpoint.trim())
     // The password of a URL may contain commas, so none of the parts is shown.

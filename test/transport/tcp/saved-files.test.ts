@@ -121,3 +121,17 @@ test.each([
   await expect(connecting).rejects.toThrow(/^(?!.*hunter).*endpoints\[1\]/)
   expect((await quorate('status', '--endpoints', address)).error).toMatch(/^(?!.*hunter).*host:port/)
 })
+
+test('an unreadable file is named with its carriage return, but a secret in its place is not', async () => {
+  const file = join(temporaryDirectory(), 'file')
+  writeFileSync(file, secrets.join('\n'))
+  const errorFor = async (path: string) => (await quorate('status', '--secret-file', path)).error
+  expect(await errorFor(`${file}\r`)).toContain(`${file}\\r`)
+  expect(await errorFor('missing\r')).toContain('ends with a carriage return')
+  expect(await errorFor(`${file}-missing`)).toContain(`${file}-missing`)
+  for (const secret of ['hunter2', '/hunter2', 'hunt/er2'])
+    expect(await errorFor(secret)).not.toContain('er2')
+
+  const loader = new TlsLoader({ ...tls, ca: `${file}\r` }, 'quorate', 'a')
+  await expect(loader.load()).rejects.toThrow(`open "${file}\\r"`)
+})
