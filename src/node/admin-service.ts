@@ -188,7 +188,7 @@ export class AdminService {
   }
 
   #facts(): LocalFacts {
-    const { applier, config, incarnations, liveness, reports, peers } = this.node as StartedNode
+    const { applier, config, directories, incarnations, liveness, reports, peers } = this.node as StartedNode
     const { confIndex, confState, mostVoters = 0 } = applier.membership
     const lastIndex = config.storage.lastIndex()
     const lastTerm = config.storage.term(lastIndex) as number
@@ -204,6 +204,7 @@ export class AdminService {
       withoutDirectory: memberIds(confState)
         .filter((id) => liveness.isAlive(id) && reports.latest(id)?.hasLostDirectory === true)
         .map((id) => peers.nameOf(id)),
+      refusesCommands: directories.refusal() !== null,
       failingLinks: listFailingLinks(this.node as StartedNode),
       maxDataBytes: config.maxDataBytes === Infinity ? null : config.maxDataBytes,
       maxCommandBytes: config.maxCommandBytes,
