@@ -70,7 +70,11 @@ describe('the calls of a client', () => {
     await expect(remote.counter.add('1')).rejects.toThrow(/counter.add, because argument 1 is invalid/)
     await expect(remote.counter.total()).rejects.toBeInstanceOf(UsageError)
     for (const call of [remote.other.total, remote.counter.added])
-      await expect(call()).rejects.toMatchObject({ reason: 'unknown-command', applied: 'no' })
+      await expect(call()).rejects.toMatchObject({
+        reason: 'unknown-command',
+        applied: 'no',
+        fix: expect.stringMatching(/^Check the names.*rollout/) as string,
+      })
     expect(await (await connectTo(cluster, machines)).machines.counter.echo('a')).toBe('a!')
   })
 

@@ -8,8 +8,9 @@ import { isObject } from '../../base/validate.ts'
 const maxObjects = 2500
 const maxValues = 50_000
 
-export const tooLargeMessage =
-  'a call with schemas may hold at most 2,500 objects and arrays, and 50,000 values. Send smaller batches'
+export const tooLargeMessage: string =
+  'a call with schemas may hold at most 2,500 objects and arrays, and 50,000 values. ' +
+  'Split a batch into several calls. Give a single large value no schema, and validate it before the call'
 
 /** Returns the index of the argument with which the call exceeds a limit, or `null`. */
 export function findExcessiveArgument(args: readonly unknown[]): number | null {
