@@ -41,6 +41,10 @@ export class NodeFailures {
     }
   }
 
+  first(): Error | null {
+    return this.#runs.find(({ lifecycle }) => lifecycle.failure !== null)?.lifecycle.failure ?? null
+  }
+
   /** @throws RaftError (`ERR_CONFORMANCE`) for the first failure that the test has not observed */
   assertObserved(): void {
     // A command that stops one node stops the others too, and the test need not observe each of them.

@@ -63,6 +63,25 @@ test('the status names a failed migration until a corrected one has run', async 
   expect(await corrected.machines.prices.get('tea')).toBe(300)
 })
 
+test('the status says that a late migration is tried again, and a faster correction runs', async () => {
+  const member = await Member.create('a')
+  await using first = await open(member, release())
+  await first.machines.prices.set('tea', 3)
+  await first.stop()
+  const blocking = release((euros) => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 510)
+    return 100 * euros
+  })
+  await using late = await open(member, blocking)
+  await expectStatus(member, 'The leader tries again, at intervals that double. If every attempt fails, make')
+  await late.stop()
+  await using corrected = await open(
+    member,
+    release((euros) => 100 * euros),
+  )
+  expect(await vi.waitFor(() => corrected.machines.prices.get('tea'), 30_000)).toBe(300)
+})
+
 test('the status and the log guide the rollout and the rollback of a faulty migration', async () => {
   const a = await Member.create('a')
   const b = await Member.create('b', { join: [a.address], role: 'learner' })
@@ -166,7 +185,7 @@ test('the status names a changed and an undeclared field until a migration has c
     member,
     'DEGRADED',
     'The machine shop is paused, because its field prices is stored as a plain value',
-    'Next: The data is unchanged. Deploy a release that can read or migrate it.',
+    'Next: The data is unchanged. If this persists, deploy a release that can read or migrate it.',
   )
   await second.stop()
   const step = ({ state }: { state: State }) => void (state['prices'] = table())

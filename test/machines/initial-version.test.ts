@@ -1,11 +1,12 @@
 /** The version that the result of `state()` has. */
 
 import { combineMachines, defineMachine, type Machines, type Migration, table } from 'quorate-raft/machines'
+import { startTestCluster } from 'quorate-raft/testing'
 import { expect, test } from 'vitest'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { running, start } from './cluster.ts'
 
-type State = { fee?: number; euros?: number }
+type State = { fee?: number; euros?: number; sweeps?: number }
 
 const times = (factor: number): Migration<State> => ({
   name: `times ${factor}`,
@@ -16,7 +17,8 @@ function release(initial: State, migrations: Migration<State>[] = [], initialVer
   const shop = defineMachine({
     state: () => ({ ...initial }),
     commands: {},
-    queries: { fee: ({ state }) => state.fee },
+    queries: { fee: ({ state }) => state.fee, sweeps: ({ state }) => state.sweeps },
+    onTimer: ({ state }) => void (state.sweeps = (state.sweeps ?? 0) + 1),
     initialVersion,
     migrations: Object.fromEntries(migrations.map((migration, i) => [i + 2, migration])),
   })
@@ -45,7 +47,6 @@ test('`initialVersion` is required only if a migration changes the value of stat
 
 for (const [initialVersion, fee] of [
   [1, 5],
-  [2, 500],
   [3, 5000],
 ] as const)
   clusterTest(`a new cluster runs only the migrations after version ${initialVersion}`, async (cluster) => {
@@ -78,4 +79,75 @@ clusterTest('a migration may assign a new field that has its version', async (cl
   }
   await deploy(cluster, release({ euros: 0, fee: 500 }, [{ name: 'fee', step }], 2))
   expect(await on(2).shop.fee()).toBe(700)
+})
+
+const sweep: Migration<State> = { name: 'sweep', step: ({ setTimer }) => setTimer('sweep', { afterMs: 100 }) }
+const unsweep: Migration<State> = { name: 'unsweep', step: ({ clearTimer }) => clearTimer('sweep') }
+const sweepAndFail: Migration<State> = {
+  name: 'sweep',
+  step(context) {
+    context.setTimer('sweep', { afterMs: 100 })
+    throw new Error('The state has a later shape')
+  },
+}
+
+/** Returns the fee and the number of sweeps of a new cluster. */
+async function create(machines: ReturnType<typeof release>, size = 1) {
+  await using cluster = await startTestCluster({ seed: 1, size, machines })
+  const { shop } = (await cluster.leader()).machines
+  await cluster.advance(1000)
+  return [await shop.fee(), await shop.sweeps()]
+}
+
+const toOne = 'Set it to 1, and let state() return the values as they were before the first migration'
+
+test.for([
+  ['a timer that precedes a conversion', [sweep, times(100)], undefined, toOne, [1, 5], [500, 1]],
+  ['a skipped timer', [sweep, times(100)], 3, toOne, [1, 5], [500, 1]],
+  ['a skipped timer after a conversion', [times(100), sweep], 3, 'Set it to 2,', [2, 500], [500, 1]],
+  ['a second conversion', [times(10), times(10)], 2, 'Set it to 3,', [3, 500], [500, undefined]],
+] as const)('the advice for %s works', async ([, list, declared, advice, [version, fee], expected]) => {
+  const migrations = [...list]
+  await expect(async () => create(release({ fee: 500 }, migrations, declared))).rejects.toThrow(advice)
+  expect(await create(release({ fee }, migrations, version))).toEqual(expected)
+})
+
+test('three new members refuse a skipped timer, even if its migration fails on state()', async () => {
+  await expect(create(release({ fee: 5 }, [sweepAndFail], 2), 3)).rejects.toThrow('which sets a timer')
+})
+
+test('a skipped timer is accepted if a subsequent migration sets or clears it', async () => {
+  expect(await create(release({ fee: 500 }, [sweep, times(100), sweep], 3))).toEqual([500, 1])
+  expect(await create(release({ fee: 500 }, [sweep, times(100), unsweep], 4))).toEqual([500, undefined])
+})
+
+clusterTest(
+  'a machine with data ignores the rule, also on a member that has lost its disk',
+  async (cluster) => {
+    const on = await start(cluster, release({ fee: 5 }))
+    await on(2).shop.fee()
+    const migrations = [sweep, times(10), times(10)]
+    const machines = release({ fee: 500 }, migrations, 3)
+    await deploy(cluster, machines)
+    await cluster.stop(3)
+    cluster.wipe(3)
+    await (await cluster.start(3, running(machines))).barrier()
+    expect([await on(3).shop.fee(), await on(3).shop.sweeps()]).toEqual([500, 1])
+
+    await deploy(cluster, release({ fee: 5 }, migrations, 1))
+    expect([await on(3).shop.fee(), await on(3).shop.sweeps()]).toEqual([500, 1])
+  },
+)
+
+clusterTest('a new machine that breaks the rule is refused, and stops no member', async (cluster) => {
+  const other = release({ fee: 1 }).shop
+  const on = await start(cluster, { other } as { other: typeof other; shop: typeof other })
+  await on(2).other.fee()
+  const migrations = [sweep, times(100)]
+  await deploy(cluster, { other, ...release({ fee: 500 }, migrations, 3) })
+  await expect(on(2).shop.fee()).rejects.toThrow(toOne)
+  expect(await on(2).other.fee()).toBe(1)
+
+  await deploy(cluster, { other, ...release({ fee: 5 }, migrations, 1) })
+  expect([await on(2).shop.fee(), await on(2).shop.sweeps()]).toEqual([500, 1])
 })

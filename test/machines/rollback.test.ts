@@ -324,3 +324,81 @@ clusterTest("another machine's migration raises the `version` of a command", asy
   await deploy(cluster, release({ 3: faulty }, { 2: plan }, 1))
   expect([await on(1).users.add('bob'), await on(1).users.get('ann')]).toEqual([2, {}])
 })
+
+/** Returns a migration whose step is too slow while `stall.isOn`. */
+function lateMigration(cluster: NodeCluster) {
+  const stall = { isOn: true, runs: 0 }
+  const migration: Migration<State> = {
+    name: 'plan',
+    step({ state }) {
+      stall.runs++
+      const leader = cluster.ids.find((id) => cluster.node(id).status().role === 'leader') as number
+      if (stall.isOn) cluster.host(leader).clock.advance(600)
+      state.rows.set('ann', { plan: 'free' })
+    },
+  }
+  return { stall, migration }
+}
+
+clusterTest('a migration that was too slow is tried again, at intervals that double', async (cluster) => {
+  // Each process has its own delay, so a change of the leader would add attempts.
+  await cluster.bootstrap(1, running(release(), { electionTimeoutMs: 1000 }))
+  const users = () => (cluster.node(1) as unknown as MachineNode<ReturnType<typeof release>>).machines.users
+  await users().add('ann')
+  const { stall, migration } = lateMigration(cluster)
+  await deploy(cluster, release({ 2: migration }), [1], { electionTimeoutMs: 1000 })
+  await expect(users().get('ann')).rejects.toThrow('was too slow. The leader will try it again')
+  expect(accessOf(cluster, 1).statuses()).toContainEqual(
+    expect.objectContaining({ migration: expect.objectContaining({ isLate: true }) as object }),
+  )
+  // An attempt has two runs. The delays are 5, 10, 20 and 40 seconds.
+  await cluster.sleep(60_000)
+  expect(stall.runs).toBe(8)
+
+  stall.isOn = false
+  await cluster.sleep(30_000)
+  expect(await users().get('ann')).toEqual({ plan: 'free' })
+})
+
+clusterTest('three members complete a migration that was too slow on each of them', async (cluster) => {
+  const on = await startUsers(cluster)
+  const { stall, migration } = lateMigration(cluster)
+  await deploy(cluster, release({ 2: migration }))
+  for (const id of cluster.ids) {
+    await cluster.elect(id)
+    await cluster.sleep(3000)
+  }
+  stall.isOn = false
+  await cluster.sleep(30_000)
+  expect(await on(2).users.get('ann')).toEqual({ plan: 'free' })
+})
+
+clusterTest('a machine serves between late attempts, which wait for a rollback', async (cluster) => {
+  const on = await startUsers(cluster)
+  const { stall, migration } = lateMigration(cluster)
+  await deploy(cluster, release({ 2: migration }, {}, 1))
+  expect(await on(2).users.add('bob')).toBe(1)
+
+  // The next attempt would succeed, and is due while a member is down for its rollback.
+  stall.isOn = false
+  const leader = (await cluster.leader()).status().id
+  const [follower, other] = cluster.ids.filter((id) => id !== leader) as [number, number]
+  await cluster.stop(follower)
+  await cluster.sleep(20_000)
+  expect(await on(leader).users.add('eve')).toBe(1)
+  await (await cluster.start(follower, running(release()))).barrier()
+  await deploy(cluster, release(), [other, leader])
+  expect([await on(2).users.get('ann'), stall.runs]).toEqual([{}, 2])
+})
+
+clusterTest('a migration that throws is not tried again', async (cluster) => {
+  await startUsers(cluster)
+  let runs = 0
+  const step = (): void => {
+    runs++
+    throw new Error('faulty')
+  }
+  await deploy(cluster, release({ 2: { name: 'plan', step } }))
+  await cluster.sleep(30_000)
+  expect(runs).toBe(1)
+})

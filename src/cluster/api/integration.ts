@@ -13,6 +13,8 @@ export interface Integration<Node = unknown, Environment = unknown> {
   readonly effects: Effects | null
   /** @throws OptionsError if the state machine cannot run while the cluster stays at `holdVersion` */
   checkHoldVersion(holdVersion: number): void
+  /** @throws OptionsError if a cluster cannot be created with the state machine's initial state */
+  checkNewCluster(): void
   /**
    * Called once the node has started. The node may have restored a snapshot and applied commands by then.
    * @returns the value of `node.machines`, which replaces `propose` and `read`, or `null` if there is none
@@ -36,6 +38,7 @@ export interface Integrated<Node = unknown, Environment = unknown> {
 export const plainIntegration: Integration = {
   effects: null,
   checkHoldVersion() {},
+  checkNewCluster() {},
   attach: () => null,
   migration: () => null,
   metrics: () => ({ jobs: [], machines: [] }),

@@ -150,6 +150,7 @@ export class Formation {
     if (newCluster !== undefined) {
       applier.versions.checkRelease(newCluster)
       assertCanCreate(this.#parts, newCluster)
+      if (peersWithCluster.length === 0) this.#options.integration.checkNewCluster()
       await this.#handshake.join(newCluster)
     }
     const voters = identity.membersToBootstrap

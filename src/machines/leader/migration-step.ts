@@ -55,7 +55,11 @@ export function migrate(input: StepInput): Candidate {
   try {
     return draft.guard.retryIfSlow(instance, 'migration', () => attemptStep(input, attempt))
   } catch (error) {
-    return fail(instance, { ...attempt, leavesEdit: false }, { error })
+    if (instance.tooSlow !== 'migration') return fail(instance, { ...attempt, leavesEdit: false }, { error })
+    instance.migrationRetry.schedule(draft.limits.clock)
+    const fix =
+      'The leader tries again, at intervals that double. If every attempt fails, deploy a correction that does less work in each step'
+    return fail(instance, { ...attempt, leavesEdit: false, isLate: true }, { error, fix })
   }
 }
 
@@ -137,7 +141,7 @@ function exceedsQuota({ draft, instance, entry }: StepInput, [, type, writes]: C
 /** An exception or a description of the problem, and the advice if it is not to correct the migration. */
 type Cause = { readonly error?: unknown; readonly problem?: string; readonly fix?: string }
 
-/** Logs the failure of a migration, keeps this process from trying it again, and returns `failed`. */
+/** Logs the failure of a migration, keeps this process from repeating it at once, and returns `failed`. */
 function fail(instance: Instance, attempt: Attempt, { error, problem, fix }: Cause): Candidate {
   const cause = problem ?? withoutFix(error).slice(0, 500)
   const message = `The migration of ${instance.name} to version ${attempt.version} has failed: ${cause}`

@@ -49,6 +49,7 @@ export function dueMigration(instance: Instance, store: Store, active: number): 
   if (next === null || instance.conflict !== null || instance.findEarlyField(store) !== undefined) return null
   const [version] = next
   // This process does not repeat its own failed attempt, unless the record of the failure did not commit.
+  // After an attempt that was too slow, migration-retry.ts resets `failedVersion`.
   if (instance.failedVersion === version && failureOf(store) !== undefined) return null
   // The migrations of all machines run one at a time, in the order of their versions.
   const first = instance.upgrade.firstPending()
