@@ -48,7 +48,7 @@ export function readExport(bytes: Buffer, name: string, add: AddEntry): void {
   function readLine(text: string): void {
     if (text.trim() === '') return
     isEmpty = false
-    const record = parseJson(text, '. Each line must be one object, and the file must be complete')
+    const record = parseJson(text, '. Each line must be one complete object, and end with LF or CRLF')
     if (!isRecord(record)) throw new InputError('is not an object')
     if ('format' in record) {
       if (count !== null) throw new InputError('begins an export, but the previous one was cut short')

@@ -63,9 +63,6 @@ export function decodeBase64(text: unknown): Uint8Array | null {
   return bytes.toString('base64') === text ? new Uint8Array(bytes) : null
 }
 
-/** Matches the strings and the numbers of valid JSON. */
-const scalars = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.e+-]*/gi
-
 /**
  * @param fix - follows the message for invalid JSON
  * @throws InputError if the text is not JSON, or has an integer that would be rounded, such as a 64-bit id
@@ -75,19 +72,20 @@ export function parseJson(text: string, fix = ''): unknown {
   try {
     json = JSON.parse(text)
   } catch {
-    throw new InputError(`is not valid JSON${fix}`)
+    throw new InputError(
+      `is not valid JSON${text.includes('\0') ? ', and has zero bytes, as UTF-16 has' : ''}${fix}`,
+    )
   }
-  const mayBeRounded = /\d{16}|\de\+?\d{3}/i.test(text)
-  for (const [scalar] of mayBeRounded ? text.matchAll(scalars) : [])
-    if (!scalar.startsWith('"') && isRounded(scalar))
-      throw new InputError('has a number that JavaScript cannot represent exactly. Store it as a string')
+  const withoutStrings = text.replaceAll(/\\./g, '').replaceAll(/"[^"]*"/g, '')
+  if (withoutStrings.match(/-?\d[\d.e+-]*/gi)?.some(isRounded) === true)
+    throw new InputError('has a number that JavaScript cannot represent exactly. Store it as a string')
   return json
 }
 
 function isRounded(digits: string): boolean {
   const number = Number(digits)
   if (!Number.isFinite(number)) return true
-  return /^-?\d+$/.test(digits) && digits !== String(number) && BigInt(digits) !== BigInt(number)
+  return digits !== String(number) && /^-?\d+$/.test(digits) && BigInt(digits) !== BigInt(number)
 }
 
 export type ValueType = 'json' | 'text' | 'bytes'

@@ -151,7 +151,11 @@ async function watch(invocation: Invocation): Promise<never> {
   if (key !== undefined && values.prefix !== undefined) throw usageError('Pass either KEY or --prefix')
   const map = await RemoteMap.open(invocation)
   let after: string | undefined
-  let isWatching = false
+  let status = ''
+  const report = (next: string): void => {
+    if (next !== status) terminal.note(next)
+    status = next
+  }
   for (;;) {
     try {
       if (after !== undefined) await map.reconnect()
@@ -162,8 +166,7 @@ async function watch(invocation: Invocation): Promise<never> {
         selects,
         after,
       )) {
-        if (!isWatching) terminal.note(`Watching ${printable(map.name)}. Press Ctrl-C to quit.`)
-        isWatching = true
+        report(`Watching ${printable(map.name)}. Press Ctrl-C to quit.`)
         after = position
         if (change !== undefined) printChange(change, invocation)
         await terminal.drained()
@@ -174,8 +177,7 @@ async function watch(invocation: Invocation): Promise<never> {
       if (code === 'ERR_WATCH_POSITION')
         throw new CommandError(code, 'The watch has missed changes, which the members no longer retain')
       if (after === undefined || !transientCodes.has(code)) throw error
-      if (isWatching) terminal.note(`${message}. Reconnecting.`)
-      isWatching = false
+      report(`${message}. Reconnecting.`)
     }
     await sleep(500, null, { signal: terminal.signal })
   }

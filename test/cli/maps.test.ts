@@ -98,6 +98,7 @@ describe('get, list and set', () => {
     ['hunter2', `as in '"dark"', or pass --as text`],
     ['--hunter2', 'put the options first'],
     ['{"hunter2":12345678901234567891}', 'cannot represent exactly'],
+    ['["\\\\", 9007199254740993, ""]', 'cannot represent exactly'],
     ['[1e999]', 'cannot represent exactly'],
     ['{"$Date":"2030-02-30T00:00:00Z"}', 'not a time in UTC'],
     ['{"$Date":"2030-01-31T09:00:00"}', 'not a time in UTC'],
@@ -110,6 +111,12 @@ describe('get, list and set', () => {
     expect(error).toContain(cause)
     expect(error).not.toContain('hunter2')
     expect(await cluster.entries('flags')).toEqual([])
+  })
+
+  test('set accepts long digits in a string, and the large numbers that JavaScript has', async () => {
+    const value = ['"12345678901234567891', 2 ** 53, 2 ** 69, 0.1 + 0.2, 1e300]
+    await cluster.out(['set', 'flags', 'key', JSON.stringify(value)])
+    expect(await cluster.maps.flags.get('key')).toEqual(value)
   })
 
   test('set compares the revision', async () => {
