@@ -1,4 +1,4 @@
-import { writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { serveSite } from '../../tools/docs/serve.ts'
@@ -8,6 +8,8 @@ test('serves the site at its base path, with a page for unknown addresses, and o
   const site = temporaryDirectory()
   writeFileSync(join(site, 'index.html'), 'the home page')
   writeFileSync(join(site, '404.html'), 'no such page')
+  mkdirSync(join(site, 'api'))
+  writeFileSync(join(site, 'api/index.html'), 'the reference')
   const server = await serveSite(site, '/quorate/')
   onTestFinished(() => server.close())
 
@@ -16,6 +18,15 @@ test('serves the site at its base path, with a page for unknown addresses, and o
   expect(url).toMatch(/\/quorate\/$/)
   expect(await (await fetch(url)).text()).toBe('the home page')
   expect(await (await fetch(`${url}index.html?from=search`)).text()).toBe('the home page')
+
+  for (const [address, expected, text] of [
+    [`${url}api`, `${url}api/`, 'the reference'],
+    [`${url}api?from=search`, `${url}api/?from=search`, 'the reference'],
+    [url.slice(0, -1), url, 'the home page'],
+  ] as const) {
+    const response = await fetch(address)
+    expect([response.url, await response.text()]).toEqual([expected, text])
+  }
 
   for (const path of [
     'missing.html',
