@@ -102,6 +102,8 @@ export type SimEvent = { readonly at: Micros } & (
       readonly node: NodeId
       /** `done`: took effect. `lost`: will never take effect. `unknown`: may take effect. */
       readonly status: 'done' | 'lost' | 'unknown'
+      /** Why the status is not `done`, in words. */
+      readonly reason?: string
       /** The value that a read has returned, if any. */
       readonly value: string | null
     }

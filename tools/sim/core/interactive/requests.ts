@@ -39,9 +39,9 @@ export class Requests {
     const data = request.kind === 'submit' ? this.#encode(id, key, request) : null
 
     // A leader accepts every read, even during a transfer.
-    const status = node.raw?.status()
-    if (data !== null && status?.role === 'leader') {
-      const dropped = predictDrop(status, data.length, config.raft.maxUncommittedSize)
+    const leader = node.raw?.status()
+    if (data !== null && leader?.role === 'leader') {
+      const dropped = predictDrop(leader, data.length, config.raft.maxUncommittedSize)
       if (dropped !== null) return dropped
     }
 
@@ -49,17 +49,21 @@ export class Requests {
     const written = request.kind === 'submit' ? request.value : null
     const arrival = scheduler.now + delay
     this.#reporter.emit({ type: 'requested', id, node: node.id, key: request.key, value: written, arrival })
+    let isAccepted = false
     let hasResponded = false
     const reply = (result: ClientResult): void => {
       if (hasResponded) return
       hasResponded = true
       const number = request.kind === 'read' && result.status === 'done' ? Number(result.value) : 0
       const value = this.#texts[number - firstNumber] ?? null
-      this.#reporter.emit({ type: 'responded', id, node: node.id, status: result.status, value })
+      const { status } = result
+      const reason = status === 'done' ? {} : { reason: explainFailure(node, status, data, isAccepted) }
+      this.#reporter.emit({ type: 'responded', id, node: node.id, status, value, ...reason })
     }
     scheduler.after(delay, () => {
       const result = data === null ? node.read(id, key, reply) : node.command(id, 1, data, reply)
       if (result === 'rejected') reply({ status: 'lost' })
+      else isAccepted = true
       this.#reporter.markDirty(node.id)
     })
     return null
@@ -78,6 +82,19 @@ export class Requests {
     if (!this.#texts.includes(text)) this.#texts.push(text)
     return firstNumber + this.#texts.indexOf(text)
   }
+}
+
+function explainFailure(
+  node: SimNode,
+  status: 'lost' | 'unknown',
+  command: Uint8Array | null,
+  wasAccepted: boolean,
+): string {
+  const name = `n${node.id}`
+  if (!node.isUp) return `${name} is down`
+  if (!wasAccepted) return node.isLeaderless ? `${name} knows no leader` : `${name} has dropped the request`
+  if (command === null) return 'the leader has changed before it could confirm the read'
+  return status === 'lost' ? 'a new leader has replaced its entry' : 'a snapshot has replaced its entry'
 }
 
 /**
