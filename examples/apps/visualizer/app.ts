@@ -1,7 +1,8 @@
 /** Application state and the render loop. Times are in microseconds unless a name ends in `Ms`. */
 
-import type { Action, Recording } from '../../../tools/sim/core/index.ts'
+import type { Action, Recording, SimConfig, Target } from '../../../tools/sim/core/index.ts'
 import { Caption } from './panels/caption.ts'
+import { initPresses } from './panels/presses.ts'
 import { type Refusal, RefusalMessage } from './panels/refusal.ts'
 import { Player } from './player.ts'
 import { LiveSource } from './source/live.ts'
@@ -40,6 +41,8 @@ export class App {
   readonly panels: Panel[] = [new Caption(), new RefusalMessage()]
   source: SimSource | LiveSource
   selected: number | null = null
+  /** The node to which the client sends its requests. */
+  recipient: Target = 'leader'
   scope = fullScope
   #refusal: Refusal | null = null
   #refusedAtMs = 0
@@ -49,8 +52,9 @@ export class App {
   constructor(recording: Recording) {
     this.source = new SimSource(recording)
 
+    initPresses()
     // The next input clears a refusal. These listeners run before those that can refuse that input.
-    for (const type of ['pointerdown', 'keydown', 'input', 'click'])
+    for (const type of ['mousedown', 'keydown', 'input'])
       addEventListener(type, () => this.#clearRefusal(), { capture: true })
   }
 
@@ -74,6 +78,15 @@ export class App {
     this.player.seek(at ?? source.endTime, source)
   }
 
+  /** Replays the actions of a simulated run up to the displayed time, with a changed config. */
+  replayWith(changes: Partial<SimConfig>): void {
+    const { source, player } = this
+    if (source.kind === 'live') return
+    const { recording } = source
+    this.source = new SimSource({ ...recording, config: { ...recording.config, ...changes } })
+    this.seek(player.t)
+  }
+
   /** Switches to a live cluster. */
   attach(live: LiveSource): void {
     this.#switchTo(live)
@@ -89,7 +102,8 @@ export class App {
     const { source: current, player } = this
     const source =
       current.kind === 'simulated' && !current.isAtEnd(player.t) ? current.rewind(player.t) : current
-    // A live cluster reports a failure later.
+    this.#clearRefusal()
+    // An accepted request can fail later.
     const reason = source.act(action, (text) => this.refuse({ control, text }))
     if (reason !== null) {
       this.refuse({ control, text: `Refused: ${formatReason(reason)}`, action })
@@ -168,6 +182,7 @@ export class App {
     if (this.source instanceof LiveSource) this.source.close()
     this.source = source
     this.selected = null
+    this.recipient = 'leader'
     this.#clearRefusal()
   }
 

@@ -10,6 +10,7 @@ import { Header } from './panels/header.ts'
 import { Inspector } from './panels/inspector.ts'
 import { LessonPanel } from './panels/lesson-panel.ts'
 import { hideNotice, showNotice } from './panels/notice.ts'
+import { buttons } from './panels/presses.ts'
 import { SafetyPanel } from './panels/safety.ts'
 import { Sidebar } from './panels/sidebar.ts'
 import { restoreTheme } from './panels/theme.ts'
@@ -40,16 +41,17 @@ app.stage.onSelect = (node) => {
 
 addEventListener('keydown', (event) => {
   const { target, key } = event
-  if (event.ctrlKey || event.metaKey || event.altKey) return
+  if (event.ctrlKey || event.metaKey || event.altKey || document.querySelector('dialog') !== null) return
   // Leave the keys to a control that uses them.
-  const owners = key.startsWith('Arrow') ? 'input, select, dialog' : 'input:not([type=range]), select, dialog'
-  if (target instanceof Element && target.closest(key === ' ' ? `${owners}, button` : owners)) return
+  const owners = key.startsWith('Arrow') ? 'input, select' : 'input:not([type=range]), select'
+  if (target instanceof Element && target.closest(key === ' ' ? `${owners}, ${buttons}` : owners)) return
   const shortcuts: Record<string, () => void> = lessonPanel.isOpen
     ? { ArrowRight: () => lessonPanel.forward(), ArrowLeft: () => lessonPanel.back() }
     : { ' ': () => controls.togglePlayback(), '.': () => controls.skip() }
   if (!Object.hasOwn(shortcuts, key)) return
   event.preventDefault()
-  shortcuts[key]?.()
+  // A held Space would switch between play and pause.
+  if (key !== ' ' || !event.repeat) shortcuts[key]?.()
 })
 addEventListener('hashchange', () => void openCurrentUrl())
 // A link to the current URL fires no hashchange event.
@@ -72,7 +74,7 @@ void openCurrentUrl().then(() => requestAnimationFrame(onAnimationFrame))
 /** Opens the route in the URL. If it is invalid, shows a notice and keeps the current run. */
 async function openCurrentUrl(): Promise<void> {
   const { hash } = location
-  address.release()
+  await address.leave()
   try {
     const route = await parseRoute(hash)
     // The user may have moved on while the link was decompressed.

@@ -66,7 +66,7 @@ export function checkHostAndOrigin(app: FastifyInstance, allowedHosts: readonly 
 }
 
 /**
- * Lets pages on loopback origins, such as the visualizer, read responses, write keys and inject faults
+ * Lets pages on loopback origins, such as the visualizer, read responses, change keys and inject faults
  * (CORS). It must precede `requireToken`, because a preflight request has no credentials.
  */
 export function allowLocalPages(app: FastifyInstance): void {
@@ -77,7 +77,7 @@ export function allowLocalPages(app: FastifyInstance): void {
     reply
       .code(204)
       .headers({
-        'access-control-allow-methods': 'PUT, PATCH',
+        'access-control-allow-methods': 'PUT, PATCH, DELETE',
         'access-control-allow-headers': 'content-type',
       })
       .send()

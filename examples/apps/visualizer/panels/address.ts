@@ -2,6 +2,7 @@
 
 import { LinkError, runLink } from '../../../../tools/sim/run-link.ts'
 import type { App, Frame, Panel } from '../app.ts'
+import { saveLastRun } from '../session/last-run.ts'
 import type { SimSource } from '../source/simulated.ts'
 import { showNotice } from './notice.ts'
 
@@ -40,8 +41,17 @@ export class Address implements Panel {
     this.#hash = location.hash
   }
 
-  release(): void {
+  /** Stops following the run, and keeps it as the one to which the link to free play returns. */
+  async leave(): Promise<void> {
+    const { source, player } = this.#app
+    const wasFollowing = this.#saved !== null
     this.#saved = null
+    if (!wasFollowing || source.kind === 'live') return
+    try {
+      saveLastRun(await runLink(source.recording, player.t))
+    } catch (error) {
+      if (!(error instanceof LinkError)) throw error
+    }
   }
 
   draw({ source }: Frame): void {
@@ -73,7 +83,8 @@ export class Address implements Panel {
       if (this.#saved?.source === source) this.#write(hash, saved)
     } catch (error) {
       if (!(error instanceof LinkError)) throw error
-      this.release()
+      this.#saved = null
+      saveLastRun(this.#hash)
       showNotice(`${error.message}. A reload loses your actions from here on. Reset starts a new run.`)
     }
   }

@@ -4,10 +4,17 @@ import type { App, Frame, Panel } from '../app.ts'
 import { formatSpeed, maxSlowdown, minSlowdown } from '../player.ts'
 import { parseCommand, trimCommand } from '../session/command.ts'
 import { faultsHint } from '../source/live.ts'
+import type { ClusterView } from '../trace/view.ts'
 import { byId, h, render, setAttr, setText } from './dom.ts'
 import { iconButton, icon } from './icons.ts'
-import { Recipient, recipientOf } from './recipient.ts'
+import { Recipient } from './recipient.ts'
 import { formatTime, Timeline } from './timeline.ts'
+
+const advice = {
+  read: 'Enter a key, as in x',
+  submit: 'Enter a key and a value, as in x=1',
+  ambiguous: 'This could mean two keys. Put the key in quotes, as in "a=b"=1',
+}
 
 /** A labeled range input. */
 class Slider {
@@ -68,6 +75,8 @@ export class Controls implements Panel {
   readonly #reset = h('button', { id: 'reset', title: 'Start a new run. Back returns to this one.' }, 'Reset')
   readonly #recipient: Recipient
   readonly #timeline: Timeline
+  /** The value of `x` in the command that the page suggests. */
+  #suggested = 1
 
   constructor(app: App, onReset: () => void) {
     this.#app = app
@@ -75,6 +84,7 @@ export class Controls implements Panel {
     this.#reset.addEventListener('click', onReset)
     this.#timeline = new Timeline(app)
     this.#play.id = 'play'
+    setAttr(this.#skip, 'data-steps', '')
     this.#delay.element.id = 'delay'
 
     this.#pauseCluster.addEventListener('click', () => {
@@ -138,23 +148,30 @@ export class Controls implements Panel {
   }
 
   #send(kind: 'submit' | 'read'): void {
-    const { source, view, selected } = this.#app
-    const action =
-      source.kind === 'live'
-        ? parseCommand(kind, this.#command.value)
-        : parseCommand(kind, trimCommand(this.#command.value), recipientOf(view, selected))
-    setAttr(this.#command, 'aria-invalid', String(action === null))
-    if (action === null) {
-      const text = kind === 'read' ? 'Enter a key, as in x' : 'Enter a key and a value, as in x=1'
-      return this.#app.refuse({ control: this.#command, text })
-    }
+    const { source, view, recipient } = this.#app
+    const isLive = source.kind === 'live'
+    const text = isLive ? this.#command.value : trimCommand(this.#command.value)
+    const action = parseCommand(kind, text, recipient)
+    const isValid = action !== null && !isAmbiguous(text, view)
+    setAttr(this.#command, 'aria-invalid', String(!isValid))
+    if (!isValid)
+      return this.#app.refuse({ control: this.#command, text: advice[action === null ? kind : 'ambiguous'] })
 
     const isAccepted = this.#app.act(action, kind === 'read' ? this.#read : this.#submit)
     if (!isAccepted) return
 
     // While playback is paused, the request would never arrive.
     this.#app.player.isPlaying = true
-    if (action.kind === 'submit' && /^\d{1,9}$/.test(action.value))
-      this.#command.value = `${action.key}=${Number(action.value) + 1}`
+    // A new value makes the next write visible. The user's own command stays, as does any for a real store.
+    if (!isLive && kind === 'submit' && text === `x=${this.#suggested}`)
+      this.#command.value = `x=${++this.#suggested}`
   }
+}
+
+/** Returns whether the command starts with a listed key that contains `=`, but would write a shorter key. */
+function isAmbiguous(command: string, { nodes }: ClusterView): boolean {
+  const listed = nodes.flatMap(({ store }) => store?.items ?? [])
+  return (
+    !command.startsWith('"') && listed.some(({ key }) => key.includes('=') && command.startsWith(`${key}=`))
+  )
 }

@@ -28,6 +28,8 @@ function tiles(frame: Frame): HTMLElement[] {
   const { view, source, t } = frame
   const { elections } = source.trace.series
   const recentElections = [...elections.values()].filter((at) => at <= t && at > t - minuteMicros).length
+  // A live feed has no history of elections.
+  const period = source.kind === 'live' && t < minuteMicros ? ' since loading' : ', last minute'
   const leader = leaderOf(view)
   const tile = (name: string, value: string, className = ''): HTMLElement =>
     h('div', { class: `tile ${className}` }, h('span', {}, name), h('b', {}, value))
@@ -37,7 +39,7 @@ function tiles(frame: Frame): HTMLElement[] {
       { class: 'tiles' },
       tile('Leader', leader === null ? 'none' : nodeName(leader.id), leader === null ? 'bad' : 'good'),
       tile('Term', String(termOf(view))),
-      tile('Elections, last minute', String(recentElections)),
+      tile(`Elections${period}`, String(recentElections)),
       tile('Messages per second', String(messageRate(frame, t))),
     ),
   ]

@@ -22,12 +22,17 @@ export function lessonsDialog(): void {
   )
 }
 
-const help = {
+const sharedHelp = {
   Nodes:
-    'Select a node to see its state and its actions. Its outer ring is its election timer, and the bars beside it are queued messages. Its values are amber while another node has applied a newer write.',
-  Messages:
-    'Votes are orange, entries are green, and responses are dotted. Point at a message to see its content.',
-  Logs: 'The color of an entry shows its term. Committed entries are solid, uncommitted ones dashed, and hatched ones are not on disk yet. The vertical line is the node’s commit index.',
+    'Select a node for its state and actions. Its ring is its election timer, and the bars are queued messages. Amber values are out of date.',
+  Messages: 'Votes are orange, entries are green, and responses are dotted. Point at one for its content.',
+  Logs: 'Colors are terms. Committed entries are solid, uncommitted ones dashed, and hatched ones are not on disk yet. The vertical line is the commit index.',
+}
+
+const help = {
+  ...sharedHelp,
+  Client:
+    'The list beside the command chooses its recipient. To write to an old leader, cut off the leader, switch off the rule that appears in the inspector, and choose that node.',
   Timeline:
     '★ marks a new leader, ✕ a crash and ↑ a start. Drag to rewind. Acting in the past discards the future.',
   Keyboard:
@@ -35,9 +40,9 @@ const help = {
 }
 
 const liveHelp = {
-  ...help,
+  ...sharedHelp,
   Store:
-    'The inspector lists the keys that the selected node reports. A search also selects the values below every node. A value that is not UTF-8 is shown in hexadecimal.',
+    'Select a key in the inspector to read, change or delete it. Text in quotes is a JSON string, and 0x starts bytes that are not UTF-8. To submit a key that contains =, quote it: "a=b"=1.',
   Timeline:
     '★ marks a new leader, ✕ a failure and ↑ a connection to a node. Drag to rewind. Pausing and rewinding change only the picture, not the cluster.',
   Keyboard: 'Space plays or pauses the picture, and the period goes to the next event.',
@@ -83,15 +88,22 @@ function linkDialog(url: string): void {
   dialog('Share this run', h('p', {}, text), h('div', { class: 'copy' }, input, copy))
 }
 
-function dialog(title: string, ...content: HTMLElement[]): void {
+export function dialog(title: string, ...content: HTMLElement[]): HTMLDialogElement {
   const element = h('dialog', { 'aria-label': title }) as HTMLDialogElement
   const close = h('button', { class: 'plain', 'aria-label': 'Close', onclick: () => element.close() }, '✕')
   element.append(h('header', {}, h('h2', {}, title), close), ...content)
+  // The dialog is also the target of a click on its padding, and of a selection that ends on the backdrop.
+  let isOnBackdrop = false
+  element.addEventListener('mousedown', ({ clientX: x, clientY: y }) => {
+    const { left, right, top, bottom } = element.getBoundingClientRect()
+    isOnBackdrop = x < left || x > right || y < top || y > bottom
+  })
   element.addEventListener('click', ({ target }) => {
-    // Close when the backdrop or a link is clicked.
-    if (target === element || (target instanceof Element && target.closest('a') !== null)) element.close()
+    const isLink = target instanceof Element && target.closest('a') !== null
+    if (isLink || (target === element && isOnBackdrop)) element.close()
   })
   element.addEventListener('close', () => element.remove())
   document.body.append(element)
   element.showModal()
+  return element
 }

@@ -51,7 +51,8 @@ const renderedInputs = new WeakMap<Element, readonly unknown[]>()
 
 /**
  * Replaces the children of `element`, unless `inputs` are identical to those of the last call. Returns
- * whether it did. The focus moves to the new control with the same `data-key`, or else in the same position.
+ * whether it did. The focus moves to the new control with the same `data-key`. Without one, it moves
+ * to `element`, because the user's next key was not meant for another control.
  */
 export function render(
   element: Element,
@@ -63,34 +64,24 @@ export function render(
     return false
   renderedInputs.set(element, inputs)
 
-  const focused = controlsOf(element).findIndex((control) => control === document.activeElement)
-  const key = document.activeElement?.getAttribute('data-key')
+  const key = element.querySelector<HTMLElement>('[data-key]:focus')?.dataset['key']
   element.replaceChildren(...children().filter((child) => child !== null))
-  if (focused >= 0) {
-    const controls = controlsOf(element)
-    const successor =
-      controls.find(({ dataset }) => dataset['key'] === key) ?? controls[focused] ?? controls.at(-1)
-    successor?.focus({ preventScroll: true })
+  if (key !== undefined && element instanceof HTMLElement) {
+    const successor = element.querySelector<HTMLElement>(`[data-key="${CSS.escape(key)}"]`)
+    if (successor === null) element.tabIndex = -1
+    const focused = successor ?? element
+    focused.focus({ preventScroll: true })
   }
   return true
 }
 
-function controlsOf(element: Element): HTMLElement[] {
-  return [...element.querySelectorAll<HTMLElement>('button, input')]
-}
-
-/**
- * Creates a button that ignores the second click of a double click. The first click can put another button
- * in its place, such as Restart after Crash.
- */
+/** Creates a button for {@link render}. It passes the focus on to the next button with the same `key`. */
 export function actionButton(
   label: string,
-  props: Props,
+  props: { readonly key: string; readonly title?: string },
   onClick: (button: HTMLElement) => void,
 ): HTMLElement {
-  const button = h('button', { ...props, 'data-key': label }, label)
-  button.addEventListener('click', ({ detail }) => {
-    if (detail <= 1) onClick(button)
-  })
+  const button = h('button', { title: props.title ?? null, 'data-key': props.key }, label)
+  button.addEventListener('click', () => onClick(button))
   return button
 }

@@ -1,7 +1,8 @@
 /** The header: the list of lessons and, in free play, the term, leader and commit index. */
 
 import type { App, Frame, Panel } from '../app.ts'
-import { freePlayLink } from '../session/default-run.ts'
+import { lastRunLink } from '../session/last-run.ts'
+import type { Badge } from '../source/source.ts'
 import { nodeName } from '../trace/names.ts'
 import { commitOf, leaderOf, termOf } from '../trace/view.ts'
 import { helpDialog, lessonsDialog, shareDialog } from './dialogs.ts'
@@ -9,14 +10,19 @@ import { byId, h, s, setAttr, setText } from './dom.ts'
 import { iconButton } from './icons.ts'
 import { switchTheme } from './theme.ts'
 
+const pausedBadge: Badge = { text: 'picture paused, not live', state: 'stale' }
+
 export class Header implements Panel {
+  readonly #app: App
   readonly #term = h('dd', {})
   readonly #leader = h('dd', {})
   readonly #commit = h('dd', {})
-  readonly #source = h('span', { class: 'source' })
+  readonly #source = h('span', { class: 'source in-play' })
+  readonly #freePlay = h('a', { class: 'in-lesson' }, 'Free play')
   readonly #share: HTMLElement
 
   constructor(app: App) {
+    this.#app = app
     this.#share = iconButton('link', 'Share this run', () => void shareDialog(app))
     const figure = (name: string, value: HTMLElement): HTMLElement => h('div', {}, h('dt', {}, name), value)
     byId('bar').append(
@@ -29,12 +35,12 @@ export class Header implements Panel {
         figure('Leader', this.#leader),
         figure('Committed', this.#commit),
       ),
+      this.#source,
       h(
         'nav',
         {},
-        h('span', { class: 'in-play' }, this.#source),
         h('button', { class: 'plain', onclick: lessonsDialog }, 'Lessons'),
-        h('a', { href: freePlayLink, class: 'in-lesson' }, 'Free play'),
+        this.#freePlay,
         docsLink({ id: 'docs' }, 'Docs'),
         h(
           'span',
@@ -52,9 +58,10 @@ export class Header implements Panel {
     setText(this.#term, String(termOf(view)))
     setText(this.#leader, leader === null ? '–' : nodeName(leader.id))
     setText(this.#commit, String(commitOf(view)))
-    const badge = source.badge()
+    const badge = source.kind === 'live' && !this.#app.player.isPlaying ? pausedBadge : source.badge()
     setText(this.#source, badge.text)
     setAttr(this.#source, 'data-state', badge.state)
+    setAttr(this.#freePlay, 'href', lastRunLink())
     this.#share.hidden = source.kind === 'live'
   }
 }

@@ -6,27 +6,39 @@ import { styleOf } from '../stage/message-style.ts'
 import { nodeStateOf } from '../stage/node-glyph.ts'
 import { nodeName } from '../trace/names.ts'
 import { valuesOf } from '../trace/state-machine.ts'
+import { formatPair } from '../trace/text.ts'
 import { type ClusterView, leaderOf, nodeOf, type NodeView } from '../trace/view.ts'
 import { actionButton, h, render } from './dom.ts'
-import { actionsOf } from './node-actions.ts'
+import { actionsOf, keyOf } from './node-actions.ts'
+import { StepDownSwitch } from './step-down-switch.ts'
 import { StoreBrowser } from './store-browser.ts'
 
 type Rows = readonly (readonly string[])[]
 
-const maxRows = 8
+const maxMessages = 8
 
 export class Inspector {
   readonly #app: App
   readonly #heading = h('h2', {})
   readonly #actions = h('div', { class: 'actions' })
   readonly #details = h('div', {})
+  readonly #stepDown: StepDownSwitch
   readonly #store: StoreBrowser
   readonly element: HTMLElement
 
   constructor(app: App) {
     this.#app = app
+    this.#stepDown = new StepDownSwitch(app)
     this.#store = new StoreBrowser(app)
-    this.element = h('div', {}, this.#heading, this.#actions, this.#store.element, this.#details)
+    this.element = h(
+      'div',
+      {},
+      this.#heading,
+      this.#actions,
+      this.#stepDown.element,
+      this.#store.element,
+      this.#details,
+    )
   }
 
   draw(frame: Frame): void {
@@ -36,6 +48,7 @@ export class Inspector {
       node === undefined ? ['No nodes yet', ''] : [`Node ${nodeName(node.id)}`, nodeStateOf(node, view)]
     render(this.#heading, [title, state], () => [title, h('small', {}, state)])
     this.#drawActions(node, frame)
+    this.#stepDown.draw(frame)
     this.#store.draw(node, frame)
     const sections = node === undefined ? {} : sectionsOf(node, view)
     render(this.#details, [JSON.stringify(sections)], () =>
@@ -47,12 +60,13 @@ export class Inspector {
 
   #drawActions(node: NodeView | undefined, frame: Frame): void {
     const actions = node === undefined ? [] : actionsOf(node, frame)
+    const id = node?.id ?? 0
     render(this.#actions, [JSON.stringify(actions)], () =>
       actions.map(([label, title, action]) =>
-        actionButton(label, { title }, (button) => {
+        actionButton(label, { key: keyOf(id, label), title }, (button) => {
           const isAccepted = this.#app.act(action, button)
           // Without a selection, the inspector would move on to the next leader.
-          if (isAccepted) this.#app.selected = node?.id ?? null
+          if (isAccepted) this.#app.selected = id
         }),
       ),
     )
@@ -63,17 +77,20 @@ function sectionsOf(node: NodeView, { flights }: ClusterView): Readonly<Record<s
   const { id, isUp, state, status, inbox } = node
   // The rest is volatile state, so a crashed node has none.
   if (!isUp) return { 'Last known status': statusRows(node) }
-  const incoming = [...inbox, ...flights.filter(({ to }) => to === id)].slice(0, maxRows)
+  const incoming = [...inbox, ...flights.filter(({ to }) => to === id)]
   return {
-    'State machine': valuesOf(state)
-      .slice(0, maxRows)
-      .map(({ key, value, index }) => [`${key}=${value}`, `set by entry ${index}`]),
+    'State machine': valuesOf(state).map((write) => [formatPair(write), `set by entry ${write.index}`]),
     Status: statusRows(node),
     'What the leader knows': (status?.progress ?? []).map(progressRow),
-    'Incoming messages': incoming.map((flight) => [
-      `${styleOf(flight.message).name} from ${nodeName(flight.from)}`,
-      inbox.includes(flight) ? 'queued' : 'in flight',
-    ]),
+    'Incoming messages': [
+      ...incoming
+        .slice(0, maxMessages)
+        .map((flight) => [
+          `${styleOf(flight.message).name} from ${nodeName(flight.from)}`,
+          inbox.includes(flight) ? 'queued' : 'in flight',
+        ]),
+      ...(incoming.length > maxMessages ? [[`${incoming.length - maxMessages} more`]] : []),
+    ],
   }
 }
 

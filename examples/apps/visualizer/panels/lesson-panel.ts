@@ -5,7 +5,7 @@ import type { App } from '../app.ts'
 import { lessons } from '../lessons/index.ts'
 import { type Lesson, type Pause, runLesson, scopeAt, type Step, textOf } from '../lessons/lesson.ts'
 import { defaultSlowdown } from '../player.ts'
-import { freePlayLink } from '../session/default-run.ts'
+import { lastRunLink } from '../session/last-run.ts'
 import { lessonLink } from '../session/link.ts'
 import { fullScope } from '../stage/scope.ts'
 import { byId, h, render, setAttr, setText } from './dom.ts'
@@ -33,8 +33,13 @@ export class LessonPanel {
   readonly #caption = h('p', { 'aria-live': 'polite' })
   readonly #switch = h('div', {})
   readonly #count = h('span', { class: 'count' })
-  readonly #back = h('button', { id: 'back', onclick: () => this.back() }, 'Back')
-  readonly #continue = h('button', { id: 'continue', class: 'main', onclick: () => this.forward() })
+  readonly #back = h('button', { id: 'back', 'data-steps': true, onclick: () => this.back() }, 'Back')
+  readonly #continue = h('button', {
+    id: 'continue',
+    'data-steps': true,
+    class: 'main',
+    onclick: () => this.forward(),
+  })
   readonly #explore = h(
     'button',
     { id: 'explore', class: 'plain', onclick: () => void this.#openInFreePlay() },
@@ -85,7 +90,7 @@ export class LessonPanel {
     const next = open.pauses[open.index + 1]
     if (next === undefined) {
       const nextLesson = lessons[lessons.indexOf(open.lesson) + 1]
-      location.hash = nextLesson === undefined ? freePlayLink : lessonLink(nextLesson.name)
+      location.hash = nextLesson === undefined ? lastRunLink() : lessonLink(nextLesson.name)
     } else if (this.#stateOf(open) === 'playing' || next.from === next.at || next.step.config !== undefined)
       this.#showStep(open, open.index + 1)
     else {

@@ -8,6 +8,18 @@ import type { NodeView } from '../trace/view.ts'
 
 export type NodeAction = readonly [label: string, tooltip: string, action: Action]
 
+const opposites: Readonly<Record<string, string>> = {
+  Restart: 'Crash',
+  Recover: 'Fail',
+  Resume: 'Pause',
+  Reconnect: 'Cut off',
+}
+
+/** Identifies the button of an action. An action and its opposite share one, but two nodes never do. */
+export function keyOf(id: number, label: string): string {
+  return `${id} ${opposites[label] ?? label}`
+}
+
 export function actionsOf(node: NodeView, { view, source }: Frame): NodeAction[] {
   const { id, isUp, isPaused } = node
   const pause: NodeAction = isPaused

@@ -54,8 +54,12 @@ const ruleLabels: Readonly<Record<Rule, string>> = {
 }
 
 export function ruleSwitch(rule: Rule, isEnabled: boolean, onchange: () => void): HTMLElement {
-  const input = h('input', { type: 'checkbox', role: 'switch', checked: isEnabled, onchange })
-  return h('label', { class: 'rule' }, input, ruleLabels[rule])
+  return labeledSwitch(ruleLabels[rule], isEnabled, onchange)
+}
+
+export function labeledSwitch(label: string, checked: boolean, onchange: () => void): HTMLElement {
+  const input = h('input', { type: 'checkbox', role: 'switch', checked, onchange, 'data-key': label })
+  return h('label', { class: 'rule' }, input, label)
 }
 
 /** Updates the badge on the stage. It shows the violated property, or else the one that a lesson is about. */
@@ -106,15 +110,8 @@ export class SafetyPanel {
       ...(Object.keys(ruleLabels) as Rule[]).map((rule) => {
         const isEnabled = !disabled.includes(rule)
         const changed = isEnabled ? [...disabled, rule] : disabled.filter((other) => other !== rule)
-        return ruleSwitch(rule, isEnabled, () => this.#replayWithout(changed))
+        return ruleSwitch(rule, isEnabled, () => this.#app.replayWith({ disabledRules: changed }))
       }),
     ]
-  }
-
-  #replayWithout(disabledRules: readonly Rule[]): void {
-    const { source, player } = this.#app
-    if (source.kind === 'live') return
-    const { recording } = source
-    this.#app.open({ ...recording, config: { ...recording.config, disabledRules } }, player.t)
   }
 }

@@ -3,9 +3,13 @@
 import { maxKeyBytes } from '../../kv/api.ts'
 import type { App, Frame } from '../app.ts'
 import type { StoredItem, StoreQuery, StoreView } from '../trace/store.ts'
-import { escapeControls, formatCount } from '../trace/text.ts'
+import { formatCount, formatKey, shorten } from '../trace/text.ts'
 import type { NodeView } from '../trace/view.ts'
-import { h, render, setText } from './dom.ts'
+import { actionButton, h, render, setText } from './dom.ts'
+import { keyDialog } from './key-dialog.ts'
+
+/** The width to which a key is shortened. */
+const maxKeyWidth = 40
 
 export class StoreBrowser {
   readonly #app: App
@@ -46,10 +50,20 @@ export class StoreBrowser {
     if (this.#search.value !== source.query.prefix) this.#search.value = source.query.prefix
     setText(this.#count, store === null ? '' : formatCount(store.keys, 'key'))
     // Unchanged rows stay in place, so that the user can select their text while other keys change.
-    render(this.#list, [JSON.stringify([store?.query, store?.items])], () => [renderItems(store)])
+    render(this.#list, [node.id, JSON.stringify([store?.query, store?.items])], () => [
+      renderItems(store, (key) => this.#open(node.id, key)),
+    ])
     this.#lastKey = store?.items.at(-1)?.key ?? ''
     this.#next.hidden = store?.more !== true
     this.#first.hidden = source.query.after === ''
+  }
+
+  #open(node: number, key: string): void {
+    const { source, player } = this.#app
+    if (source.kind !== 'live') return
+    // The dialog shows the present value.
+    player.isPlaying = true
+    void keyDialog(source, node, key)
   }
 
   #show(after: StoreQuery['after']): void {
@@ -61,16 +75,19 @@ export class StoreBrowser {
   }
 }
 
-function renderItems(store: StoreView | null): HTMLElement {
+function renderItems(store: StoreView | null, onOpen: (key: string) => void): HTMLElement {
   if (store === null) return h('p', {}, 'This node has not reported its store.')
-  if (store.items.length > 0) return h('table', {}, ...store.items.map(renderItem))
+  if (store.items.length > 0) return h('table', {}, ...store.items.map((item) => renderItem(item, onOpen)))
   const { prefix, after } = store.query
   if (after !== '') return h('p', {}, 'There are no further keys.')
   return h('p', {}, prefix === '' ? 'The store is empty.' : 'No key has this prefix.')
 }
 
-function renderItem({ key, value, fullLength }: StoredItem): HTMLElement {
+function renderItem({ key, value, fullLength }: StoredItem, onOpen: (key: string) => void): HTMLElement {
   const note =
     fullLength === null ? null : h('small', {}, `shortened from ${formatCount(fullLength, 'byte')}`)
-  return h('tr', {}, h('th', { scope: 'row' }, escapeControls(key)), h('td', {}, value, note))
+  const name = actionButton(shorten(formatKey(key), maxKeyWidth), { key, title: 'Open this key' }, () =>
+    onOpen(key),
+  )
+  return h('tr', {}, h('th', { scope: 'row' }, name), h('td', {}, value, note))
 }

@@ -7,6 +7,8 @@ import { h, render, setAttr } from './dom.ts'
 const glyphs: Readonly<Record<MarkKind, string>> = { leader: '★', crash: '✕', start: '↑', violation: '!' }
 /** A long run has more terms and marks than the timeline can tell apart. */
 const maxItems = 200
+/** A label that starts after this fraction of the timeline would not fit. */
+const lastTick = 0.82
 
 export class Timeline implements Panel {
   readonly #slider = h('input', {
@@ -35,13 +37,15 @@ export class Timeline implements Panel {
         return h(
           'b',
           { style: `left: ${percent(at)}; right: calc(100% - ${end}); --term: ${value}` },
-          `term ${value}`,
+          h('span', {}, h('span', {}, 'term '), String(value)),
         )
       }),
       ...marks
         .slice(-maxItems)
         .map(({ at, kind }) => h('i', { class: kind, style: `left: ${percent(at)}` }, glyphs[kind])),
-      ...ticks.map((at) => h('small', { style: `left: ${percent(at)}` }, `${at / 1_000_000} s`)),
+      ...ticks
+        .filter((at) => at - from <= lastTick * (to - from))
+        .map((at) => h('small', { style: `left: ${percent(at)}` }, `${at / 1_000_000} s`)),
     ])
     setAttr(this.#slider, 'min', from)
     setAttr(this.#slider, 'max', to)

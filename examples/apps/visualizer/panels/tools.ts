@@ -22,7 +22,7 @@ export class Tools implements Panel {
 
     const shown = source.kind === 'live' ? {} : tools
     render(byId('tools'), Object.keys(shown), () =>
-      Object.entries(shown).map(([label, onClick]) => actionButton(label, {}, onClick)),
+      Object.entries(shown).map(([label, onClick]) => actionButton(label, { key: label }, onClick)),
     )
   }
 

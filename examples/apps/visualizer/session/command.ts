@@ -1,18 +1,31 @@
 import type { Action, Target } from '../../../../tools/sim/core/index.ts'
 
+/** The key ends at the first `=`, unless it is a JSON string, as in `"a=b"=1`. */
+const commandPattern = /^(?<key>\s*"(?:[^"\\]|\\.)*"\s*|[^=]*)(?:=(?<value>.*))?$/s
+
 /**
  * Parses the command field, or returns `null` if it is incomplete. In live mode the text reaches a real
- * store, so the key and the value are taken exactly as typed.
+ * store, so the value and a key without quotes are taken exactly as typed.
  */
 export function parseCommand(kind: 'submit' | 'read', text: string, node: Target = 'leader'): Action | null {
-  const [key = '', ...rest] = text.split('=')
+  const { key: typedKey = '', value } = commandPattern.exec(text)?.groups ?? {}
+  const key = unquote(typedKey)
   if (key === '') return null
   if (kind === 'read') return { kind, node, key }
-  return rest.length === 0 ? null : { kind, node, key, value: rest.join('=') }
+  return value === undefined ? null : { kind, node, key, value }
 }
 
 /** Removes the spaces around the key and the value, so that `x = 5` means `x=5`. */
 export function trimCommand(text: string): string {
-  const [key = '', ...rest] = text.split('=')
-  return rest.length === 0 ? key.trim() : `${key.trim()}=${rest.join('=').trim()}`
+  const { key = '', value } = commandPattern.exec(text)?.groups ?? {}
+  return value === undefined ? key.trim() : `${key.trim()}=${value.trim()}`
+}
+
+function unquote(key: string): string {
+  try {
+    const parsed: unknown = JSON.parse(key)
+    return typeof parsed === 'string' ? parsed : key
+  } catch {
+    return key
+  }
 }

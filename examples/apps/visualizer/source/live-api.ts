@@ -1,7 +1,8 @@
 /** The requests that live mode sends to a node of examples/apps/kv. */
 
-import { type Faults, maxKeyBytes, type Overview } from '../../kv/api.ts'
+import { type Faults, type KeyPage, maxKeyBytes, type Overview } from '../../kv/api.ts'
 import type { StoreQuery } from '../trace/store.ts'
+import { fromBase64 } from '../trace/text.ts'
 import { isOverview } from './validate-line.ts'
 
 const readTimeoutMs = 5000
@@ -11,9 +12,11 @@ type WriteOutcome =
   | { readonly status: 'lost' | 'unknown'; readonly reason: string }
 
 /** Returns why a key cannot be sent, or `null`. In these cases the node's response would not tell. */
-export function findKeyProblem(key: string): string | null {
+export function findKeyProblem(key: string, isDeletion: boolean): string | null {
   // A browser resolves these path segments, even if they are percent-encoded.
-  if (key === '.' || key === '..') return `a browser cannot send the key "${key}"; write it with kv put`
+  if (key === '.' || key === '..')
+    return `a browser cannot send the key "${key}"; ${isDeletion ? 'delete it with kv del' : 'write it with kv put'}`
+  if (/\p{Surrogate}/u.test(key)) return 'the key is not valid Unicode'
   // The response to a very long URL has no CORS headers, so the page could not read it.
   const { length } = new TextEncoder().encode(key)
   return length > maxKeyBytes ? `the key has ${length} bytes, and the limit is ${maxKeyBytes}` : null
@@ -35,11 +38,20 @@ export class LiveApi {
     return isOverview(body) ? body : null
   }
 
-  /** Writes a key, and returns whether the write has taken effect, or else why not. */
-  async put(key: string, value: string): Promise<WriteOutcome> {
+  /** Returns the node's own copy of a value, or `null` if it lacks the key. Throws if it cannot tell now. */
+  async read(key: string): Promise<Uint8Array | null> {
+    // Unlike a path, a query can hold every key. A key is the first of those that have it as their prefix.
+    const query = new URLSearchParams({ prefix: key, limit: '1', consistency: 'local' })
+    const signal = AbortSignal.timeout(readTimeoutMs)
+    const [item] = (await this.#request<KeyPage>(`/kv?${query.toString()}`, { signal }))?.items ?? []
+    return item?.key === key ? fromBase64(item.base64 ?? '') : null
+  }
+
+  /** Writes a key, or deletes it if `value` is `null`. Returns the outcome, with the reason for a failure. */
+  async write(key: string, value: string | null): Promise<WriteOutcome> {
     try {
       const url = `${this.#origin}/kv/${encodeURIComponent(key)}`
-      const response = await fetch(url, { method: 'PUT', body: value })
+      const response = await fetch(url, { method: value === null ? 'DELETE' : 'PUT', body: value })
       if (response.ok) return { status: 'done' }
       const { error, applied } = (await response.json()) as { error: string; applied?: string }
       return { status: response.status < 500 || applied === 'no' ? 'lost' : 'unknown', reason: error }

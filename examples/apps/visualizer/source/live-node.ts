@@ -6,7 +6,7 @@ import type { FeedJson, FeedLine, FeedState } from '../../kv/feed/format.ts'
 import { registerSlot } from '../trace/log.ts'
 import { nodeName, setNodeName } from '../trace/names.ts'
 import type { TraceRecord } from '../trace/record.ts'
-import { escapeControls, formatBytes, fromBase64, shorten } from '../trace/text.ts'
+import { formatBytes, formatKey, fromBase64, shorten } from '../trace/text.ts'
 
 const maxLabelLength = 60
 
@@ -351,7 +351,7 @@ function labelEntry(bytes: Uint8Array, length: number): string {
   const [first, second] = text.matchAll(rowPattern)
   if (first === undefined) return text.includes('["addresses",') ? 'address' : `${length} bytes`
   const [, quotedKey = '', base64, end] = first
-  const key = escapeControls(JSON.parse(quotedKey) as string)
+  const key = formatKey(JSON.parse(quotedKey) as string)
   const row =
     base64 === undefined ? `del ${key}` : `${key}=${formatBytes(fromBase64(base64), end === undefined)}`
   return shorten(second !== undefined || bytes.length < length ? `${row} …` : row, maxLabelLength)

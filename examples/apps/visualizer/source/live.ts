@@ -2,9 +2,10 @@
  * A source that follows a running cluster of examples/apps/kv over its event feeds, and acts on it over HTTP.
  */
 
-import type { Action } from '../../../../tools/sim/core/index.ts'
+import type { Action, Target } from '../../../../tools/sim/core/index.ts'
 import type { Faults } from '../../kv/api.ts'
 import { type FeedLine, parseFeedLine } from '../../kv/feed/format.ts'
+import { formatFailure } from '../trace/client.ts'
 import { nodeName } from '../trace/names.ts'
 import type { StoreQuery } from '../trace/store.ts'
 import { formatCount } from '../trace/text.ts'
@@ -121,19 +122,51 @@ export class LiveSource implements Source {
       void this.injectAll({ delayMs: action.delay / 1000 })
       return null
     }
-    if (kind !== 'submit' && kind !== 'crash' && kind !== 'restart' && kind !== 'pause' && kind !== 'resume')
+    if (kind === 'submit') {
+      const result = this.write(action.key, action.value)
+      if (typeof result === 'string') return result
+      void result.then((failure) => failure !== null && !this.#isClosed && onFailure(failure))
+      return null
+    }
+    if (kind !== 'crash' && kind !== 'restart' && kind !== 'pause' && kind !== 'resume')
       return 'this action is available only in a simulation'
-    const keyProblem = kind === 'submit' ? findKeyProblem(action.key) : null
-    if (keyProblem !== null) return keyProblem
-    const id = action.node === 'leader' ? leaderOf(this.trace.view(this.endTime))?.id : action.node
+
+    const target = this.#resolve(action.node)
+    if (typeof target === 'string') return target
+    if (!mayAcceptFaults(target.feed)) return `${nodeName(target.id)} runs without --faults`
+    void this.#syncFaults(target.feed, faultsByAction[kind])
+    return null
+  }
+
+  /**
+   * Writes a key through the leader, or deletes it if `value` is `null`. Returns the reason if that is
+   * impossible. Otherwise, resolves with the message for a failure, or with `null`.
+   */
+  write(key: string, value: string | null): string | Promise<string | null> {
+    const leader = findKeyProblem(key, value === null) ?? this.#resolve('leader')
+    return typeof leader === 'string' ? leader : this.#send(leader.feed, leader.id, key, value)
+  }
+
+  /** Resolves with a node's whole value of a key, or with the reason why it is not available. */
+  async read(node: number, key: string): Promise<Uint8Array | string> {
+    const target = this.#resolve(node)
+    if (typeof target === 'string') return target
+    const name = nodeName(node)
+    if (target.feed.faults?.paused) return `${name} is paused`
+    try {
+      return (await target.feed.api.read(key)) ?? `${name} no longer has this key`
+    } catch {
+      return `${name} has not returned it`
+    }
+  }
+
+  /** Returns a connected node, or else the reason why there is none. */
+  #resolve(target: Target): { readonly id: number; readonly feed: Feed } | string {
+    const id = target === 'leader' ? leaderOf(this.trace.view(this.endTime))?.id : target
     if (id === undefined) return 'there is no leader'
     const feed = this.#feeds.of(id)
     if (feed === undefined) return `this page has no connection to ${nodeName(id)}`
-    if (feed.disconnectedAt !== null) return `${nodeName(id)} is not connected; start its process`
-    if (kind === 'submit') void this.#submit(feed, id, action.key, action.value, onFailure)
-    else if (mayAcceptFaults(feed)) void this.#syncFaults(feed, faultsByAction[kind])
-    else return `${nodeName(id)} runs without --faults`
-    return null
+    return feed.disconnectedAt === null ? { id, feed } : `${nodeName(id)} is not connected; start its process`
   }
 
   get endTime(): number {
@@ -192,22 +225,13 @@ export class LiveSource implements Source {
     return feed.faults?.paused ? 'paused' : 'observed'
   }
 
-  async #submit(
-    { api }: Feed,
-    node: number,
-    key: string,
-    value: string,
-    onFailure: (text: string) => void,
-  ): Promise<void> {
+  async #send({ api }: Feed, node: number, key: string, value: string | null): Promise<string | null> {
     const id = ++this.#lastRequestId
     // The node can append the entry within a millisecond, so the request is drawn at the node at once.
-    this.#emit({ type: 'requested', id, node, key, value, arrival: 0 })
-    const outcome = await api.put(key, value)
+    this.#emit({ type: 'requested', id, node, key, value, isDeletion: value === null, arrival: 0 })
+    const outcome = await api.write(key, value)
     this.#emit({ type: 'responded', id, node, value: null, ...outcome })
-    if (outcome.status !== 'done' && !this.#isClosed)
-      onFailure(
-        `${outcome.status === 'lost' ? 'Rejected' : 'The write may still take effect'}: ${outcome.reason}`,
-      )
+    return outcome.status === 'done' ? null : formatFailure(outcome)
   }
 
   async #pollFaults(feed: Feed): Promise<void> {

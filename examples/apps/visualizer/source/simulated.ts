@@ -1,4 +1,5 @@
 import { type Action, type Recording, InteractiveSim } from '../../../../tools/sim/core/index.ts'
+import { formatFailure } from '../trace/client.ts'
 import type { TraceRecord } from '../trace/record.ts'
 import { Trace } from '../trace/trace.ts'
 import type { Badge, Source } from './source.ts'
@@ -18,7 +19,9 @@ export class SimSource implements Source {
   readonly trace = new Trace()
   #sim: InteractiveSim
   /** Receives the records of the simulator. `#attempt` redirects them while they may still be discarded. */
-  #onRecord = (record: TraceRecord): void => this.trace.push(record)
+  #onRecord = (record: TraceRecord): void => this.#add(record)
+  /** Receives the reason if the user's latest request fails. */
+  #latestRequest: { readonly id: number; readonly onFailure: (text: string) => void } | null = null
 
   /** @throws OptionsError if the recording's Raft options are invalid */
   constructor(recording: Recording) {
@@ -58,13 +61,16 @@ export class SimSource implements Source {
   /**
    * Performs an action at the simulator's current time. Returns `null`, or the reason for a refusal, which
    * leaves the run unchanged.
+   * @param onFailure - Receives the reason if a request fails later.
    */
-  act(action: Action): string | null {
+  act(action: Action, onFailure: (text: string) => void = () => {}): string | null {
     if (this.isFinished) return runEnded
 
     let refusal: string | null = null
-    this.#attempt(() => {
+    this.#attempt((records) => {
       refusal = this.#sim.act(action)
+      const request = records.find((record) => record.type === 'requested')
+      if (request !== undefined) this.#latestRequest = { id: request.id, onFailure }
       return refusal === null
     })
     return refusal
@@ -121,6 +127,12 @@ export class SimSource implements Source {
     } finally {
       this.#onRecord = addToTrace
     }
+  }
+
+  #add(record: TraceRecord): void {
+    this.trace.push(record)
+    if (record.type === 'responded' && record.status !== 'done' && record.id === this.#latestRequest?.id)
+      this.#latestRequest.onFailure(formatFailure(record))
   }
 
   #simulate(recording: Recording, until: number): InteractiveSim {

@@ -14,7 +14,7 @@ export interface Source {
   badge(): Badge
 }
 
-/** `stale` means that at least one live feed is silent. */
+/** `stale` means that the page may not show the present state of a live cluster. */
 export interface Badge {
   readonly text: string
   readonly state: 'simulated' | 'live' | 'stale'

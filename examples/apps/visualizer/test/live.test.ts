@@ -9,6 +9,7 @@ import { MessageTracker } from '../source/message-tracker.ts'
 import { slotAt } from '../trace/log.ts'
 import { reduce } from '../trace/reduce.ts'
 import { formatStore, type StoreView } from '../trace/store.ts'
+import { formatBytes } from '../trace/text.ts'
 import { TimeSeries } from '../trace/time-series.ts'
 import { emptyView, isStale } from '../trace/view.ts'
 
@@ -108,6 +109,20 @@ test.each([
   expect(formatStore(store, 10)).toBe(text)
 })
 
+test.each([
+  ['a\nb', String.raw`"a\nb"`],
+  [String.raw`a\nb`, String.raw`a\nb`],
+  [String.raw`"a\nb"`, String.raw`"\"a\\nb\""`],
+  [Uint8Array.of(0xff, 0), '0xff00'],
+  ['0xff00', '"0xff00"'],
+  ['a ', '"a "'],
+  ['a\u00a0b', String.raw`"a\u00a0b"`],
+  ['a\u200db\u202e', String.raw`"a\u200db\u202e"`],
+  ['{"path": "C:\\\\"} 👩‍👩‍👧 ❤️', '{"path": "C:\\\\"} 👩‍👩‍👧 ❤️'],
+])('shows the value %j unlike any other', (value, text) => {
+  expect(formatBytes(Buffer.from(value), false)).toBe(text)
+})
+
 test('marks a store as old only if a node that has applied more entries has other values', () => {
   const stores = [storeOf(5, ['x', '1', 1]), storeOf(6, ['x', '2', 2]), storeOf(7, ['x', '2', 2])]
   let view = emptyView
@@ -197,12 +212,16 @@ test.each([
   ['name=Alice', '/kv/name', 'Alice'],
   ['greeting=hello', '/kv/greeting', 'hello'],
   ['Ü/a?b= x=1 ', '/kv/%C3%9C%2Fa%3Fb', ' x=1 '],
+  ['"a=b"=c=d', '/kv/a%3Db', 'c=d'],
+  ['"a\\nb"="c"', '/kv/a%0Ab', '"c"'],
+  ['"a=b', '/kv/%22a', 'b'],
+  ['1.50=01234', '/kv/1.50', '01234'],
 ])('stores the command "%s" exactly as typed', async (text, path, body) => {
   const fetch = vi.spyOn(globalThis, 'fetch').mockResolvedValue(new Response('{}'))
   onTestFinished(() => fetch.mockRestore())
   const action = parseCommand('submit', text)
   if (action?.kind !== 'submit') throw new Error('the command was refused')
-  expect(await new LiveApi('node').put(action.key, action.value)).toEqual({ status: 'done' })
+  expect(await new LiveApi('node').write(action.key, action.value)).toEqual({ status: 'done' })
   expect(fetch).toHaveBeenCalledWith(`http://node${path}`, { method: 'PUT', body })
 })
 
@@ -214,5 +233,5 @@ test.each([
   const response = Response.json({ error: 'the reason', ...details }, { status: code })
   const fetch = vi.spyOn(globalThis, 'fetch').mockResolvedValue(response)
   onTestFinished(() => fetch.mockRestore())
-  expect(await new LiveApi('node').put('x', '1')).toEqual({ status, reason: 'the reason' })
+  expect(await new LiveApi('node').write('x', '1')).toEqual({ status, reason: 'the reason' })
 })

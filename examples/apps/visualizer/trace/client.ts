@@ -1,6 +1,7 @@
 /** The client's requests and their responses. */
 
 import type { TraceRecord } from './record.ts'
+import { formatKey, formatPair, formatText, shorten } from './text.ts'
 
 type Response = Extract<TraceRecord, { type: 'responded' }>
 
@@ -13,6 +14,8 @@ export type RequestView = Extract<TraceRecord, { type: 'requested' }> & {
 const historyLength = 8
 /** How long a response takes to reach the client. */
 const responseDuration = 25_000
+/** The width to which the key and the value of a request are shortened. */
+const maxTextWidth = 60
 
 export function addRequest(requests: readonly RequestView[], request: RequestView): readonly RequestView[] {
   const firstRecent = requests.length - historyLength + 1
@@ -47,14 +50,21 @@ export function byLastChange(requests: readonly RequestView[], t: number): reado
 }
 
 /** Formats a request, such as `set x=1`. */
-export function formatRequest({ key, value }: Pick<RequestView, 'key' | 'value'>): string {
-  return value === null ? `read ${key}` : `set ${key}=${value}`
+export function formatRequest(request: Pick<RequestView, 'key' | 'value' | 'isDeletion'>): string {
+  const key = shorten(formatKey(request.key), maxTextWidth)
+  if (request.value === null) return `${request.isDeletion ? 'del' : 'read'} ${key}`
+  return `set ${key}=${formatText(shorten(request.value, maxTextWidth))}`
+}
+
+/** Tells the user why a request has not succeeded. */
+export function formatFailure({ status, reason }: Pick<Response, 'status' | 'reason'>): string {
+  return `${status === 'lost' ? 'Rejected' : 'The write may still take effect'}: ${reason}`
 }
 
 /** Formats the outcome of a request, such as `OK`, `x=1` or `waiting`. */
-export function formatOutcome({ key, value, response }: RequestView): string {
+export function formatOutcome({ key, value, isDeletion, response }: RequestView): string {
   if (response === null) return 'waiting'
   if (response.status !== 'done') return response.status === 'lost' ? 'failed' : 'unknown'
-  if (value !== null) return 'OK'
-  return response.value === null ? 'not set' : `${key}=${response.value}`
+  if (value !== null || isDeletion) return 'OK'
+  return response.value === null ? 'not set' : formatPair({ key, value: response.value })
 }

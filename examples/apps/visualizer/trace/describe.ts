@@ -103,7 +103,11 @@ const recordFormatters: RecordFormatters = {
   requested: (record) =>
     notable('action', record.node, `The client asks ${nodeName(record.node)} to ${formatRequest(record)}`),
   responded: ({ node, status, reason }) =>
-    notable('action', node, `The request to ${nodeName(node)} ${formatResponse(status, reason)}`),
+    notable(
+      'action',
+      node,
+      `The request to ${nodeName(node)} ${outcomes[status]}${reason === undefined ? '' : `: ${reason}`}`,
+    ),
   failed: (record) => notable('other', null, `✗ ${record.invariant}: ${record.message}`),
   raw: ({ node, text }) => notable('other', node, text),
   arrived: () => null,
@@ -128,15 +132,9 @@ function formatStart({ at, node, log, isLive }: Extract<TraceRecord, { type: 'st
 
 const outcomes = {
   done: 'has succeeded',
-  lost: 'has failed and can be retried',
+  lost: 'has failed',
   unknown: 'may or may not take effect',
 } as const
-
-/** A request that a live node has rejected may be invalid, in which case a retry would not help. */
-function formatResponse(status: keyof typeof outcomes, reason: string | undefined): string {
-  if (reason === undefined) return outcomes[status]
-  return `${status === 'lost' ? 'was rejected' : outcomes[status]}: ${reason}`
-}
 
 type EventFormatters = {
   readonly [Type in TraceEvent['type']]: (event: Extract<TraceEvent, { readonly type: Type }>) => Description

@@ -6,6 +6,7 @@
 import type { Entry } from 'quorate-raft'
 import { readWrite } from '../../../../tools/sim/core/index.ts'
 import { nodeName } from './names.ts'
+import { formatPair } from './text.ts'
 
 /** The displayed form of a log entry. */
 export interface Slot {
@@ -105,7 +106,7 @@ function makeSlot(entry: Entry): Slot {
   if (entry.data === null || entry.data.length === 0) return { index, term, kind: 'empty', text: 'no-op' }
   const write = readWrite(entry.data)
   if (write === null) return { index, term, kind: 'command', text: `${entry.data.length} bytes` }
-  return { index, term, kind: 'command', text: `${write.key}=${write.value}`, write }
+  return { index, term, kind: 'command', text: formatPair(write), write }
 }
 
 const changeWords = {

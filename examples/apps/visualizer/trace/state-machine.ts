@@ -1,7 +1,7 @@
 /** The contents of a simulated node's state machine, as the list of the writes that it has applied. */
 
 import { type Effect, type LogView, slotAt } from './log.ts'
-import { formatPairs } from './text.ts'
+import { formatPairs, formatText } from './text.ts'
 
 /** An applied write. It links to the previous one, so successive states share their history. */
 export interface Write extends Effect {
@@ -52,6 +52,6 @@ export function valuesOf(state: State): readonly Write[] {
 
 /** Formats the most recently written keys that fit in `maxLength` characters, such as `x=1 y=2 …`. */
 export function formatState(state: State, maxLength: number): string {
-  const values = valuesOf(state)
+  const values = valuesOf(state).map(({ key, value }) => ({ key, value: formatText(value) }))
   return values.length === 0 ? 'no data' : formatPairs(values, maxLength)
 }

@@ -18,23 +18,52 @@ export function shorten(text: string, maxWidth: number): string {
   return `${start}…`
 }
 
-/** Escapes the characters that would be invisible, or would reorder the text around them. */
-export function escapeControls(text: string): string {
-  return text.replaceAll(/[\p{Cc}\p{Bidi_Control}\u200b\ufeff]/gu, (char) =>
-    char < ' ' ? JSON.stringify(char).slice(1, -1) : `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
+/**
+ * The characters that are invisible, look like a space, or reorder the text around them. Emoji and some
+ * scripts need joiners and variation selectors, so those count only after an ASCII character.
+ */
+const invisible =
+  /(?! |(?<=\P{ASCII})(?:\p{Join_Control}|\p{Variation_Selector}))[\p{Cc}\p{Z}\p{Default_Ignorable_Code_Point}]/gu
+/** A text that looks like a JSON string or like bytes, or whose spaces at either end cannot be seen. */
+const misleading = /^["\s]|^0x[\da-f]*…?$|\s$/
+
+/** Returns a text as it is, or as a JSON string if it could otherwise be taken for another text. */
+export function formatText(text: string): string {
+  return misleading.test(text) || text.search(invisible) >= 0 ? quote(text) : text
+}
+
+/** Formats a key as the command field accepts it. */
+export function formatKey(key: string): string {
+  return key.includes('=') ? quote(key) : formatText(key)
+}
+
+/** Formats a key and its value, such as `x=1`. */
+export function formatPair({ key, value }: { readonly key: string; readonly value: string }): string {
+  return `${formatKey(key)}=${formatText(value)}`
+}
+
+function quote(text: string): string {
+  return JSON.stringify(text).replaceAll(invisible, (char) =>
+    char.replaceAll(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`),
   )
+}
+
+/** Decodes a value, or its start. Returns `null` if it is not UTF-8. */
+export function decodeText(bytes: Uint8Array, isShortened: boolean): string | null {
+  try {
+    // In a stream, the decoder omits a character that is cut off.
+    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes, { stream: isShortened })
+  } catch {
+    return null
+  }
 }
 
 /** Formats a value of the live service, or its start. A value that is not UTF-8 is shown in hexadecimal. */
 export function formatBytes(bytes: Uint8Array, isShortened: boolean): string {
+  const text = decodeText(bytes, isShortened)
   const mark = isShortened ? '…' : ''
-  try {
-    // In a stream, the decoder omits a character that is cut off.
-    const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-    return escapeControls(decoder.decode(bytes, { stream: isShortened })) + mark
-  } catch {
-    return `0x${Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')}${mark}`
-  }
+  if (text !== null) return formatText(text + mark)
+  return `0x${Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')}${mark}`
 }
 
 export function fromBase64(base64: string): Uint8Array {
@@ -54,7 +83,7 @@ export function formatPairs(
 ): string {
   const shown: string[] = []
   for (const { key, value } of pairs) {
-    const pair = `${escapeControls(key)}=${value}`
+    const pair = `${formatKey(key)}=${value}`
     if (widthOf([...shown, pair].join(' ')) > maxLength) {
       if (shown.length === 0) return shorten(pair, maxLength)
       break

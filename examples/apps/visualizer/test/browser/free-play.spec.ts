@@ -13,13 +13,14 @@ import {
   elected,
   linkTo,
   navigate,
+  pressEnterTwice,
   readHeader,
   readLogs,
   readRefusal,
   violations,
   waitForLeader,
 } from './site.ts'
-import { findStageFaults } from './stage-faults.ts'
+import { findClippedLabels, findStageFaults } from './stage-faults.ts'
 import { useSite } from './use-site.ts'
 
 const site = await useSite()
@@ -73,7 +74,6 @@ test('draws a partition with its majority and its old values, until it is healed
   await submit('x=1')
   await actOn(2, 'Cut off')
   await actOn(3, 'Cut off')
-  await page.getByLabel('Send to').selectOption('to leader')
   await submit('x=2')
   expect(await texts('.side text')).toEqual(['Majority', '3 of 5 voters', 'No majority', '2 of 5 voters'])
   expect(await texts('.node .value')).toEqual(['x=2', 'x=1 (old)', 'x=1 (old)', 'x=2', 'x=2'])
@@ -81,18 +81,57 @@ test('draws a partition with its majority and its old values, until it is healed
   await expect.poll(() => page.locator('.wall').count()).toBe(0)
 })
 
-test('sends a request to the selected node, or to the leader if that node is down', async () => {
+test('sends a request to the chosen node only, and says why it fails', async () => {
   await actOn(4, 'Cut off')
   await advance(page, 2500)
   expect((await readHeader(page)).term).toBe(2)
+  await page.getByLabel('Send to').selectOption('to n4')
   await submit('x=1')
+  expect(await readRefusal(button('Submit'))).toBe('Rejected: n4 knows no leader')
   await click('Read')
   await advance(page, 300)
-  expect(await texts('#recipient :checked, #client li')).toEqual(['set x=1 failed', 'read x failed', 'to n4'])
+  expect(await texts('#client li')).toEqual(['set x=1 failed', 'read x failed'])
 
   await click('Crash')
   await submit('x=2')
-  expect(await texts('#recipient :checked, #client li:last-child')).toEqual(['set x=2 OK', 'to leader'])
+  expect(await readRefusal(button('Submit'))).toBe('Refused: n4 is down')
+  expect(await texts('#recipient :checked')).toEqual(['to n4'])
+})
+
+test('sends a command to the leader while a restarted node is selected', async () => {
+  await actOn(1, 'Crash')
+  await click('Restart')
+  await submit('x=1')
+  expect(await texts('#recipient :checked, #client li')).toEqual(['set x=1 OK', 'to leader'])
+})
+
+test('keeps an old leader that accepts a command, once it need not step down', async () => {
+  await actOn(4, 'Cut off')
+  await advance(page, 2500)
+  await page.getByText('A leader without a majority steps down').click()
+  await advance(page, 5000)
+  expect(await page.locator('.node[data-node="4"]').getAttribute('data-state')).toBe('old leader')
+  // Space does not switch the rule on again.
+  await page.keyboard.press('Space')
+  await button('Pause').and(page.locator('#play')).waitFor()
+  expect(await page.getByRole('switch').isChecked()).toBe(false)
+
+  await page.getByLabel('Send to').selectOption('to n4')
+  await submit('x=1')
+  expect(await texts('#client li')).toEqual(['set x=1 waiting'])
+  await click('Heal')
+  await advance(page, 1000)
+  expect(await readRefusal(button('Submit'))).toBe('Rejected: a new leader has replaced its entry')
+})
+
+test('lists every key of a node', async () => {
+  const script = Array.from({ length: 10 }, (_, index) => ({
+    at: 1_100_000,
+    action: { kind: 'submit', node: 'leader', key: `k${index}`, value: '1' } as const,
+  }))
+  await navigate(page, runLink({}, script, 1_500_000))
+  await openTab('Inspect')
+  await expect.poll(() => texts('#panel-0 tr:has-text("set by entry")')).toHaveLength(10)
 })
 
 test('takes removed nodes off the stage, and adds nodes until there are nine', async () => {
@@ -101,13 +140,13 @@ test('takes removed nodes off the stage, and adds nodes until there are nine', a
   expect(await texts('.node .name')).toEqual(['n2', 'n3', 'n4', 'n5'])
 
   for (let added = 0; added < 5; added++) {
-    await button('Add node').press('Enter')
+    await click('Add node')
     await advance(page, 0)
     if (added === 0) expect(await texts('#caption')).not.toEqual([expect.stringContaining('restarts')])
     await advance(page, 400)
   }
   expect(await page.locator('.node[data-state="learner"]').count()).toBe(5)
-  await page.keyboard.press('Enter')
+  await click('Add node')
   expect(await page.locator('#refusal:not(:empty)').innerText()).toContain('room for 9 nodes')
 })
 
@@ -135,12 +174,76 @@ test('lists old events, and keeps the focus on the one that is chosen', async ()
   await page.getByLabel('Filter by topic').selectOption('All but messages')
 })
 
-test('a double click on Crash does not restart the node', async () => {
-  await page.locator('.node[data-node="1"]').click()
-  await page.locator('#side h2', { hasText: 'n1' }).waitFor()
-  await button('Crash').dblclick({ delay: 60 })
-  await advance(page, 0)
-  expect(await page.locator('.node[data-node="1"]').getAttribute('data-state')).toBe('down')
+describe('one gesture performs one action', () => {
+  const readActions = (): Promise<string[]> =>
+    page.evaluate('visualizer.source.recording.script.map(({ action }) => action.value ?? action.kind)')
+
+  async function select(node: number): Promise<void> {
+    await page.locator(`.node[data-node="${node}"]`).click()
+    await page.locator('#side h2', { hasText: `n${node}` }).waitFor()
+  }
+
+  test('with a double click', async () => {
+    await select(1)
+    await page.locator('#command').fill('price=100')
+    for (const name of ['Crash', 'Cut off', 'Submit', 'Read']) await button(name).dblclick({ delay: 30 })
+    expect(await readActions()).toEqual(['crash', 'partition', '100', 'read'])
+    expect(await page.locator('#command').inputValue()).toBe('price=100')
+
+    await advance(page, 0)
+    await page.locator('#command').fill('price')
+    await button('Submit').dblclick()
+    expect(await readRefusal(page.locator('#command'))).toContain('Enter a key and a value')
+
+    await button('Lessons').dblclick()
+    await page.locator('dialog').click({ position: { x: 8, y: 30 } })
+    expect(await page.locator('dialog').count()).toBe(1)
+    await page.mouse.click(4, 4)
+    await page.locator('dialog').waitFor({ state: 'detached' })
+  })
+
+  test('with Enter, pressed twice or held', async () => {
+    await select(1)
+    await button('Crash').focus()
+    await pressEnterTwice(page)
+    await page.locator('#command').fill('zip=01234')
+    await pressEnterTwice(page)
+    await page.locator('#command').fill('held=1')
+    for (let repeat = 0; repeat < 3; repeat++) await page.keyboard.down('Enter')
+    await page.keyboard.up('Enter')
+    expect(await readActions()).toEqual(['crash', '01234', '1'])
+  })
+
+  test('but Enter after a pause performs the action that has taken the place of the first', async () => {
+    await select(1)
+    await button('Crash').focus()
+    await pressEnterTwice(page, 1000)
+    expect(await readActions()).toEqual(['crash', 'restart'])
+  })
+
+  test.each([
+    ['a click', () => click('Remove')],
+    ['Space', () => button('Remove').press('Space')],
+  ])('and after %s on Remove, Space plays instead of removing the leader', async (_, remove) => {
+    await select(1)
+    await remove()
+    await advance(page, 300)
+    expect(await texts('#side h2')).toEqual(['Node n4leader'])
+    // A key that is held plays only once.
+    for (let repeat = 0; repeat < 2; repeat++) await page.keyboard.down('Space')
+    await page.keyboard.up('Space')
+    expect(await page.evaluate('visualizer.player.isPlaying')).toBe(true)
+    expect(await readActions()).toEqual(['change'])
+  })
+
+  test('and after a click on a button, Space pauses, and Tab continues from there', async () => {
+    await click('Submit')
+    await page.keyboard.press('Space')
+    expect(await page.evaluate('visualizer.player.isPlaying')).toBe(false)
+    await page.keyboard.press('Tab')
+    await page.keyboard.press('Space')
+    expect(await readActions()).toEqual([expect.any(String), 'read'])
+  })
 })
 
 test('adds a learner, promotes it, makes it the leader, and lists the events by topic and node', async () => {
@@ -303,7 +406,12 @@ test('keeps the run through a reload, a lesson and a reset', async () => {
   await page.goBack()
   await expect.poll(readRun).toEqual(run)
 
-  await click('Reset')
+  await navigate(page, '#lesson=election')
+  await page.reload()
+  await page.getByRole('link', { name: 'Free play' }).click()
+  await expect.poll(readRun).toEqual(run)
+
+  await button('Reset').dblclick()
   await expect.poll(async () => (await readLogs(page)).join()).not.toContain('x=1')
   expect(new URL(page.url()).hash).toBe('#seed=7')
   await page.goBack()
@@ -364,6 +472,7 @@ describe('a refusal changes nothing, and appears above its control', () => {
     await actOn(4, 'Crash')
     await advance(page, 2500)
     await page.locator('#timeline').fill('1500000')
+    await page.locator('#command').fill('x=2')
 
     await expectRefusal(button('Read'), 'there is no leader')
     await expectRefusal(button('Submit'), 'there is no leader', () => page.locator('#command').press('Enter'))
@@ -492,6 +601,7 @@ test.each([
   ]) {
     await navigate(page, link)
     expect(await page.evaluate(findOverlaps)).toEqual([])
+    expect(await page.evaluate(findClippedLabels)).toEqual([])
   }
   await page.locator('.node[data-node="2"]').click()
   // The button has no box if it is replaced by a render during the measurement.

@@ -60,6 +60,14 @@ test('returns to the step after the learner has submitted a command', async () =
   await expectStep('#lesson=introduction&step=13')
 })
 
+test('takes one step for a double click, and steps on from the third click of a series', async () => {
+  await navigate(page, '#lesson=introduction&step=13')
+  await page.locator('#back').dblclick()
+  await expectStep('#lesson=introduction&step=12')
+  await page.locator('#back').click({ clickCount: 3 })
+  await expectStep('#lesson=introduction&step=10')
+})
+
 test('explains a refusal above its control, and stays at the step', async () => {
   await navigate(page, '#lesson=introduction&step=13')
   await page.locator('#command').fill('hello')

@@ -13,7 +13,8 @@ import { TestProcess } from '../../../../../tools/support/processes.ts'
 import { temporaryDirectory } from '../../../../../tools/support/temporary.ts'
 import type { KeyPage } from '../../../kv/api.ts'
 import { bundle, eventually, TestCluster } from '../../../kv/test/support/cluster.ts'
-import { readHeader, readLogs, violations, waitForLeader } from './site.ts'
+import { pressEnterTwice, readHeader, readLogs, violations, waitForLeader } from './site.ts'
+import { findClippedLabels } from './stage-faults.ts'
 import { useSite } from './use-site.ts'
 
 const site = await useSite({ allowErrors: true })
@@ -58,10 +59,10 @@ async function submit(page: Page, command: string, count: number): Promise<void>
 
 /** The values of the random test, and the text that the inspector must show for each. */
 const samples = new Map<string | Buffer, string>([
-  ...['1', '', ' two  spaces ', 'The total amount due is 1000000 euros', '<img src=x onerror=alert(1)>'].map(
+  ...['1', '', 'two  spaces', 'The total amount due is 1000000 euros', '<img src=x onerror=alert(1)>'].map(
     (text) => [text, text] as const,
   ),
-  ['a\nb', String.raw`a\nb`],
+  ['a\nb', String.raw`"a\nb"`],
   [`x${'語'.repeat(2000)}`, `x${'語'.repeat(99)}…shortened from 6,001 bytes`],
   [Buffer.from([0xff, 0]), '0xff00'],
 ])
@@ -214,6 +215,9 @@ test('opens at the last address of `kv up`, injects faults, outlives a node and 
   process.kill(pid, 'SIGKILL')
   await page.reload()
   await textOf(page, '.node[data-node="2"] .value').toBe('x=3')
+  await page.getByRole('tab', { name: 'Dashboard' }).click()
+  await textOf(page, '.tile:has-text("Elections") span').toBe('Elections since loading')
+  await page.getByRole('tab', { name: 'Inspect' }).click()
 
   await first.kill('SIGINT')
   await expect(fetch(address)).rejects.toThrow()
@@ -225,7 +229,53 @@ test('opens at the last address of `kv up`, injects faults, outlives a node and 
   expect((await readLogs(page)).join()).not.toContain('x=3')
 })
 
-test('follows the members, explains rejected writes, and offers no faults without --faults', async () => {
+/** Writes, opens, changes and deletes keys, and compares the store with what the user has asked for. */
+async function editKeys(page: Page, cluster: TestCluster): Promise<void> {
+  const path = (key: string): string => `/kv/${encodeURIComponent(key)}`
+  const stored = (key: string) =>
+    expect.poll(async () => (await cluster.request(1, 'GET', path(key))).text, pollOptions)
+  const command = page.locator('#command')
+
+  await command.fill('price=100')
+  await button(page, 'Submit').dblclick()
+  await command.fill('zip=01234')
+  await pressEnterTwice(page)
+  await command.fill('"a=b"=1')
+  await page.keyboard.press('Enter')
+  await expect
+    .poll(() => page.locator('#client li').allTextContents(), pollOptions)
+    .toEqual(expect.arrayContaining(['set price=100 OK', 'set zip=01234 OK', 'set "a=b"=1 OK']))
+  await stored('price').toBe('100')
+  await stored('zip').toBe('01234')
+
+  await button(page, '"a=b"').waitFor()
+  await command.fill('a=b=2')
+  await page.keyboard.press('Enter')
+  await textOf(page, '#refusal').toContain('Put the key in quotes')
+  const value = page.getByRole('textbox', { name: 'Value' })
+  await button(page, '"a=b"').click()
+  await value.fill('two\nlines')
+  await button(page, 'Save').click()
+  await stored('a=b').toBe('two\nlines')
+
+  // A text field would change this value, so it cannot be saved.
+  const [longKey, longValue] = ['k'.repeat(1024), `${'v'.repeat(1000)}\r\n`]
+  await cluster.request(1, 'PUT', path(longKey), longValue)
+  await button(page, `${'k'.repeat(39)}…`).click()
+  await expect.poll(() => value.inputValue(), pollOptions).toBe(JSON.stringify(longValue))
+  expect([await page.locator('.key').innerText(), await value.isEditable()]).toEqual([longKey, false])
+  expect(await violations(page, 'dialog')).toEqual([])
+  await button(page, 'Delete key').click()
+  await stored(longKey).toContain('ERR_NOT_FOUND')
+  await textOf(page, '#store h3 small').toBe('4 keys')
+
+  await page.locator('#timeline').press('Space')
+  await textOf(page, '.source').toBe('picture paused, not live')
+  await page.keyboard.press('Space')
+  await textOf(page, '.source').toBe('live, 4 nodes')
+}
+
+test('follows the members, edits keys, explains rejected writes, and offers no faults without --faults', async () => {
   const cluster = await TestCluster.start(3, 1)
   // The page finds the other nodes, and recognizes this one at the address that it has announced.
   const page = await openLive(`localhost:${cluster.httpPort(1)}`)
@@ -242,6 +292,7 @@ test('follows the members, explains rejected writes, and offers no faults withou
   await textOf(page, '.source').toBe('live, 4 nodes')
   await submit(page, 'Greeting=Hi!', 4)
   expect((await cluster.request(2, 'GET', '/kv/Greeting')).text).toBe('Hi!')
+  await editKeys(page, cluster)
 
   // A suspended process leaves its connections open.
   cluster.process(4).pause()
@@ -263,8 +314,9 @@ test('follows the members, explains rejected writes, and offers no faults withou
   await nodeNamed(page, 'n1').dispatchEvent('click')
   const topOf = async (selector: string) => (await page.locator(selector).boundingBox())!.y
   await expect.poll(async () => (await topOf('#controls')) - (await topOf('#panel-0'))).toBeGreaterThan(180)
-  await page.setViewportSize({ width: 1000, height: 640 })
   await textOf(page, '.source').toMatch(/n4 silent for/)
+  expect(await page.evaluate(findClippedLabels)).toEqual([])
+  await page.setViewportSize({ width: 1000, height: 640 })
 
   await cluster.process(4).kill()
   expect(await cluster.quorate(1, 'member', 'remove', 'n4')).toMatchObject({ code: 0 })

@@ -100,6 +100,19 @@ export async function advance(page: Page, ms: number): Promise<void> {
   await nextFrame(page)
 }
 
+/** Presses Enter twice. The events have their own timestamps, so the load of the machine has no effect. */
+export async function pressEnterTwice(page: Page, intervalMs = 100): Promise<void> {
+  const session = await page.context().newCDPSession(page)
+  const start = Date.now() - intervalMs
+  for (const ms of [start, start + intervalMs]) {
+    const event = { key: 'Enter', code: 'Enter', windowsVirtualKeyCode: 13, timestamp: ms / 1000 }
+    await session.send('Input.dispatchKeyEvent', { type: 'keyDown', text: '\r', ...event })
+    await session.send('Input.dispatchKeyEvent', { type: 'keyUp', ...event })
+    await nextFrame(page)
+  }
+  await session.detach()
+}
+
 /** Waits for a leader other than `previous` and returns its name. */
 export async function waitForLeader(page: Page, previous = '–'): Promise<string> {
   await page.waitForFunction((other) => {

@@ -48,3 +48,20 @@ export function findStageFaults(): string[] {
   }
   return faults
 }
+
+/** Lists the labels of the logs, the timeline and the header that exceed their place. It runs in the page. */
+export function findClippedLabels(): string[] {
+  const places = {
+    '.entry b': '.entry',
+    '.timeline small': '.timeline',
+    '.timeline b > span': 'b',
+    '#bar > *': '#bar',
+  }
+  return Object.entries(places).flatMap(([selector, place]) =>
+    [...document.querySelectorAll(selector)].flatMap((label) => {
+      const [inner, outer] = [label.getBoundingClientRect(), label.closest(place)!.getBoundingClientRect()]
+      const isClipped = inner.right > outer.right + 1 || inner.height > outer.height + 1
+      return isClipped && inner.width > 0 ? [`${selector}: ${label.textContent}`] : []
+    }),
+  )
+}
