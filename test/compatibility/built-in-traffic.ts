@@ -9,9 +9,10 @@ import { seededRandom } from 'quorate-raft'
 import type { Machines } from 'quorate-raft/machines'
 import { type Client, startClient } from '../../src/client/client.ts'
 import { decodeMessage } from '../../src/client/protocol.ts'
+import { fireTimers } from '../../src/machines/api/call.ts'
 import { ClientNetwork } from '../../tools/sim/node/machines/client-network.ts'
 import { serverOf } from '../client/cluster.ts'
-import { running } from '../machines/cluster.ts'
+import { accessOf, running } from '../machines/cluster.ts'
 import { NodeCluster } from '../support/node-cluster.ts'
 import { builtIns, callBuiltIns } from './built-in-calls.ts'
 
@@ -42,7 +43,12 @@ export function parseTraffic(text: string): Message[] {
   })
 }
 
-export function headerOf({ header }: Message): { id?: number; type?: string; outcome?: string } {
+export function headerOf({ header }: Message): {
+  id?: number
+  type?: string
+  outcome?: string
+  revision?: number
+} {
   return JSON.parse(header) as object
 }
 
@@ -98,6 +104,11 @@ export function replayTraffic(recorded: readonly Message[]): Promise<Message[]> 
       const currentSession = (number: string): string => sessions.get(number) ?? number
       for (const request of recorded) {
         if (request.client !== client || request.direction !== 'request') continue
+        await cluster.sleep(request.at - requestIntervalMs / 2 - cluster.time.now)
+        await catchUp(
+          cluster,
+          recorded.filter(({ at }) => at < request.at - requestIntervalMs / 2),
+        )
         await cluster.sleep(request.at - cluster.time.now)
         channel.send(`${request.header}\n${request.value}`.replaceAll(/\d+/g, currentSession))
         if (headerOf(request).type !== 'openSession') continue
@@ -109,6 +120,17 @@ export function replayTraffic(recorded: readonly Message[]): Promise<Message[]> 
     await Promise.all(Array.from(new Set(recorded.map(({ client }) => client)), replay))
     await cluster.sleep(requestIntervalMs)
   })
+}
+
+/**
+ * A release may need fewer commands of its own, such as the ticks of registrations. Empty commands take their
+ * revisions, because the recorded requests contain tokens.
+ */
+async function catchUp(cluster: NodeCluster, earlier: readonly Message[]): Promise<void> {
+  const response = earlier.findLast(({ direction }) => direction === 'response')
+  const { revision = 0 } = response === undefined ? {} : headerOf(response)
+  const { node } = accessOf(cluster, 1)
+  while ((await cluster.node(1).barrier()) < revision) await node.propose(fireTimers, {}, {})
 }
 
 export function responseTo(request: Message, messages: readonly Message[]): Message | undefined {
