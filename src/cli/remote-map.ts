@@ -10,7 +10,7 @@ import type {
   WriteResult,
 } from '../machines/built-in/map-operations.ts'
 import type { KeyDescription } from '../machines/built-in/map-types.ts'
-import { pack, unpackEntry, validateValue } from '../machines/built-in/map-values.ts'
+import { CallPacker, unpackEntry, validateValue } from '../machines/built-in/map-values.ts'
 import type { Client, Reached } from './client.ts'
 import type { Invocation } from './command.ts'
 import { connect } from './connect.ts'
@@ -101,7 +101,7 @@ export class RemoteMap {
    * @throws InputError if the map cannot hold the entry
    */
   prepare({ key, value, ttlMs }: FileEntry): PendingChange {
-    const packed = pack(value)
+    const packed = new CallPacker(Infinity).pack(value)
     // The message of `validateValue` would name properties of the value.
     if (validateValue(packed) !== null)
       throw new InputError(`is undefined, too large, or has more than ${valueLimits.row.depth} levels`)

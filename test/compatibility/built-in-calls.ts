@@ -69,6 +69,10 @@ export async function callBuiltIns(connect: Connect, cluster: NodeCluster): Prom
   const reader = await connect('reader', builtIns)
   for (const key of ['fenced', 'missing']) await reader.machines.values.describe(key)
   await reader.close()
+
+  const limiter = await connect('limiter', builtIns)
+  for (const key of ['hits', 'hits']) await limiter.machines.values.increment(key, 2, { ttlMs: 60_000 })
+  await limiter.close()
 }
 
 async function callMap({ values }: Caller, cluster: NodeCluster): Promise<void> {

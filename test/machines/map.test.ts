@@ -97,7 +97,7 @@ callerTest('refuses an update with a part that would have no effect', async (_cl
       code: 'ERR_INVALID_ARGUMENT',
       issues: [{ path: ['1'] }],
     })
-  await expect(Reflect.apply(values.update, null, [[valid], { ttlMs: 5 }])).rejects.toThrow('no options')
+  await expect(Reflect.apply(values.update, null, [[valid], { ttlMs: 5 }])).rejects.toThrow('with options')
   expect(await values.get('a')).toBeUndefined()
 })
 

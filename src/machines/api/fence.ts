@@ -31,6 +31,11 @@ export function withMachineName<Client extends object>(client: Client, name: str
   return Object.defineProperty(client, machineName, { value: name })
 }
 
+/** @param machine - a client that has passed through {@link withMachineName} */
+export function machineNameOf(machine: object): string {
+  return Reflect.get(machine, machineName) as string
+}
+
 /**
  * Makes `grant` a fence, which holds while the machine has this token for `key`.
  * @param machine - a client that has passed through {@link withMachineName}
@@ -41,7 +46,7 @@ export function makeFence<Grant extends object>(
   key: string,
   token: number,
 ): Grant {
-  return Object.defineProperty(grant, condition, { value: [Reflect.get(machine, machineName), key, token] })
+  return Object.defineProperty(grant, condition, { value: [machineNameOf(machine), key, token] })
 }
 
 /** Makes `target` the same fence as `source`. */

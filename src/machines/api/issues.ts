@@ -42,9 +42,11 @@ function withoutValue({ message, received, actual }: LibraryIssue, value: unknow
   // ArkType 2 quotes it in parentheses, as in `must be positive (was -5)`, once for each branch of a union.
   if (typeof actual === 'string')
     text = text.replace(`(${actual}) `, '').replace(/ \((was|SyntaxError:) (?!missing\)).*/s, '')
-  const quoted = ['string', 'number', 'bigint'].includes(typeof value) ? String(value) : ''
+  // The message cannot contain a longer value, and the conversion of a huge bigint would take seconds.
+  const isShortBigInt = typeof value === 'bigint' && BigInt.asIntN(4 * text.length, value) === value
+  const quoted = isShortBigInt || ['string', 'number'].includes(typeof value) ? String(value) : ''
   // For other libraries and custom messages, the value itself is replaced. A value of fewer than four
   // characters is left, because it would also match ordinary words and limits.
-  if (quoted.length < 4) return text
+  if (quoted.length < 4 || quoted.length > text.length) return text
   return text.replaceAll(quoted, '…').replaceAll(JSON.stringify(quoted).slice(1, -1), '…')
 }

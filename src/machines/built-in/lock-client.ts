@@ -20,6 +20,7 @@ import { observe } from './observe.ts'
 import { defaultLeaseMs } from './renewal.ts'
 import { RequestOrder } from './request-order.ts'
 import { abortSignal, boolean, checkOptions, leaseTime, positiveInteger, type Rule } from './schemas.ts'
+import { guardWrite, refuseOptions, secondArgumentFix } from './writes.ts'
 
 /** Options of a request for a lock. */
 export interface LockOptions {
@@ -266,7 +267,9 @@ export function createLocksClient(machine: LockMachine, context: ClientContext):
     return count
   }
 
-  function election(name: string, options: Parameters<LocksClient['election']>[1] = {}): Election {
+  function election(...args: Parameters<LocksClient['election']>): Election {
+    refuseOptions(['election', 2, secondArgumentFix], args)
+    const [name, options = {}] = args
     checkName('run an election on', name)
     checkOptions(options, { ttlMs: leaseTime, signal: abortSignal, value: anyValue })
     const { ttlMs, signal: ended } = options
@@ -280,7 +283,13 @@ export function createLocksClient(machine: LockMachine, context: ClientContext):
   }
 
   // One implementation serves the overloads, which only rule out `null`.
-  return { request, acquire, query, forceRelease, election } as LocksClient
+  return {
+    request: guardWrite(machine, ['request', 3, secondArgumentFix], request),
+    acquire: guardWrite(machine, ['acquire', 2, secondArgumentFix], acquire),
+    query,
+    forceRelease: guardWrite(machine, ['forceRelease', 2, secondArgumentFix], forceRelease),
+    election,
+  } as LocksClient
 }
 
 /** Calls `callback` and then releases the lock. Returns `null` at once if there is no lock. */

@@ -8,6 +8,7 @@ import { argumentError } from '../../base/errors.ts'
 import type { ClientContext, MachineCallOptions } from '../api/client.ts'
 import type { WatchOptions, WatchStream } from '../api/watch.ts'
 import { follow, type Followed, type FollowOptions } from './follow.ts'
+import { checkSetOptions } from './map-schemas.ts'
 import type {
   KeyDescription,
   MapEntry,
@@ -17,8 +18,9 @@ import type {
   MapUpdate,
   SetOptions,
 } from './map-types.ts'
-import { pack, packUpdates, unpack, unpackEntry } from './map-values.ts'
+import { CallPacker, unpack, unpackEntry } from './map-values.ts'
 import { createRegister, type LeaseCalls, type RegisterOptions, type Registration } from './registration.ts'
+import { guardWrite } from './writes.ts'
 
 /** The commands and queries of a map. Values are copied, and compared by their contents. */
 export interface MapMethods<Value> {
@@ -36,7 +38,7 @@ export interface MapMethods<Value> {
    * if the value is `undefined`, contains `NaN` or an invalid `Date`, or has more than 128 levels.
    */
   readonly set: (key: string, value: Value, options?: SetOptions) => Promise<void>
-  /** Returns whether the key existed. */
+  /** Returns whether the key existed. For a conditional deletion, use `update`. */
   readonly delete: (key: string) => Promise<boolean>
   /**
    * Sets a key if the key has the expected value, and returns whether the key was set. To require a missing
@@ -55,12 +57,14 @@ export interface MapMethods<Value> {
    */
   readonly update: (updates: readonly MapUpdate<Value>[]) => Promise<boolean>
   /**
-   * Adds `by`, or 1, to a number atomically, and returns the sum. A missing key counts as 0. The key keeps
-   * its time to live. Fails with `ERR_INVALID_ARGUMENT` unless `by` is a finite number.
+   * Adds `by`, or 1, to a number atomically, and returns the sum. A missing key counts as 0. `ttlMs` applies
+   * only if this call creates the key, and an existing key keeps its time to live.
+   * Fails with `ERR_INVALID_ARGUMENT` unless `by` is a finite number.
    * @throws CommandRejectedError (`not-a-number`) if the key has another type of value, or (`inexact-result`)
    * if the sum would be rounded, or would exceed `Number.MAX_SAFE_INTEGER` in magnitude
+   * @throws RefusedError (`unknown-command`) with `ttlMs`, while the member or the leader runs 1.0.0-rc.2
    */
-  readonly increment: (key: string, by?: number) => Promise<number>
+  readonly increment: (key: string, by?: number, options?: SetOptions) => Promise<number>
   /**
    * Returns entries in the order of their keys. A page ends at `limit`, or once the page has 10,000 entries
    * or 1 MiB.
@@ -131,10 +135,10 @@ export interface MapClient<Value> extends MapMethods<Value> {
 /** @param machine - has a method for each command and query of the map */
 export function createMapClient<Value>(machine: object, context: ClientContext): MapClient<Value> {
   // The compiler cannot resolve the types of the methods for a generic value.
-  const packed = machine as AllCalls<Value> & CommonCalls<Value>
-  const calls: typeof packed = {
-    ...withPacking(packed),
-    with: (callOptions) => withPacking(packed.with(callOptions)),
+  const packed = machine as PackedCalls<Value> & CommonCalls<PackedCalls<Value>, Value>
+  const calls: AllCalls<Value> & CommonCalls<AllCalls<Value>, Value> = {
+    ...withPacking(packed, machine, context),
+    with: (callOptions) => withPacking(packed.with(callOptions), machine, context),
     watch: packed.watch,
   }
   return {
@@ -142,14 +146,20 @@ export function createMapClient<Value>(machine: object, context: ClientContext):
     with: (callOptions) => ({ ...withoutLeaseCalls(calls.with(callOptions)), ...refusedAfterWith }),
     watch: calls.watch,
     follow: (followOptions) => follow(calls, context, followOptions),
-    register: createRegister(calls, context),
+    register: guardWrite(
+      machine,
+      ['register', 3, 'Pass `ttlMs` in the third argument'],
+      createRegister(calls, context),
+    ),
   }
 }
 
 type AllCalls<Value> = MapMethods<Value> & LeaseCalls
 
-interface CommonCalls<Value> {
-  readonly with: (options: MachineCallOptions) => AllCalls<Value>
+type PackedCalls<Value> = AllCalls<Value> & { readonly incrementWithTtl: MapMethods<Value>['increment'] }
+
+interface CommonCalls<Calls, Value> {
+  readonly with: (options: MachineCallOptions) => Calls
   readonly watch: MapClient<Value>['watch']
 }
 
@@ -165,8 +175,19 @@ function refuseAfterWith(method: string): never {
   throw argumentError(summary, `Call ${method}() on the map itself`, method)
 }
 
-/** Wraps the calls whose arguments or results have values. See map-values.ts. */
-function withPacking<Value>(calls: AllCalls<Value>): AllCalls<Value> {
+const optionsFix =
+  'Pass `ttlMs` directly after the value or the amount, a condition to update(), and the options of a request to with()'
+const deleteFix =
+  'For a condition, call update([{ key, delete: true, expectedRevision }]). Pass the options of a request to with()'
+const updateFix = 'Set `ttlMs` or a condition in each update. Pass the options of a request to with()'
+
+/** Wraps the writes, and the queries whose results have values. See map-values.ts. */
+function withPacking<Value>(
+  { incrementWithTtl, ...calls }: PackedCalls<Value>,
+  machine: object,
+  context: ClientContext,
+): AllCalls<Value> {
+  const packer = (): CallPacker => new CallPacker(context.maxCallBytes())
   return {
     ...calls,
     get: async (key) => unpack(await calls.get(key)),
@@ -177,11 +198,24 @@ function withPacking<Value>(calls: AllCalls<Value>): AllCalls<Value> {
       for (const entry of page.entries) entry[1] = unpack(entry[1])
       return page
     },
-    set: (key, value, options) => calls.set(key, pack(value), options),
-    compareAndSet: (key, expected, value, options) =>
-      calls.compareAndSet(key, pack(expected), pack(value), options),
-    update: (updates, ...rest) => calls.update(packUpdates(updates), ...rest),
-    register: (key, value, ...rest) => calls.register(key, pack(value), ...rest),
+    set: guardWrite(machine, ['set', 3, optionsFix], (key, value, options) =>
+      calls.set(key, packer().pack(value), options),
+    ),
+    delete: guardWrite(machine, ['delete', 1, deleteFix], (key) => calls.delete(key)),
+    compareAndSet: guardWrite(machine, ['compareAndSet', 4, optionsFix], (key, expected, value, options) => {
+      const both = packer()
+      return calls.compareAndSet(key, both.pack(expected), both.pack(value), options)
+    }),
+    update: guardWrite(machine, ['update', 1, updateFix], (updates, ...rest) =>
+      calls.update(packer().packUpdates(updates), ...rest),
+    ),
+    increment: guardWrite(machine, ['increment', 3, optionsFix], (key, by, options) => {
+      checkSetOptions(options)
+      return options?.ttlMs === undefined ? calls.increment(key, by) : incrementWithTtl(key, by, options)
+    }),
+    register: guardWrite(machine, ['register', 5, ''], (key, value, ...rest) =>
+      calls.register(key, packer().pack(value), ...rest),
+    ),
   }
 }
 

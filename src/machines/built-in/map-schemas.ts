@@ -4,11 +4,9 @@ import type { SchemaResult, StandardSchema } from '../api/schema.ts'
 import { assertSelector } from '../data/table.ts'
 import { isLeaseName } from './map-leases.ts'
 import type { MapRange, MapUpdate, SetOptions } from './map-types.ts'
-import { validateExpected, validateValue } from './map-values.ts'
+import { maxUpdates, validateExpected, validateValue } from './map-values.ts'
 import { boolean, checkOptions, optional, positiveInteger, schema, string, text } from './schemas.ts'
-
-/** Bounds the time for which one call blocks the event loop. */
-const maxUpdates = 1000
+import { isOptions } from './writes.ts'
 
 const anyValue = { expected: 'any value', accepts: () => true }
 
@@ -16,6 +14,10 @@ export function mapSchemas(): ReadonlyMap<string, readonly StandardSchema[]> {
   const setOptions = schema<SetOptions>('options', checkSetOptions)
   // Other writes take `{ ttlMs }` as their last argument, which `update` must not ignore silently.
   const noOptions = schema('no options; set `ttlMs` in each update', (value) => typeof value !== 'object')
+  // A client of 1.0.0-rc.2 passes on the options that writes.ts refuses or gives a command of their own.
+  const noCondition = schema('no options; for a condition, call update()', (value) => !isOptions(value))
+  const noTtl = schema('no options; `ttlMs` needs a client of 1.0.0-rc.3', (value) => !isOptions(value))
+  const amount = optional(schema<number>('a finite number', Number.isFinite))
   const leaseName = schema<string>('the name of a lease', isLeaseName)
   const registrationId = schema<number>(positiveInteger.expected, positiveInteger.accepts)
   const flag = schema<boolean>(boolean.expected, boolean.accepts)
@@ -23,10 +25,11 @@ export function mapSchemas(): ReadonlyMap<string, readonly StandardSchema[]> {
   return new Map(
     Object.entries<StandardSchema[]>({
       set: [text, valueSchema(validateValue), setOptions],
-      delete: [text],
+      delete: [text, noCondition],
       compareAndSet: [text, valueSchema(validateExpected), valueSchema(validateValue), setOptions],
       update: [{ '~standard': { validate: validateUpdates } }, noOptions],
-      increment: [text, optional(schema<number>('a finite number', Number.isFinite))],
+      increment: [text, amount, noTtl],
+      incrementWithTtl: [text, amount, setOptions],
       register: [text, valueSchema(validateValue), leaseName, registrationId, flag],
       renew: [leaseName],
       revoke: [leaseName],
@@ -41,7 +44,7 @@ export function mapSchemas(): ReadonlyMap<string, readonly StandardSchema[]> {
 }
 
 /** @throws OptionsError if the options are invalid */
-function checkSetOptions(options: unknown): true {
+export function checkSetOptions(options: unknown): true {
   if (options !== undefined) checkOptions(options, { ttlMs: positiveInteger })
   return true
 }

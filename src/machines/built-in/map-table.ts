@@ -111,10 +111,15 @@ export function readPage(context: ReadContext, range: MapRange): Omit<MapPage<un
 }
 
 /**
- * Adds to the number of a key, and returns the sum.
+ * Adds to the number of a key, and returns the sum. `ttlMs` applies only if the key is missing.
  * @throws CommandRejectedError unless the value is a number or missing, and the sum is exact
  */
-export function increment<Value>(context: MapContext<Value>, key: string, by: number): number {
+export function increment<Value>(
+  context: MapContext<Value>,
+  key: string,
+  by: number,
+  ttlMs?: number,
+): number {
   const current = purgeAndRead(context, key)
   const value = current === undefined ? 0 : parseValue(current.value)
   if (typeof value !== 'number') {
@@ -130,5 +135,6 @@ export function increment<Value>(context: MapContext<Value>, key: string, by: nu
     throw new CommandRejectedError('inexact-result', { message })
   }
   writeValue(context, key, sum as Value)
+  if (current === undefined && ttlMs !== undefined) context.setTimer(timerOf(key), { afterMs: ttlMs })
   return sum
 }

@@ -16,6 +16,7 @@
  * forms, and `toStored` and `fromStored` between the last two.
  */
 
+import { argumentError } from '../../base/errors.ts'
 import { isBytes, isObject } from '../../base/validate.ts'
 import { encodeRow, largeLength, parseValue } from '../../common/codecs.ts'
 import { type Encoded, isSameEncoding, toBytes } from '../../common/encoded.ts'
@@ -25,41 +26,70 @@ import { PlainData, valueLimits } from '../../common/plain-data.ts'
 /** The encodings that `pack` has made in this process. They are valid, so `validateValue` skips them. */
 const packedHere = /* @__PURE__ */ new WeakSet<Uint8Array>()
 
+/** Bounds the time for which one call blocks the event loop. */
+export const maxUpdates = 1000
+
 /**
- * Returns the packed form, with the type of the plain one. An unsupported value is returned as it is, so that
- * the schema of the call reports it.
+ * Returns the packed form, with the type of the plain one.
+ * @throws UsageError if a row cannot hold the value
  */
 export function pack<Value>(value: Value): Value {
   const mayBeLarge = typeof value === 'string' ? value.length >= largeLength : isObject(value)
   if (!mayBeLarge) return value
-  try {
-    const encoded = encodeRow(value)
-    // A large value is never encoded as text.
-    if (typeof encoded === 'string' && !isBytes(value)) return value
-    const bytes = toBytes(encoded)
-    packedHere.add(bytes)
-    return bytes as Value
-  } catch {
-    return value
+  const encoded = encodeRow(value)
+  // A large value is never encoded as text.
+  if (typeof encoded === 'string' && !isBytes(value)) return value
+  const bytes = toBytes(encoded)
+  packedHere.add(bytes)
+  return bytes as Value
+}
+
+/** Packs the values of one call, and throws a UsageError as soon as they exceed the limit of the call. */
+export class CallPacker {
+  readonly #maxBytes: number
+  #bytes = 0
+  /** Packing is optional except for bytes, so it ends when a value has failed, at a cost that is unknown. */
+  #hasFailed = false
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes
   }
-}
 
-/** Packs `value` and `expected` of each update. Malformed updates are left for the schema to report. */
-export function packUpdates<Updates>(updates: Updates): Updates {
-  try {
-    return Array.isArray(updates) ? (updates.map(packUpdate) as Updates) : updates
-  } catch {
-    return updates
+  /** An unsupported value is returned as it is, so that the schema of the call reports it. */
+  pack<Value>(value: Value): Value {
+    if (typeof value === 'string' || isBytes(value)) this.#assertFits(value.length)
+    let packed = value
+    try {
+      if (!this.#hasFailed || isBytes(value)) packed = pack(value)
+    } catch (error) {
+      // The member would take these bytes for an encoding.
+      if (isBytes(value)) throw argumentError(withoutFix(error), 'Pass plain data', undefined)
+      this.#hasFailed = true
+    }
+    if (isBytes(packed)) this.#bytes += packed.length
+    this.#assertFits(0)
+    return packed
   }
-}
 
-function packUpdate<Update>(update: Update): Update {
-  return packProperty(packProperty(update, 'value'), 'expected')
-}
+  /** Packs `value` and `expected` of each update. Malformed updates are left for the schema to report. */
+  packUpdates<Updates>(updates: Updates): Updates {
+    if (!Array.isArray(updates) || updates.length > maxUpdates) return updates
+    return updates.map((one: unknown) =>
+      this.#packProperty(this.#packProperty(one, 'value'), 'expected'),
+    ) as Updates
+  }
 
-function packProperty<Update>(update: Update, name: string): Update {
-  const packed = pack((update as Record<string, unknown>)[name])
-  return isBytes(packed) ? { ...update, [name]: packed } : update
+  #packProperty(update: unknown, name: string): unknown {
+    if (!isObject(update)) return update
+    const packed = this.pack<unknown>(Reflect.get(update, name))
+    return isBytes(packed) ? { ...update, [name]: packed } : update
+  }
+
+  #assertFits(moreBytes: number): void {
+    if (this.#bytes + moreBytes <= this.#maxBytes) return
+    const problem = `The call is too large, because its values exceed the limit of ${this.#maxBytes} bytes`
+    throw argumentError(problem, 'Split the call, or raise `maxCommandBytes`', undefined)
+  }
 }
 
 export function unpack<Value>(packed: Value): Value {
