@@ -158,6 +158,8 @@ test('rejects opening a locked directory from the same process or another', asyn
 
 /** Opening a new log writes the manifest twice, then a header and a record. */
 const writesAtOpen = 4
+/** The header and the record of an empty segment, and the manifest. */
+const writesAtClose = 3
 
 /** Counts the calls to `syscall` in a process that writes `count` entries. */
 function countSyscalls(syscall: string, threads: 'main' | 'all', count: number): number {
@@ -222,7 +224,7 @@ describe('system calls', () => {
   })
 
   test('writes off the main thread', () => {
-    expect(countSyscalls('pwrite64', 'all', 12)).toBe(writesAtOpen + 12)
+    expect(countSyscalls('pwrite64', 'all', 12)).toBe(writesAtOpen + 12 + writesAtClose)
     expect(countSyscalls('pwrite64', 'main', 12)).toBe(0)
   })
 })
