@@ -160,7 +160,7 @@ export class Deployment {
   async run(line: string, timeout = '30'): Promise<string> {
     const env = { QUORATE_ENDPOINTS: this.endpoints.join(), QUORATE_TIMEOUT: timeout }
     const { code, out, error } = await runCommand(line.split(' '), { env, typed: 'y\n' })
-    if (line !== 'status') expect(code, `${line}: ${error}`).toBe(0)
+    if (!line.startsWith('status')) expect(code, `${line}: ${error}`).toBe(0)
     return (out + error).replaceAll(/\u001B\[\d*[mK]/g, '').replaceAll(/\s+/g, ' ') // oxlint-disable-line no-control-regex -- The output has colors.
   }
 
