@@ -1,8 +1,8 @@
 import { locks, map } from 'quorate-raft/machines'
 import { expect } from 'vitest'
-import type { ClientNetwork } from '../../tools/sim/node/machines/client-network.ts'
+import type { ClientNetwork, Route } from '../../tools/sim/node/machines/client-network.ts'
 import { start, take } from '../machines/cluster.ts'
-import { clusterTest } from '../support/node-cluster.ts'
+import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { connectTo } from './cluster.ts'
 
 const machines = {
@@ -80,6 +80,58 @@ clusterTest('a member sends one window of events, and the next member sends the 
   cluster.crash(2)
   network.route = () => 1
   expect((await events).map(({ event }) => event.key)).toEqual(keys)
+})
+
+/** Returns a route whose responses take `latencyMs`, after they have passed a link of limited bandwidth. */
+function link(cluster: NodeCluster, latencyMs: number, charactersPerMs: number): Route {
+  let freeAt = 0
+  return (message, direction) => {
+    if (direction === 'request') return latencyMs
+    const now = cluster.host(1).clock.now()
+    freeAt = Math.max(freeAt, now) + message.length / charactersPerMs
+    return freeAt - now + latencyMs
+  }
+}
+
+clusterTest('a distant watcher keeps up with more than one window per round trip', async (cluster) => {
+  const definitions = { values: map<string>({ history: { maxBytes: 4_000_000 } }) }
+  const on = await start(cluster, definitions)
+  const { client, network } = await connectTo(cluster, definitions)
+  const events = take(client.machines.values.watch(), 150)
+  await cluster.sleep(100)
+  network.route = link(cluster, 25, 100_000)
+  for (let i = 0; i < 150; i++) await Promise.all([on(1).values.set('a', large), cluster.sleep(8)])
+  expect(await events).toHaveLength(150)
+})
+
+clusterTest('a backlog of events delays a call on a slow link by about one window', async (cluster) => {
+  const on = await start(cluster, machines)
+  const { client, network, clock } = await connectTo(cluster, machines)
+  const { position } = await on(1).values.list()
+  for (let i = 0; i < 60; i++) await on(1).values.set('a', large)
+  network.route = link(cluster, 1, 1000)
+  const events = take(client.machines.values.watch({ after: position }), 60)
+  for (let i = 0; i < 12; i++) {
+    const calledAt = clock.now()
+    await client.machines.values.get('b')
+    expect(clock.now() - calledAt).toBeLessThan(500)
+  }
+  await events
+})
+
+clusterTest('a slow watcher with a backlog is not sent its events many times', async (cluster) => {
+  const on = await start(cluster, machines)
+  const { client, network } = await connectTo(cluster, machines)
+  const { position } = await on(1).values.list()
+  for (let i = 0; i < 60; i++) await on(1).values.set('a', large)
+  let length = 0
+  network.route = (message) => {
+    length += message.length
+    return 1
+  }
+  const stream = client.machines.values.watch({ after: position })
+  for (let i = 0; i < 60; i++) await Promise.all([stream.next(), cluster.sleep(20)])
+  expect(length / (60 * large.length)).toBeLessThan(2.5)
 })
 
 clusterTest('a watcher misses no event if its member fails before the request arrives', async (cluster) => {
