@@ -188,12 +188,14 @@ describe('a watcher without a position', () => {
   const situations: Record<string, (cluster: NodeCluster, on: On, count: number) => Promise<number>> = {
     async 'has just joined'(cluster, on, count) {
       await write(on, count)
+      await cluster.sleep(3000)
       await cluster.start(4)
       return 4
     },
     async 'has just restarted'(cluster, on, count) {
       await cluster.stop(3)
       await write(on, count)
+      await cluster.sleep(3000)
       await cluster.start(3)
       return 3
     },
@@ -233,9 +235,35 @@ describe('a watcher without a position', () => {
           },
         )
 
+  for (const [situation, arrange] of Object.entries(situations))
+    clusterTest(
+      `includes a later write of another process on a member that ${situation}`,
+      async (cluster) => {
+        const on = await start(cluster, machines)
+        const next = on(await arrange(cluster, on, 5))
+          .values.watch()
+          .next()
+        await on(1).values.set('new', 1)
+        await cluster.sleep(13_000)
+        await on(1).values.set('later', 1)
+        expect((await next).value).toMatchObject({ event: { key: 'new' } })
+      },
+    )
+
+  clusterTest('skips the writes that its member applied directly before a stop', async (cluster) => {
+    const on = await start(cluster, machines)
+    await on(3).values.set('old', 1)
+    await cluster.stop(3)
+    await cluster.start(3)
+    const next = on(3).values.watch().next()
+    await on(1).values.set('new', 1)
+    expect((await next).value).toMatchObject({ event: { key: 'new' } })
+  })
+
   clusterTest('includes a command that follows the call and overtakes its barrier', async (cluster) => {
     const on = await start(cluster, machines)
     await write(on, 5)
+    await cluster.sleep(3000)
     await cluster.restart(3)
     cluster.filter = ({ type }) => type !== 'MsgReadIndex'
     const watcher = on(3).values.watch()
@@ -393,9 +421,8 @@ describe('the start of a watcher', () => {
     const { values } = (await start(cluster, machines))(2)
     await delayBarriers(cluster, 2, 500)
     const earlierWatcher = values.watch()
-    const written = values.set('old', 0)
+    await values.set('old', 0)
     const watcher = values.watch()
-    await written
     await values.set('new', 1)
     expect((await earlierWatcher.next()).value).toMatchObject({ event: { key: 'old' } })
     expect((await watcher.next()).value).toMatchObject({ event: { key: 'new' } })

@@ -70,6 +70,7 @@ export interface Parts {
   readonly health: HealthCheck
   readonly incarnations: Incarnations
   readonly monitor: Monitor
+  readonly agreedClock: AgreedClock
   readonly timekeeper: Timekeeper
   readonly backlog: Backlog
   readonly appender: Appender
@@ -147,6 +148,7 @@ export function createParts(config: NodeConfig, identity: Identity): Parts {
 
   return {
     ...requests,
+    agreedClock,
     ticker: new Ticker(config, network),
     leaderTasks,
     stopHooks: new StopHooks(config, lifecycle),

@@ -175,18 +175,17 @@ async function watch(
 }
 
 /**
- * A watcher without a position must skip the replay of a process that has just started, but not its first
- * command. The stream of a client may begin with slightly earlier events, but with none that the client has
- * read itself.
+ * A watcher without a position must not miss the next command of its process. The stream may begin with
+ * slightly earlier events, but with none that the process has read itself.
  */
 async function watchFromStart(
   { machines, signal, random }: Member,
-  { world, cluster, client }: MemberProcess,
+  { world, cluster }: MemberProcess,
 ): Promise<void> {
   let events: ReturnType<typeof machines.chain.watch> | undefined
   try {
-    let seen = client === undefined ? latestCursors.get(world) : undefined
-    if (client !== undefined && random.between(0, 3) > 0)
+    let seen: Cursor | undefined
+    if (random.between(0, 1) === 0)
       seen = { ...(await machines.chain.with({ signal }).head()), cluster: cluster() }
     events = machines.chain.watch({ signal })
     const own = random.between(0, 1) === 0 ? machines.chain.append(0) : Infinity
