@@ -1,4 +1,4 @@
-import { map, type MapClient, type MapEvent } from 'quorate-raft/machines'
+import { locks, map, scheduler, type MapClient, type MapEvent } from 'quorate-raft/machines'
 import { openNode, restoreBackup } from 'quorate-raft/node'
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../../tools/support/temporary.ts'
@@ -188,6 +188,159 @@ callerTest('registers again after it was cut off, but only a missing key', async
   expect(entries).toEqual({ a: { port: 1 }, b: 'other', c: { port: 1 } })
   expect([missing.signal.aborted, forgotten.signal.aborted]).toEqual([false, false])
   expect(replaced.signal.reason).toMatchObject(takenOver)
+})
+
+for (const ttlMs of [10_000, 5000]) {
+  for (const ends of [false, true]) {
+    const outcome = ends ? 'nothing after `unregister`' : 'the new value'
+    callerTest(`a change to a lease of ${ttlMs} ms restores ${outcome}`, async (cluster, start) => {
+      const [caller, other] = await start(machines)
+      const earlier = await caller.machines.values.register('a', 'ready')
+      const present = await caller.machines.values.register('a', 'draining', { ttlMs })
+      expect(earlier.signal.reason).toMatchObject(takenOver)
+      await earlier.unregister()
+      expect(await other.machines.values.get('a')).toBe('draining')
+      if (ends) await present.unregister()
+
+      caller.isolate()
+      await cluster.sleep(14_000)
+      expect(await other.machines.values.get('a')).toBeUndefined()
+      caller.heal()
+      await cluster.sleep(8000)
+      expect(await other.machines.values.get('a')).toBe(ends ? undefined : 'draining')
+      expect(present.signal.aborted).toBe(ends)
+    })
+  }
+}
+
+for (const ttlMs of [4000, 1000, 60_000]) {
+  for (const isApplied of [true, false]) {
+    /** Returns the earlier registration, after a change whose outcome the client has not learned. */
+    const failChange = async (cluster: NodeCluster) => {
+      const { values } = (await startMembers(cluster, machines))(1)
+      const { client, network } = await connectTo(cluster, machines, [1], 'client', 500)
+      const held = await client.machines.values.register('a', 'old', { ttlMs: 4000 })
+      network.route = (_, direction) => (isApplied && direction === 'request' ? 1 : 'cut')
+      const change = client.machines.values.register('a', 'new', { ttlMs })
+      await expect(change).rejects.toMatchObject({ code: 'ERR_OUTCOME_UNKNOWN' })
+      expect(await values.get('a')).toBe(isApplied ? 'new' : 'old')
+      network.route = () => 1
+      return { values, client, held }
+    }
+    const change = `a failed change to ${ttlMs} ms that was ${isApplied ? 'applied' : 'lost'}`
+
+    clusterTest(`after ${change}, the key lasts as long as the earlier registration`, async (cluster) => {
+      const { values, held } = await failChange(cluster)
+      await cluster.sleep(20_000)
+      expect([await values.get('a'), held.signal.aborted]).toEqual([isApplied ? 'new' : 'old', false])
+      await held.unregister()
+      expect(usedTables(cluster)).toEqual([])
+    })
+
+    clusterTest(`directly after ${change}, \`unregister\` deletes the key`, async (cluster) => {
+      const { held } = await failChange(cluster)
+      await held.unregister()
+      await cluster.sleep(100)
+      expect(usedTables(cluster)).toEqual([])
+    })
+
+    clusterTest(`${change} overwrites no later write`, async (cluster) => {
+      const { values, held } = await failChange(cluster)
+      await values.set('a', 'other')
+      await cluster.sleep(20_000)
+      expect([await values.get('a'), held.signal.reason]).toMatchObject(['other', takenOver])
+    })
+
+    clusterTest(`${change} undoes no deletion once the cluster is reachable`, async (cluster) => {
+      const { values, held } = await failChange(cluster)
+      await cluster.sleep(5000)
+      await values.delete('a')
+      await cluster.sleep(20_000)
+      expect([await values.get('a'), held.signal.reason]).toMatchObject([undefined, takenOver])
+    })
+  }
+}
+
+callerTest('a refused change leaves the registration as it is', async (cluster, start) => {
+  const { values } = (await start(machines))[0].machines
+  const held = await values.register('a', 1)
+  await expect(values.register('a', NaN, { ttlMs: 500 })).rejects.toMatchObject({
+    code: 'ERR_INVALID_ARGUMENT',
+  })
+  await cluster.sleep(12_000)
+  expect([await values.get('a'), held.signal.aborted]).toEqual([1, false])
+})
+
+callerTest('concurrent changes leave one registration, and never a missing key', async (cluster, start) => {
+  const [caller, other] = await start(machines)
+  const changes = changesOf(other.machines.values)
+  const register = (ttlMs: number) => caller.machines.values.register('a', ttlMs, { ttlMs })
+  const registrations = await Promise.all([1000, 2000, 1000, 3000].map(register))
+  await cluster.sleep(5000)
+  expect(registrations.map(({ signal }) => signal.aborted)).toEqual([true, true, true, false])
+  expect([await other.machines.values.get('a'), changes]).toEqual([3000, registrations.map(() => 'set a')])
+
+  // The end of the present registration does not end a change that is in flight.
+  const [next] = await Promise.all([register(4000), registrations[3]!.unregister()])
+  await cluster.sleep(5000)
+  expect(await other.machines.values.get('a')).toBe(4000)
+  await next.unregister()
+  expect([usedTables(cluster, caller.host), caller.warnings]).toEqual([[], []])
+})
+
+callerTest(
+  'a stop deletes the keys before it waits for a job, which keeps its lock',
+  async (cluster, start) => {
+    const [caller, other] = await start({ ...machines, jobs: scheduler(), locks: locks() })
+    await caller.machines.values.register('a', 1)
+    const lock = await caller.machines.locks.acquire('report')
+    await new Promise<void>((started) =>
+      caller.machines.jobs.schedule('report', { everyMs: 5000 }, () => {
+        started()
+        return cluster.sleep(4000)
+      }),
+    )
+    const stopped = caller.stop()
+    await cluster.sleep(200)
+    expect(await other.machines.values.get('a')).toBeUndefined()
+    await cluster.sleep(3000)
+    expect(lock.signal.aborted).toBe(false)
+    await stopped
+    expect(lock.signal.aborted).toBe(true)
+  },
+)
+
+const takeovers: [string, boolean, (values: MapClient<unknown>) => Promise<unknown>][] = [
+  ['set', true, (values) => values.set('a', 2)],
+  ['update', true, (values) => values.update([{ key: 'a', value: 2 }])],
+  ['increment', true, (values) => values.increment('a')],
+  ['delete', false, (values) => values.delete('a')],
+  ['register', false, (values) => values.register('a', 2)],
+]
+for (const [method, warns, write] of takeovers) {
+  for (const isOwn of [true, false]) {
+    const title = `${warns ? 'warns' : 'does not warn'} of ${isOwn ? 'its own' : "another process's"} ${method}`
+    clusterTest(title, async (cluster) => {
+      const on = await startMembers(cluster, machines)
+      const { client, warnings } = await connectTo(cluster, machines)
+      const { signal } = await client.machines.values.register('a', 1)
+      await write((isOwn ? client.machines : on(1)).values)
+      await cluster.sleep(3000)
+      expect(signal.reason).toMatchObject(takenOver)
+      expect(warnings).toEqual(warns ? [expect.stringContaining('taken over a registered key')] : [])
+    })
+  }
+}
+
+clusterTest('warns of a write although its member lacks `describe`', async (cluster) => {
+  const earlier = { values: map<unknown>() }
+  ;(earlier.values.resolved.queries as Map<string, unknown>).delete('describe')
+  const { values } = (await startMembers(cluster, earlier))(1)
+  const { client, warnings } = await connectTo(cluster, machines)
+  await client.machines.values.register('a', 1)
+  await values.set('a', 2)
+  await cluster.sleep(3000)
+  expect(warnings).toEqual([expect.stringContaining('taken over a registered key')])
 })
 
 callerTest('any later write takes a key over', async (cluster, start) => {

@@ -19,7 +19,8 @@ import type {
   SetOptions,
 } from './map-types.ts'
 import { CallPacker, unpack, unpackEntry } from './map-values.ts'
-import { createRegister, type LeaseCalls, type RegisterOptions, type Registration } from './registration.ts'
+import { createRegister, type RegisterOptions, type Registration } from './registration.ts'
+import type { LeaseCalls } from './shared-lease.ts'
 import { guardWrite } from './writes.ts'
 
 /** The commands and queries of a map. Values are copied, and compared by their contents. */

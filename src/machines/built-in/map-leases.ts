@@ -1,5 +1,5 @@
 /**
- * The replicated part of `register`, for the handlers in map.ts. registration.ts is the process's part.
+ * The replicated part of `register`, for the handlers in map.ts. shared-lease.ts is the process's part.
  *
  * - A **registration** ties a key to a process, which gives it an id. It is the **owner** of that key.
  * - A **lease** groups the registrations that one process makes with one `ttlMs`, so a renewal costs the same

@@ -1,21 +1,16 @@
 /**
- * The process's part of a map's `register`. map-leases.ts is the replicated part, and defines a registration,
- * a lease and a takeover. A **claim** is the command `register`, and a **release** the command `unregister`.
- *
- * The registrations of this process are the truth, and the cluster may deviate from them: a key expires while
- * the process is cut off, or a claim is applied although its call has failed. A renewal reveals that the
- * cluster's registrations have changed, and the process then **reconciles** them with its own.
+ * A map's `register`: which registration of a key is the present one in this process, and which claims
+ * (shared-lease.ts) may hold the key for it. Each call sends a new claim, whose lease depends on its `ttlMs`.
  */
 
 import { detached } from '../../common/async-context.ts'
 import { settlesWithin } from '../../common/async.ts'
-import { CommandRejectedError } from '../../common/errors.ts'
+import { CommandRejectedError, OutcomeUnknownError } from '../../common/errors.ts'
 import { copyValue } from '../../common/plain-data.ts'
-import type { ClientContext, MachineCallOptions } from '../api/client.ts'
-import { leaseName, type RegistrationPage, registrationsPerPage } from './map-leases.ts'
-import { randomId } from './random-id.ts'
-import { defaultLeaseMs, Renewal } from './renewal.ts'
+import type { ClientContext } from '../api/client.ts'
+import { defaultLeaseMs } from './renewal.ts'
 import { checkOptions, leaseTime } from './schemas.ts'
+import { type Calls, type Claim, SharedLease } from './shared-lease.ts'
 import { retryUntilStop, stoppingError } from './waiting.ts'
 
 /** Options of a map's `register`. */
@@ -32,8 +27,9 @@ export interface RegisterOptions {
 export interface Registration extends AsyncDisposable {
   /**
    * Aborted when the registration ends: by `unregister`, by a stop, or by a takeover of the key. After a
-   * takeover, the reason is a `CommandRejectedError` (`taken-over`), and the abort follows the next renewal,
-   * which is due four times per `ttlMs`. An expiry does not end the registration.
+   * takeover, the reason is a `CommandRejectedError` (`taken-over`). The abort follows the next renewal, which
+   * is due four times per `ttlMs`, or at once if this process has registered the key again. An expiry does not
+   * end the registration.
    */
   readonly signal: AbortSignal
   /**
@@ -43,48 +39,19 @@ export interface Registration extends AsyncDisposable {
   unregister(): Promise<void>
 }
 
-/** The commands and the query of a map that only this module calls. */
-export interface LeaseCalls {
-  /**
-   * Sets and registers the key. Returns false if the key was taken over or exists despite `ifMissing`, or if
-   * the lease is revoked.
-   */
-  readonly register: (
-    key: string,
-    value: unknown,
-    lease: string,
-    id: number,
-    ifMissing: boolean,
-  ) => Promise<boolean>
-  /** Returns the revision of the last change to the lease's registrations, or `null` if it has expired. */
-  readonly renew: (lease: string) => Promise<number | null>
-  /** Deletes the keys of the lease, and refuses later claims. Returns whether a removal is still due. */
-  readonly revoke: (lease: string) => Promise<boolean>
-  /** Removes a registration, and deletes its key unless the key was taken over. */
-  readonly unregister: (lease: string, id: number) => Promise<void>
-  readonly registrations: (lease: string, afterId?: number) => Promise<RegistrationPage>
+/** The queries of the map that tell what has become of a key. */
+interface Reads {
+  describe(key: string): Promise<{ readonly isRegistered: boolean } | undefined>
+  getEntry(key: string): Promise<object | undefined>
 }
-
-type Calls = LeaseCalls & { with(options: MachineCallOptions): LeaseCalls }
-
-/** A registration that has not ended. */
-interface Entry {
-  readonly id: number
-  readonly key: string
-  readonly value: unknown
-  readonly controller: AbortController
-  /** Resolves once the latest claim has settled. A release must not overtake that claim. */
-  claimed: Promise<unknown>
-}
-
-const maxConcurrentRestores = 250
 
 /** Returns the method `register` of one process. */
 export function createRegister(
-  calls: Calls,
+  calls: Calls & Reads,
   context: ClientContext,
 ): (key: string, value: unknown, options?: RegisterOptions) => Promise<Registration> {
   const leases = new Map<number, SharedLease>()
+  const keys = new Map<string, RegisteredKey>()
   return async (key, value, options = {}) => {
     checkOptions(options, { ttlMs: leaseTime })
     const { ttlMs = defaultLeaseMs } = options
@@ -94,174 +61,135 @@ export function createRegister(
     const lease =
       leases.get(ttlMs) ?? detached(() => new SharedLease(calls, context, ttlMs, () => leases.delete(ttlMs)))
     leases.set(ttlMs, lease)
-    return lease.register(key, copy)
+    const registered = keys.get(key) ?? new RegisteredKey(key, calls, context, keys)
+    keys.set(key, registered)
+    return registered.register(copy, lease, ttlMs)
   }
 }
 
 /**
- * The registrations of one process with one `ttlMs`. The renewals end with the last of them. A registration
- * ends in one of these ways:
+ * One key of this process, for as long as it has a present registration or a pending call.
  *
- * ```text
- * Cause                                Method       Removed from the cluster by
- * -----------------------------------  -----------  ------------------------------------
- * `unregister`, or a takeover          `#end`       its release
- * A graceful stop                      `#revoke`    the revocation of the whole lease
- * The process can no longer call       `#abortAll`  the expiry of the lease
- * Its first claim fails                `#forget`    `#reconcile`, or the lease's expiry
- * ```
+ * A key usually has one claim. After a change with an unknown outcome, or after concurrent changes, any of
+ * several claims may hold the key. They all belong to the present registration, and are all renewed, until
+ * `#check` has found the holder.
  */
-class SharedLease {
-  readonly #calls: Calls
+class RegisteredKey {
+  readonly #key: string
+  readonly #reads: Reads
   readonly #context: ClientContext
-  readonly #ttlMs: number
-  readonly #name: string
-  readonly #renewal: Renewal
-  readonly #entries = new Map<number, Entry>()
-  #nextId = 1
-  /** The result of `renew` that caused the last successful `#reconcile`. The same result needs no other. */
-  #reconciledRevision: number | null = null
-  #isReconciling = false
-  #revocation: Promise<void> | undefined
+  readonly #keys: Map<string, RegisteredKey>
+  /** Controls the signal of the present registration, which is that of the last call to succeed. */
+  #present: AbortController | null = null
+  /** The claims of settled calls that may hold the key, newest first. The array is replaced at each change. */
+  #claims: readonly Claim[] = []
+  #callCount = 0
+  #pendingCalls = 0
+  /** Whether a check has begun, or was put off, and has not found the holder. */
+  #isCheckDue = false
 
-  constructor(calls: Calls, context: ClientContext, ttlMs: number, onEnd: () => void) {
-    this.#calls = calls
+  constructor(key: string, reads: Reads, context: ClientContext, keys: Map<string, RegisteredKey>) {
+    this.#key = key
+    this.#reads = reads
     this.#context = context
-    this.#ttlMs = ttlMs
-    this.#name = leaseName(ttlMs, randomId(context))
-    const lease = { name: 'the registered keys', ttlMs, sentAt: context.clock.now(), isExclusive: false }
-    this.#renewal = new Renewal(context, lease, (signal) => this.#renew(signal))
-
-    const unsubscribe = context.beforeStop(() => this.#revoke())
-    const { signal } = this.#renewal
-    signal.addEventListener('abort', () => {
-      onEnd()
-      unsubscribe()
-      // If entries remain, the renewals have ended because the process can no longer make calls.
-      this.#abortAll((signal.reason as Error).cause)
-    })
+    this.#keys = keys
   }
 
-  async register(key: string, value: unknown): Promise<Registration> {
+  async register(value: unknown, lease: SharedLease, ttlMs: number): Promise<Registration> {
     const controller = new AbortController()
-    const entry = { id: this.#nextId++, key, value, controller, claimed: Promise.resolve() }
-    this.#entries.set(entry.id, entry)
+    const replaced = this.#claims
+    const claim = lease.add(this.#key, value, {
+      onLost: () => this.#check(),
+      onEnd: (reason) => {
+        controller.abort(reason)
+        void this.#end(reason)
+      },
+    })
+
+    this.#callCount++
+    this.#pendingCalls++
     try {
-      // The first claim is declined only if the revocation at a stop has passed it.
-      if (!(await this.#claim(entry, { ifMissing: false }))) throw stoppingError(this.#context)
+      // The claim is declined only if the revocation at a stop has passed it.
+      if (!(await claim.send({ ifMissing: false }))) throw stoppingError(this.#context)
+      const earlier = this.#present
+      this.#present = controller.signal.aborted ? null : controller
+      void this.#keepOnly([claim, ...this.#claims.filter((other) => !replaced.includes(other))])
+      earlier?.abort(takenOverError())
     } catch (error) {
-      this.#forget(entry)
+      const mayBeNeeded = this.#present !== null || this.#pendingCalls > 1
+      if (error instanceof OutcomeUnknownError && mayBeNeeded) this.#claims = [claim, ...this.#claims]
+      else claim.forget()
       throw error
+    } finally {
+      if (--this.#pendingCalls === 0) this.#afterCalls()
     }
 
-    let ended: Promise<unknown> | undefined
+    let ended: Promise<unknown> = Promise.resolve()
     const unregister = async (): Promise<void> => {
-      await settlesWithin(this.#context.clock, this.#ttlMs, (ended ??= this.#end(entry)))
+      if (this.#present === controller) ended = this.#end()
+      await settlesWithin(this.#context.clock, ttlMs, ended)
     }
     return { signal: controller.signal, unregister, [Symbol.asyncDispose]: unregister }
   }
 
-  /** Returns whether the registration holds its key. */
-  #claim(entry: Entry, { ifMissing }: { ifMissing: boolean }): Promise<boolean> {
-    const isHeld = this.#calls.register(entry.key, entry.value, this.#name, entry.id, ifMissing)
-    entry.claimed = isHeld.catch(() => {})
-    return isHeld
-  }
+  #afterCalls(): void {
+    if (this.#present === null) return void this.#end()
+    if (this.#claims.length === 1 && !this.#isCheckDue) return
 
-  /** Sets the key of an expired registration again. A key that exists counts as a takeover. */
-  async #restore(entry: Entry): Promise<void> {
-    if (!this.#entries.has(entry.id)) return
-    if (!(await this.#claim(entry, { ifMissing: true }))) void this.#end(entry, takenOverError())
-  }
-
-  /** Ends a registration, and removes it from the cluster. */
-  async #end(entry: Entry, reason?: unknown): Promise<void> {
-    if (!this.#entries.has(entry.id)) return
-    this.#forget(entry)
-    const context = this.#context
-    const release = (): Promise<void> => this.#calls.unregister(this.#name, entry.id)
-    const released = entry.claimed.then(() => retryUntilStop(context, 'unregister()', release))
-    // A stop may have no time for all pending releases, so it revokes the lease instead. The constructor's
-    // listener is not enough, because it is removed with the last entry.
-    const unsubscribe = context.beforeStop(() => this.#revoke())
-    entry.controller.abort(reason)
-    await released
-    unsubscribe()
+    // A later call starts its own retries, so they do not accumulate during an outage.
+    const callCount = this.#callCount
+    const check = async (): Promise<void> => (callCount === this.#callCount ? this.#check() : undefined)
+    void detached(() => retryUntilStop(this.#context, 'the check of a registered key', check))
   }
 
   /**
-   * Ends all registrations. The high priority lets the command pass queued claims and releases. Once it is
-   * applied, the cluster removes the keys by itself; it is repeated so that the stop waits for that.
+   * Keeps the claim that holds the key. If the key has expired, the newest claim sets it again. If the key
+   * exists and no claim holds it, it was taken over.
    */
-  #revoke(): Promise<void> {
-    if (this.#revocation !== undefined) return this.#revocation
-    const calls = this.#calls.with({ priority: 'high' })
-    const revoke = async (): Promise<void> => {
-      let hasKeys = true
-      while (hasKeys) hasKeys = await calls.revoke(this.#name)
+  async #check(): Promise<void> {
+    const claims = this.#claims
+    // A pending call may have taken the key from these claims. `#afterCalls` then repeats the check.
+    const isOutdated = (): boolean => this.#pendingCalls > 0 || this.#claims !== claims
+    this.#isCheckDue = true
+    if (isOutdated() || this.#present === null) return
+
+    for (const claim of claims) {
+      const isHeld = await claim.send({ ifMissing: true })
+      if (isOutdated()) return
+      if (!isHeld) continue
+      this.#isCheckDue = false
+      return void this.#keepOnly([claim])
     }
-    this.#revocation = retryUntilStop(this.#context, 'the deletion of the registered keys', revoke)
-    this.#abortAll(stoppingError(this.#context))
-    return this.#revocation
+    void this.#end(takenOverError())
+    await this.#warnIfWritten()
   }
 
-  #abortAll(reason: unknown): void {
-    for (const entry of this.#entries.values()) {
-      this.#forget(entry)
-      entry.controller.abort(reason)
-    }
+  /** Ends the present registration. A pending call continues, and may become the next one. */
+  #end(reason?: unknown): Promise<unknown> {
+    const present = this.#present
+    this.#present = null
+    if (this.#pendingCalls === 0 && this.#keys.get(this.#key) === this) this.#keys.delete(this.#key)
+    const released = this.#keepOnly([])
+    present?.abort(reason)
+    return released
   }
 
-  #forget({ id }: Entry): void {
-    this.#entries.delete(id)
-    if (this.#entries.size === 0) this.#renewal.end()
+  /** Releases all other claims. */
+  #keepOnly(claims: readonly Claim[]): Promise<unknown> {
+    const others = this.#claims.filter((claim) => !claims.includes(claim))
+    this.#claims = claims
+    return Promise.all(others.map((claim) => claim.release()))
   }
 
-  /** Always tells the `Renewal` to continue, because an expired lease is restored and not given up. */
-  async #renew(signal: AbortSignal): Promise<true> {
-    const revision = await this.#calls.with({ signal, priority: 'high' }).renew(this.#name)
-    const isUnchanged = revision !== null && revision === this.#reconciledRevision
-    if (isUnchanged || this.#isReconciling) return true
-
-    // Restoring many keys may take longer than the lease, so the renewals do not wait for it.
-    this.#isReconciling = true
-    void this.#reconcile(signal)
-      .then(() => (this.#reconciledRevision = revision))
-      .catch((err: unknown) => {
-        if (!signal.aborted)
-          this.#context.log('warn', 'could not check or restore the registered keys; retrying', { err })
-      })
-      .finally(() => (this.#isReconciling = false))
-    return true
-  }
-
-  /**
-   * Compares the cluster's registrations of this lease with those of this process. Releases those that only
-   * the cluster has, ends those that were taken over, and restores those that the cluster lacks.
-   */
-  async #reconcile(signal: AbortSignal): Promise<void> {
-    const calls = this.#calls.with({ signal })
-    /** The entries that the cluster has not listed so far. */
-    const missing = new Map(this.#entries)
-    // A registration whose claim is in flight would seem to have expired.
-    await Promise.all(Array.from(missing.values(), ({ claimed }) => claimed))
-
-    let page: RegistrationPage = []
-    do {
-      page = await calls.registrations(this.#name, page.at(-1)?.[0])
-      const releases: Promise<void>[] = []
-      for (const [id, isHeld] of page) {
-        missing.delete(id)
-        const entry = this.#entries.get(id)
-        if (entry === undefined) releases.push(calls.unregister(this.#name, id))
-        else if (!isHeld) void this.#end(entry, takenOverError())
-      }
-      await Promise.all(releases)
-    } while (page.length === registrationsPerPage)
-
-    const expired = [...missing.values()]
-    while (expired.length > 0)
-      await Promise.all(expired.splice(0, maxConcurrentRestores).map((entry) => this.#restore(entry)))
+  /** A deletion, or the registration of another process, leaves nothing behind and needs no warning. */
+  async #warnIfWritten(): Promise<void> {
+    const key = this.#key
+    // A member of release 1.0.0-rc.2 lacks `describe`, so any key that exists counts as written.
+    const entry = await this.#reads.describe(key).catch(() => this.#reads.getEntry(key))
+    if (entry === undefined || ('isRegistered' in entry && entry.isRegistered)) return
+    const message =
+      'a write has taken over a registered key, which may now outlive this process; to change the value of a registered key, call register() again'
+    this.#context.log('warn', message, { key })
   }
 }
 

@@ -438,6 +438,15 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     machine: 'machines',
   },
   {
+    id: 'N929',
+    invariant: 'PresentRegistration',
+    description: 'a process that registers its key again keeps the earlier claim in place of the new one',
+    find: '[claim, ...this.#claims.filter((other) => !replaced.includes(other))]',
+    replace: '[...replaced, claim]',
+    faults: ['partition', 'pause'],
+    machine: 'machines',
+  },
+  {
     id: 'N922',
     invariant: 'Increment',
     description: 'an increment makes its key permanent',

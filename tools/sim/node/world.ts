@@ -71,10 +71,13 @@ export type Invariant =
   // A registered key expires only after `ttlMs` with a leader since its last renewal. A process neither
   // deletes a key that was taken over, nor restores one that exists.
   | 'Registration'
+  // A process that changes the value of its registered key neither gets an earlier value back, nor loses the
+  // registration that it holds, even if the change fails.
+  | 'PresentRegistration'
   // An increment returns the previous value plus its amount, and does not extend the key's time to live.
   | 'Increment'
   // A watcher receives every event once and in order, also from another member's position, or gets a
-  // justified `PositionError`. One without a position skips the replay of a new process, but not its
+  // justified `PositionError`. One without a position skips what its process has read, but not its
   // commands. All that follow a map agree on its contents at each position.
   | 'GapFreeWatch'
   // A slot runs only if the previous one is on record as completed, failed or skipped, unless its schedule

@@ -17,6 +17,8 @@ export const mapCoverage: readonly string[] = [
   'registered key restored',
   'registered key taken over',
   'registered key deleted by a stop',
+  'registration changed',
+  'change of a registration failed',
   'key with a time to live incremented',
   'overdue key omitted by a query',
 ]
