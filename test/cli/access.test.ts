@@ -5,6 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { MemNetwork, MemTransport } from 'quorate-raft'
+import { map } from 'quorate-raft/machines'
 import type { TlsFiles } from 'quorate-raft/node'
 import { TcpTransport } from 'quorate-raft/tcp'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -40,13 +41,34 @@ test('needs the secret and the name of the cluster', async () => {
   }
 })
 
+async function issueFiles(authority: TestCa, uri: string): Promise<TlsFiles> {
+  const [directory, pem] = [temporaryDirectory(), await authority.issue(`URI:${uri}`)]
+  for (const name of ['ca', 'cert', 'key'] as const) writeFileSync(join(directory, name), String(pem[name]))
+  return { ca: `${directory}/ca`, cert: `${directory}/cert`, key: `${directory}/key` }
+}
+
+test('a revocation ends the watch of an operator, who can then neither read nor change a map', async () => {
+  const authority = await TestCa.create()
+  const member = await Member.create('a', { tls: await issueFiles(authority, 'quorate://quorate/a') })
+  const node = await member.open({ stateMachine: undefined, machines: { flags: map() } } as never)
+  const { ca, cert, key } = await issueFiles(authority, 'quorate-admin://quorate/alice')
+  const run = (line: string) =>
+    quorate('map', ...line.split(' '), ...at(member), '--ca', ca, '--cert', cert, '--key', key)
+  expect(await run('set flags key 1')).toMatchObject({ code: 0 })
+  expect(member.logs.warn.join()).toContain('"key":"key"} from alice (127.0.0.1)')
+
+  let hasBegun = false
+  const args = ['map', 'watch', 'flags', ...at(member), '--ca', ca, '--cert', cert, '--key', key]
+  const watching = runCommand(args, { onOutput: () => void (hasBegun = true) })
+  await vi.waitFor(() => expect(hasBegun).toBe(true), 30_000)
+  await node.revoke('alice')
+  for (const result of [await watching, await run('export flags'), await run('set flags key 2')])
+    expect(result).toMatchObject({ code: 2, error: expect.stringContaining('has been revoked') as string })
+})
+
 test("an operator's certificate administers until it is revoked, and never speaks Raft", async () => {
   const authority = await TestCa.create()
-  const write = async (uri: string): Promise<TlsFiles> => {
-    const [directory, pem] = [temporaryDirectory(), await authority.issue(`URI:${uri}`)]
-    for (const name of ['ca', 'cert', 'key'] as const) writeFileSync(join(directory, name), String(pem[name]))
-    return { ca: `${directory}/ca`, cert: `${directory}/cert`, key: `${directory}/key` }
-  }
+  const write = (uri: string): Promise<TlsFiles> => issueFiles(authority, uri)
   const [own, alice] = [await write('quorate://quorate/a'), await write('quorate-admin://quorate/alice')]
   const member = await Member.create('a', { tls: own })
   const node = await member.open()

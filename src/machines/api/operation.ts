@@ -14,6 +14,8 @@ export interface OperationContext<Client, QueryContext> {
   readonly signal: AbortSignal
   /** Runs a command or a query, without the machine's `client`. */
   readonly call: (method: string, ...args: unknown[]) => Promise<unknown>
+  /** Long work awaits this between its steps, so that it yields to the event loop. */
+  readonly pause: () => Promise<void>
   /** Returns the applied state at the present time. Later commands do not affect the result. */
   readonly capture: () => QueryContext
 }

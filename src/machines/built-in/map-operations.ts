@@ -142,6 +142,8 @@ async function* write(
     const updates: object[] = []
     const kept: string[] = []
     for (const change of changes) {
+      // The stored values may be far larger than the batch with which they are compared.
+      await context.pause()
       const action = chooseAction(change, describeKey(captured, change.key), mayReplace)
       if (action === 'write') updates.push({ ...toUpdate(change), ...condition })
       else if (action === 'keep') kept.push(change.key)
