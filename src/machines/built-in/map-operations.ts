@@ -29,7 +29,7 @@ export interface WriteResult {
 }
 
 /** An item of `watch`. One without a change only advances the position. */
-export interface WatchStep {
+interface WatchStep {
   readonly position: string
   readonly change?: MapEvent<unknown>
 }
