@@ -73,7 +73,13 @@ export class CallPacker {
 
   /** Packs `value` and `expected` of each update. Malformed updates are left for the schema to report. */
   packUpdates<Updates>(updates: Updates): Updates {
-    if (!Array.isArray(updates) || updates.length > maxUpdates) return updates
+    if (!Array.isArray(updates)) return updates
+    if (updates.length > maxUpdates)
+      throw argumentError(
+        `Expected at most ${maxUpdates} updates, got ${updates.length}`,
+        'Split the call',
+        undefined,
+      )
     return updates.map((one: unknown) =>
       this.#packProperty(this.#packProperty(one, 'value'), 'expected'),
     ) as Updates
