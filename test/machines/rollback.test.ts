@@ -23,7 +23,8 @@ function machine(migrations: Migrations, minVersion?: number) {
   return defineMachine({
     state: (): State => ({ rows: table() }),
     commands: {
-      add({ state, version }, name: string) {
+      add({ state, emit, version }, name: string) {
+        emit(name)
         state.rows.set(name, {})
         return version
       },
@@ -237,6 +238,11 @@ for (const source of ['log', 'snapshot'])
       const oldClient = await connectTo(cluster, release(), [3])
       for (const { users } of [on(3), oldClient.machines])
         await expect(users.with(keyed).add('bob')).rejects.toMatchObject({ code: 'ERR_RESULT_OUTDATED' })
+      for (const { users } of [on(3), oldClient.machines]) {
+        const events = users.watch({ after: '0' })
+        expect(await events.next()).toMatchObject({ value: { event: 'ann' } })
+        await expect(events.next()).rejects.toMatchObject({ reason: 'incompatible-data' })
+      }
       await on(3).admins.add('bob')
       await on(3).other.set('a', 1)
       // The second of two migrations has failed, so only a correction helps.
