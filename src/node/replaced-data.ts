@@ -6,7 +6,6 @@
 import { createHash } from 'node:crypto'
 import { isRaftError } from '../base/errors.ts'
 import type { ReplacedData } from '../cluster/api/replaced-data.ts'
-import { joinChunks } from '../codec/join-chunks.ts'
 import type { Log } from '../common/logger.ts'
 import type { FileHandle, FileSystem } from '../storage/fs/file-system.ts'
 import {
@@ -75,7 +74,7 @@ async function nameOf(
   onChunk?: (chunk: Uint8Array) => Promise<unknown>,
 ): Promise<string> {
   const hash = createHash('sha256')
-  for await (const chunk of joinChunks(chunks)) {
+  for await (const chunk of chunks) {
     hash.update(chunk)
     await onChunk?.(chunk)
   }
