@@ -1,9 +1,10 @@
 /** The move of a client that writes often to the leader, which is node 1. */
 
 import { defineMachine, locks, map } from 'quorate-raft/machines'
-import { expect } from 'vitest'
+import { expect, test } from 'vitest'
 import { maxExtraClients } from '../../src/client/placement.ts'
 import type { Channel } from '../../src/client/protocol.ts'
+import { Subscription } from '../../src/client/subscription.ts'
 import { start } from '../machines/cluster.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { connectTo } from './cluster.ts'
@@ -243,4 +244,13 @@ clusterTest('the leader takes a limited share of many writers', async (cluster) 
   expect(onLeader).toBeGreaterThan(maxExtraClients)
   // The count of a member is up to half a second old.
   expect(onLeader - (60 - onLeader)).toBeLessThanOrEqual(maxExtraClients + 8)
+})
+
+test('a lock that waits keeps the client from a member that has yet to reach its position', () => {
+  const subscription = new Subscription()
+  const request = { type: 'watch' } as const
+  const selection = { key: undefined, prefix: undefined }
+  const callbacks = { onEvent() {}, onProgress() {}, onError() {} }
+  subscription.add({ machine: 'locks', request, selection, ...callbacks }, { after: '3-70-abc' })
+  expect([69, 70].map((revision) => subscription.canMove(revision))).toEqual([false, true])
 })

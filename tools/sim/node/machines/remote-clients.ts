@@ -109,7 +109,7 @@ async function runClient<M extends WithMarks>(
   }
   const log: Log = (_, message) => {
     world.log(() => `client: ${message}`)
-    if (message.includes('is moving to')) world.cover('client moved to the leader')
+    if (message.startsWith('moved from the member')) world.cover('client moved to the leader')
     return true
   }
   const options = {
