@@ -15,15 +15,17 @@ export function createMachineClients<M extends Machines>(
   const { calls } = source
   const clients: Record<string, unknown> = {}
   for (const [name, { resolved }] of Object.entries(machines)) {
-    const { minVersion, version } = resolved
+    const { minVersion, version, borrowsBytes } = resolved
     const caller = {
       async propose(call: MachineCall, given: MachineCallOptions, { condition }: CallDetails) {
         const { priority, idempotencyKey } = given
         const request = { type: 'command', priority, idempotencyKey, condition, minVersion, version } as const
         return { result: await calls.call(request, call, given) }
       },
-      read: (call: MachineCall, given: MachineCallOptions) =>
-        calls.call({ type: 'query', consistency: given.consistency, minVersion, version }, call, given),
+      read(call: MachineCall, given: MachineCallOptions) {
+        const request = { type: 'query', consistency: given.consistency, minVersion, version } as const
+        return calls.call(request, call, given, borrowsBytes)
+      },
     }
 
     // Only members run schemas. A schema that transforms its input would otherwise do so twice.

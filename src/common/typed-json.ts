@@ -56,6 +56,7 @@ export function toTypedJson(root: unknown, attachments: Uint8Array[] | null): un
 
 /**
  * Each attachment is used at most once, so the size of the result is proportional to the size of the input.
+ * The result contains the attachments themselves.
  * @throws if the input is malformed
  */
 export function fromTypedJson(
@@ -100,7 +101,7 @@ function revive(
   if (type === 'Set' && Array.isArray(json)) return new Set(json)
   if (type === 'bare' && isObject(json) && !Array.isArray(json)) return Object.setPrototypeOf(json, null)
   if (type !== 'Uint8Array' && type !== 'Buffer') return refuse('an invalid mark')
-  const bytes = typeof json === 'string' ? fromBase64(json) : attachments.next().value?.slice()
+  const bytes = typeof json === 'string' ? fromBase64(json) : attachments.next().value
   if (bytes === undefined) return refuse('too few attachments')
   return type === 'Buffer' ? toBuffer(bytes) : bytes
 }

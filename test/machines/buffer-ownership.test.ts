@@ -2,11 +2,11 @@
 
 import fc from 'fast-check'
 import { bytesCodec, jsonCodec } from 'quorate-raft/cluster'
-import { map } from 'quorate-raft/machines'
+import { defineMachine, map, table } from 'quorate-raft/machines'
 import { expect, test, vi } from 'vitest'
 import { NodeCluster } from '../support/node-cluster.ts'
 import { callerTest, startCallers } from './callers.ts'
-import { accessOf } from './cluster.ts'
+import { accessOf, take } from './cluster.ts'
 
 const writes = fc.array(
   fc.record({
@@ -119,4 +119,44 @@ callerTest('a large row keeps no more memory alive than the quota counts', async
     const unused = rows.map(([, row]) => (row as Uint8Array).buffer.byteLength - row.length)
     expect(unused).toEqual([0, 0, 0])
   }
+})
+
+callerTest("an application's machine gets arrays of its own", async (cluster, start) => {
+  const blobs = defineMachine({
+    state: () => ({ blobs: table<Uint8Array>() }),
+    commands: {
+      store({ state }, key: string, blob: Uint8Array) {
+        state.blobs.set(key, blob.fill(blob[0]! + 1))
+        return blob.buffer.byteLength
+      },
+    },
+    queries: { load: ({ state }, key: string) => state.blobs.get(key)! },
+  })
+  const [{ machines }] = await start({ blobs })
+  const countChanged = observeBytes(cluster)
+  expect(await machines.blobs.store('a', new Uint8Array(50_000))).toBe(50_000)
+  for (const _ of [1, 2]) {
+    const blob = await machines.blobs.load('a')
+    expect([describeBytes(blob), blob.buffer.byteLength]).toEqual(['50000 of 1', 50_000])
+    blob.fill(255)
+  }
+  expect(countChanged()).toBe(0)
+})
+
+callerTest('every read of a map returns large Buffers whole', async (_, start) => {
+  const [{ machines }] = await start({ values: map() })
+  const value = { first: Buffer.alloc(9000, 1), second: Buffer.alloc(9000, 2) }
+  await machines.values.set('a', value)
+  const [followed] = await take(machines.values.follow(), 1)
+  const reads = [
+    await machines.values.get('a'),
+    (await machines.values.getEntry('a'))?.value,
+    (await machines.values.describe('a'))?.value,
+    followed!.entries.get('a'),
+  ] as (typeof value)[]
+  for (const { first, second } of reads) {
+    expect([first.equals(value.first), second.equals(value.second)]).toEqual([true, true])
+    first.fill(255)
+  }
+  expect(await machines.values.compareAndSet('a', value, 0)).toBe(true)
 })

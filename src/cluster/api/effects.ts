@@ -32,6 +32,8 @@ export interface EffectResult {
 
 export interface Effects {
   readonly upgrade: Upgrade
+  /** Decodes a command for a draft, in place of the codec. The result may refer to the bytes. */
+  readonly decode: (command: Uint8Array) => unknown
   /**
    * Returns a draft, which starts as a copy of the applied state. The draft is used only as long as every
    * effect that is applied has come from that draft.

@@ -338,7 +338,7 @@ export class Evaluator {
     }
     this.#parts.keyAdmission.admit(operation)
     const context = { revision, term, timestamp, elapsed, version }
-    const command = decodeCommand(this.#options, operation.command)
+    const command = decodeCommand(this.#effects, operation.command)
     const effect = draft.evaluate(command, context, operation.caller, operation.condition)
     const counter = ++this.#effectCounter
     prediction.revision = revision
@@ -378,9 +378,9 @@ export class Evaluator {
 }
 
 /** @throws RefusedError if the leader's codec cannot decode the command */
-export function decodeCommand({ codecs }: Config<'codecs'>, command: Uint8Array): unknown {
+export function decodeCommand(codec: Pick<Effects, 'decode'>, command: Uint8Array): unknown {
   try {
-    return codecs.command.decode(command)
+    return codec.decode(command)
   } catch (cause) {
     const problem = `The leader cannot decode the command: ${describeCause(cause)}`
     throw new RefusedError('undecodable-command', problem)

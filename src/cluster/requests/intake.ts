@@ -184,7 +184,7 @@ export class Intake {
       try {
         // A command of a version that is not in effect is refused when it is applied, without being decoded.
         if (operation.type === 'command' && (operation.version ?? 1) <= applier.version)
-          decodeCommand(this.#options, operation.command)
+          decodeCommand(this.#options.codecs.command, operation.command)
       } catch (error) {
         refusals.add(position, error as RefusedError)
       }

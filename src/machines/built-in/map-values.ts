@@ -18,7 +18,7 @@
 
 import { argumentError } from '../../base/errors.ts'
 import { isBytes, isObject } from '../../base/validate.ts'
-import { encodeRow, largeLength, parseValue } from '../../common/codecs.ts'
+import { encodeRow, largeLength, parseBorrowing, parseValue } from '../../common/codecs.ts'
 import { type Encoded, isSameEncoding, toBytes } from '../../common/encoded.ts'
 import { withoutFix } from '../../common/errors.ts'
 import { PlainData, valueLimits } from '../../common/plain-data.ts'
@@ -135,7 +135,9 @@ export function validateValue(packed: unknown): string | null {
   try {
     if (packedHere.has(packed as Uint8Array)) return null
     // Decoding is the check for a large value. `PlainData` throws if a small one is unsupported.
-    const value = isLarge(packed) ? unpack(packed) : new PlainData(unpack(packed), valueLimits.row).value
+    const value = isLarge(packed)
+      ? parseBorrowing(packed, () => true)
+      : new PlainData(unpack(packed), valueLimits.row).value
     return value === undefined ? 'expected a value other than undefined' : null
   } catch (error) {
     return `${withoutFix(error)}. Pass plain data`

@@ -13,7 +13,7 @@ import type { History } from '../watch/history.ts'
 import type { Instance } from './instance.ts'
 
 /**
- * Returns a copy of the result, which does not refer to the tables.
+ * Returns a copy of the result, which refers to the tables only if the machine borrows bytes.
  * @param version - the version in effect
  * @throws UsageError if a schema rejects an argument
  * @throws CommandRejectedError if the query throws a rejection, and HandlerError if the query fails in any
@@ -34,7 +34,7 @@ export function runQuery(instance: Instance, method: string, input: unknown[], v
     const context = new LazyQueryContext(transaction.state, storedVersion(store), instance.history)
     if (instance.machine.isBuiltIn) Object.assign(context, readTimers(instance, store))
     try {
-      const result = copyValue(refusePromise(query(context, ...args)))
+      const result = copyValue(refusePromise(query(context, ...args)), !instance.machine.borrowsBytes)
       // The application may have caught the exception of a table.
       assertInTime()
       return result
