@@ -16,7 +16,7 @@ import { Database } from './database.ts'
 import { describe, excerpt, showDifference } from './describe.ts'
 import { type Evaluated, withInputs } from './machines/evaluations.ts'
 import { checkFence, isLockLost } from './machines/fence-checks.ts'
-import { MapChecks, recordedDowntimes, returnedKeys } from './machines/map-checks.ts'
+import { MapChecks, recordedDowntimes, returnedKeys, withoutRemainingTime } from './machines/map-checks.ts'
 import { isQuotaFailure } from './machines/quota.ts'
 import { type EmittedEvents, SerialModel } from './machines/serial-model.ts'
 import type { World } from './world.ts'
@@ -307,11 +307,13 @@ export class CommandLog {
   queried(source: Source, position: number, query: unknown, result: unknown): void {
     this.observed = Math.max(this.observed, position)
     const queries = this.#queries.get(position) ?? []
+    const keys = source.machines === undefined ? null : returnedKeys(query as MachineCall, result)
+    const compared = keys === null ? result : withoutRemainingTime(query as MachineCall, result)
     queries.push({
       query,
-      result: { ...source, text: describe(result) },
+      result: { ...source, text: describe(compared) },
       servedAt: this.#world.time.now,
-      keys: source.machines === undefined ? null : returnedKeys(query as MachineCall, result),
+      keys,
     })
     this.#queries.set(position, queries)
   }
@@ -400,7 +402,10 @@ export class CommandLog {
         }
         const what = (): string => `the query ${excerpt(describe(query))} ${this.#describePosition(position)}`
         let expected: unknown = await model.query?.(query, context)
-        if (keys !== null) expected = mapChecks.omit(query as MachineCall, expected, keys, position, servedAt)
+        if (keys !== null) {
+          expected = mapChecks.omit(query as MachineCall, expected, keys, position, servedAt)
+          expected = withoutRemainingTime(query as MachineCall, expected)
+        }
         compare(what, result, expected)
       }
     }

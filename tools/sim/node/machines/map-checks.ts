@@ -5,7 +5,7 @@
 
 import type { ApplyContext } from '../../../../src/common/state-machine.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
-import type { MapChange, MapPage } from '../../../../src/machines/built-in/map-types.ts'
+import type { KeyDescription, MapChange, MapPage } from '../../../../src/machines/built-in/map-types.ts'
 import type { Change } from '../../../../src/machines/replica/effect.ts'
 import type { World } from '../world.ts'
 import type { EmittedEvents } from './serial-model.ts'
@@ -36,8 +36,15 @@ export function recordedDowntimes(changes: readonly Change[]): Map<string, numbe
 /** Returns the keys in the result of a query, or `null` if it does not read the keys of the map. */
 export function returnedKeys([machine, method, key]: MachineCall, result: unknown): string[] | null {
   if (machine !== 'values') return null
-  if (method === 'get') return result === undefined ? [] : [key as string]
+  if (method === 'get' || method === 'describe') return result === undefined ? [] : [key as string]
   return method === 'list' ? (result as MapPage<number>).entries.map(([one]) => one) : null
+}
+
+/** Returns a result without the remaining time to live, which the model cannot know without a clock. */
+export function withoutRemainingTime([machine, method]: MachineCall, result: unknown): unknown {
+  if (machine !== 'values' || method !== 'describe' || result === undefined) return result
+  const { expiresInMs, ...rest } = result as KeyDescription<number>
+  return { ...rest, expires: expiresInMs !== null }
 }
 
 interface Key {
@@ -85,7 +92,7 @@ export class MapChecks {
     if (omitted.length === 0) return expected
     const earlier = this.#omissions.get(position) ?? []
     this.#omissions.set(position, [...earlier, ...omitted.map((key) => [key, servedAt] as const)])
-    if (query[1] === 'get') return undefined
+    if (query[1] !== 'list') return undefined
     const page = expected as MapPage<number>
     return { ...page, entries: page.entries.filter(([key]) => !omitted.includes(key)) }
   }
