@@ -3,6 +3,8 @@
  * but an entry for each object of a row would cost more than all the rest of the command.
  */
 
+import { FieldsOn } from './private-fields.ts'
+
 /** What aliases.ts knows about an object that has been stored. */
 export interface Mark {
   /** The id of the first command that has stored the object. */
@@ -13,12 +15,7 @@ export interface Mark {
   row: number | undefined
 }
 
-/** A base constructor that returns an object makes its subclass add the private fields to that object. */
-const Existing = function (object: object): object {
-  return object
-} as unknown as new (object: object) => object
-
-class Marked extends Existing {
+class Marked extends FieldsOn {
   readonly #mark = newMark()
 
   static markOf(object: object): Mark | undefined {
