@@ -3,7 +3,7 @@
 import { defineMachine, table } from 'quorate-raft/machines'
 import { expect } from 'vitest'
 import { clusterTest } from '../support/node-cluster.ts'
-import { accessOf, start, take } from './cluster.ts'
+import { accessOf, running, start, take } from './cluster.ts'
 
 /** The commands and the query have names that the built-in machines use too. */
 function labeled(kind: string | undefined) {
@@ -62,3 +62,21 @@ for (const kind of [undefined, 'other', 'map', 'locks', 'scheduler'])
     expect(revisions).toEqual([expect.any(Number), expect.any(Number)])
     expect(revisions[0]).not.toBe(revisions[1])
   })
+
+clusterTest('timers stay on time in a machine that counted downtime under 1.0.0-rc.2', async (cluster) => {
+  const own = labeled('map')
+  const earlier: typeof own = { resolved: { ...own.resolved, timerClock: 'elapsed-with-downtime' } }
+  const on = await start(cluster, { own: earlier })
+  await on(1).own.remind(100_000)
+  for (const id of [1, 2, 3]) cluster.crash(id)
+  await cluster.sleep(60_000)
+  await Promise.all([1, 2, 3].map((id) => cluster.start(id)))
+  await on(1).own.remind(100_000)
+  for (const id of [1, 2, 3]) await cluster.restart(id, running({ own }))
+
+  await on(1).own.remind(5000)
+  await cluster.sleep(4500)
+  expect(await on(1).own.get('first')).toBeUndefined()
+  await cluster.sleep(1000)
+  expect(await on(1).own.get('first')).toBeDefined()
+})

@@ -59,7 +59,8 @@ export class ExpiryClock {
    * @param setsTimer - whether the write will accompany a new timer
    */
   read(store: Store, now: TimeInTerm, setsTimer = false): Reading {
-    if (this.#clock === 'elapsed') return { elapsed: now.elapsed, writes: [] }
+    // In 1.0.0-rc.2, an application's machine could record downtime too. Its timers still include that.
+    if (this.#clock === 'elapsed') return { elapsed: now.elapsed + recordedDowntime(store), writes: [] }
     const row = readRow(store)
     if (row === undefined) return record(now, 0, [])
 
