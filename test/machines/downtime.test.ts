@@ -161,7 +161,7 @@ describe('a correction of the clocks is no downtime', () => {
     'a key that is set while the clocks are behind does not count an earlier outage',
     async (cluster) => {
       const on = await start(cluster, machines)
-      await on(1).values.set('earlier', 1, { ttlMs: 30 * dayMs })
+      await on(1).values.set('permanent', 1)
       await reboot(cluster, -yearMs, 120_000)
       await on(1).values.set('key', 1, { ttlMs: 60_000 })
       await reboot(cluster, 0)

@@ -13,7 +13,7 @@ type Row = readonly [term: number, offsetMs: number, totalMs: number, ...steps: 
 /**
  * - `steppedMs` is the sum of the offset's changes that were no downtime. While it is negative, the clocks may
  *   be behind, and growth of the offset first counts as their correction.
- * - `doubtMs` is set if a timer was set meanwhile. Clocks that start behind hide the preceding outage until
+ * - `doubtMs` is set if a timer may be from that time. Clocks that start behind hide the preceding outage until
  *   their correction, and that outage must not count for such a timer. This much more is therefore ignored.
  */
 type Steps = readonly [steppedMs?: number, doubtMs?: number]
@@ -56,7 +56,7 @@ export class ExpiryClock {
 
   /**
    * Returns the time, and the write that records its downtime, unless the row is current.
-   * @param setsTimer - whether the write will accompany a new timer
+   * @param setsTimer - whether the write may accompany a new timer
    */
   read(store: Store, now: TimeInTerm, setsTimer = false): Reading {
     // In 1.0.0-rc.2, an application's machine could record downtime too. Its timers still include that.

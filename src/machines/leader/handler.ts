@@ -73,8 +73,9 @@ export function runHandler(
   try {
     const outcome = toOutcome(refusePromise(handler(context)))
     const writes = transaction.writes()
-    // The time of a new timer includes the downtime, which must therefore be recorded with it.
-    const recordsDowntime = clockWrites.length > 0 && writes.some(([table]) => table === 'timers')
+    // The time of a new timer includes the downtime, which must therefore be recorded with it. Other writes
+    // record it too, so that a step back of the clocks is noticed even if it precedes the first timer.
+    const recordsDowntime = clockWrites.length > 0 && writes.length > 0
     const preceding = recordsDowntime ? [...initialWrites, ...clockWrites] : initialWrites
     const allWrites = preceding.length > 0 ? [...preceding, ...writes] : writes
     return toCandidate(outcome, [name, 'write', allWrites, events])
