@@ -54,7 +54,7 @@ callerTest('no write ignores an object of options', async (cluster, start) => {
   expect(await jobs.list()).toMatchObject([{ name: 'job', isPaused: false }])
 })
 
-callerTest('methods can still be passed as callbacks', async (cluster, start) => {
+callerTest('methods can still be passed as callbacks', async (_, start) => {
   const [caller] = await start(machines)
   const { values, locks: named, jobs } = caller.machines
   await values.update(['a', 'b', 'c'].map((key) => ({ key, value: 1 })))
