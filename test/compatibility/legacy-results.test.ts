@@ -1,6 +1,6 @@
 /** The result of a command with a key of 1.0.0-rc.1 counts with the size that it had in that release. */
 
-import { CommandRejectedError, type Codec, jsonCodec } from 'quorate-raft/cluster'
+import { bytesCodec, CommandRejectedError, type Codec, jsonCodec } from 'quorate-raft/cluster'
 import { expect, test } from 'vitest'
 import { plainIntegration } from '../../src/cluster/api/integration.ts'
 import { defaultLimits } from '../../src/cluster/api/internals.ts'
@@ -56,6 +56,7 @@ test.each<[string, () => unknown, string, Codec<unknown>?]>([
     '~[[1,2,-1],"no","no"]',
   ],
   ['the result of a codec that uses the default one', () => date, `~[[1],${oldDate}]`, wrapping],
+  ['a result that `apply` encodes itself', () => json.encode(date), `~[${oldDate}]`, bytesCodec],
 ])('%s has the earlier form only under a key of that release', async (_, outcome, expected, codec) => {
   expect((await execute(['a'], true, outcome, codec)).stored).toContain(expected)
   expect((await execute(['a'], undefined, outcome, codec)).stored).toContain('![[')
@@ -63,6 +64,12 @@ test.each<[string, () => unknown, string, Codec<unknown>?]>([
 
 test('a key that the release has evicted and used again is applied again', async () => {
   expect(await execute(['a', 'b', 'a', 'a'], true, () => date)).toMatchObject({ applied: 3 })
+})
+
+test('other code gets the current form while an asynchronous `apply` is waiting', async () => {
+  const executed = execute(['a'], true, () => Promise.resolve(date))
+  expect(Buffer.from(json.encode(date)).toString()).toBe('![[1,3],1]')
+  await executed
 })
 
 test('the default codec writes the current form again after a result has failed to encode', async () => {
