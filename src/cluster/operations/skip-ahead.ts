@@ -27,10 +27,45 @@ const pauseMs = 20
 const dayMs = 86_400_000
 
 /**
- * Returns the new position, and the time from which it was derived.
+ * Returns the position at which a recovered cluster continues.
  * @throws UsageError if the clock is too far in the future
  */
-export async function skipAhead(from: EntryId, clock: Clock): Promise<EntryId & { readonly now: number }> {
+export async function skipAhead(from: EntryId, clock: Clock): Promise<EntryId> {
+  const now = await takeTime(clock)
+  const skip = (value: number, perMs: number): number =>
+    value < now * perMs ? now * perMs : value + fallbackMs * perMs
+  return { index: skip(from.index, indexesPerMs), term: skip(from.term, termsPerMs) }
+}
+
+/**
+ * Advances the state of a backup, which was taken at `createdAt`, to the position at which the restored
+ * cluster continues.
+ *
+ * If a number is ahead of the clock, a fixed distance would give every restore of the backup the same
+ * position. The distance therefore grows with the backup's age. It grows at half the speed of the clock, so
+ * that the clock catches up, and the position returns to the time without ever decreasing.
+ *
+ * @throws UsageError if the clock is too far in the future
+ */
+export async function skipRestored(
+  state: Pick<SystemState, 'index' | 'term' | 'revision'>,
+  createdAt: number,
+  clock: Clock,
+): Promise<void> {
+  const now = await takeTime(clock)
+  // A backup from the future has no known age. The remainder grows with the time too, except once a day.
+  const ageMs = now >= createdAt ? now - createdAt : dayMs + ((now - createdAt) % dayMs)
+  const skip = (value: number, perMs: number): number => {
+    const isAhead = value >= Math.min(now, createdAt) * perMs
+    return Math.max(now * perMs, isAhead ? value + Math.floor((fallbackMs + ageMs / 2) * perMs) : 0)
+  }
+  state.index = skip(state.index, indexesPerMs)
+  state.revision = Math.max(state.index, skip(state.revision, indexesPerMs))
+  state.term = skip(state.term, termsPerMs)
+}
+
+/** Returns the time from which a position is derived, once that time is in the past. */
+async function takeTime(clock: Clock): Promise<number> {
   const now = Math.floor(clock.wallTime())
   if (now > maxWallTime) {
     throw argumentError(
@@ -41,26 +76,5 @@ export async function skipAhead(from: EntryId, clock: Clock): Promise<EntryId & 
   }
   // The new cluster starts only once its position is in the past, even if another restore follows at once.
   await new Promise<void>((resolve) => clock.setTimer(pauseMs, resolve))
-  const skip = (value: number, perMs: number): number =>
-    value < now * perMs ? now * perMs : value + fallbackMs * perMs
-  return { index: skip(from.index, indexesPerMs), term: skip(from.term, termsPerMs), now }
-}
-
-/**
- * Adds the age of a backup to the numbers that have taken a fallback, here or in `SystemState.skipTo`. The
- * fallbacks alone would give every restore of the backup the same numbers.
- */
-export function skipAge(
-  state: Pick<SystemState, 'index' | 'term' | 'revision'>,
-  createdAt: number,
-  now: number,
-): void {
-  const ageMs = Math.floor(now - createdAt)
-  // A backup from the future has no known age. The remainder grows with the time too, except once a day.
-  const skipMs = ageMs >= 0 ? ageMs : dayMs + (ageMs % dayMs)
-  const skip = (value: number, perMs: number): number =>
-    value > now * perMs ? value + skipMs * perMs : value
-  state.index = skip(state.index, indexesPerMs)
-  state.revision = skip(state.revision, indexesPerMs)
-  state.term = skip(state.term, termsPerMs)
+  return now
 }

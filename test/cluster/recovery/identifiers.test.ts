@@ -81,6 +81,15 @@ for (const [when, wallOffsetMs] of Object.entries({ before: 9 * hour, after: 0 }
     },
   )
 
+clusterTest('revisions and terms increase across restores while the clock passes them', async (cluster) => {
+  await cluster.bootstrap(1, { machine })
+  const check = increasing()
+  await check(await rebuild(cluster, null, 9 * hour))
+  cluster.host(1).clock.wallOffsetMs = 0
+  const backup = await concatChunks(cluster.node(1).backup())
+  for (const hours of [8, 9.1, 10, 18, 19, 30]) await check(await rebuild(cluster, backup, hours * hour))
+})
+
 clusterTest('the age of a backup does not count once the clock has passed its numbers', async (cluster) => {
   await cluster.bootstrap(1, { machine })
   const node = await rebuild(cluster, null, 9 * hour)
