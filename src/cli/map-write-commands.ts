@@ -43,10 +43,16 @@ export const mapWriteCommands: Commands = {
         () => 'The value',
         () => map.prepare({ key, value, ttlMs }),
       )
-      if ((await map.describe(key))?.isRegistered === true) await confirmTakeover(1, invocation)
+      const isRegistered = (await map.describe(key))?.isRegistered === true
+      if (isRegistered) await confirmTakeover(1, invocation)
 
-      if (await map.change('set', [change], expectedRevision))
+      const takesOver = isRegistered || values.yes === true
+      if (await map.change('set', [{ ...change, takesOver }], expectedRevision))
         return { json: { key }, lines: [`Set ${printable(key)} in ${printable(name)}.`] }
+      if (expectedRevision === undefined) {
+        const summary = `The key ${printable(key)} became registered meanwhile`
+        throw new CommandError('ERR_REFUSED', `${summary}. Nothing has changed. Repeat the command`)
+      }
       const problem = expectedRevision === 0 ? 'exists' : `does not have the revision ${expectedRevision}`
       throw new CommandError(
         'ERR_REVISION_MISMATCH',

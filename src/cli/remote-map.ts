@@ -149,7 +149,7 @@ export class RemoteMap {
 
 /**
  * A member of 1.0.0-rc.2 would close the connection at a large request, and log the values of a small one.
- * Any later member will do, because it sends the leader only commands that 1.0.0-rc.2 has too.
+ * Any later member will do for a read. A leader of 1.0.0-rc.2 refuses a change with `unknown-command`.
  */
 function findCapable(views: readonly Reached[]): Reached {
   const member = views.find(({ maxCommandBytes }) => maxCommandBytes !== undefined)

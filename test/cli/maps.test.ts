@@ -10,11 +10,15 @@ import { Client } from '../../src/cli/client.ts'
 import { Terminal } from '../../src/cli/terminal.ts'
 import { serialize, stringifyValue } from '../../src/common/codecs.ts'
 import { toBytes } from '../../src/common/encoded.ts'
+import type { OperationContext } from '../../src/machines/api/operation.ts'
+import { mapOperations } from '../../src/machines/built-in/map-operations.ts'
 import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { anyValue, text } from '../machines/any-value.ts'
 import { Member } from '../node/nodes.ts'
 import { quorate } from '../support/command.ts'
 import { MapCluster, maxCommandBytes } from './map-cluster.ts'
+
+type Context = OperationContext<unknown, unknown>
 
 const cluster = new MapCluster()
 
@@ -145,6 +149,52 @@ test.each([
   expect(await cluster.maps.flags.describe('key')).toMatchObject({ value: 'address', isRegistered: true })
   await cluster.out(args, { typed: 'y\n' })
   expect(await cluster.maps.flags.get('key')).toBe(value)
+})
+
+describe('a key that changes just before the command is evaluated', () => {
+  /** Runs `action` each time that a member is about to send the command of an operator. */
+  function beforeEachCommand(action: () => Promise<unknown>): void {
+    for (const name of ['set', 'delete', 'import'] as const) {
+      const operation = mapOperations[name] as { run: (context: Context, ...args: unknown[]) => unknown }
+      const { run } = operation
+      const spy = vi.spyOn(operation, 'run').mockImplementation((context, ...args) => {
+        const call: Context['call'] = async (method, ...rest) => {
+          if (method.startsWith('update')) await action()
+          return context.call(method, ...rest)
+        }
+        return run({ ...context, call }, ...args)
+      })
+      onTestFinished(() => spy.mockRestore())
+    }
+  }
+  const input = lines({ key: 'key', value: 1 })
+  const commands: [string, unknown][] = [
+    ['set flags key 1', 1],
+    ['delete flags key', undefined],
+    ['delete flags --prefix k --yes', undefined],
+    ['import flags - --overwrite', 1],
+  ]
+
+  test.each(commands)('is not taken over by %s', async (command) => {
+    await cluster.maps.flags.set('key', 0)
+    beforeEachCommand(() => register('key'))
+    const { code, out, error } = await cluster.run(command, { input })
+    expect([code, out + error]).toEqual([1, expect.stringContaining('became registered meanwhile')])
+    expect(await cluster.maps.flags.describe('key')).toMatchObject({ value: 'address', isRegistered: true })
+  })
+
+  test('is taken over by set --yes', async () => {
+    beforeEachCommand(() => register('key'))
+    await cluster.out('set flags key 1 --yes')
+    expect(await cluster.maps.flags.describe('key')).toMatchObject({ value: 1, isRegistered: false })
+  })
+
+  test.each(commands)('does not stop %s if it is only written', async (command, value) => {
+    await cluster.maps.flags.set('key', 10)
+    beforeEachCommand(() => cluster.maps.flags.increment('key'))
+    await cluster.out(command, { input })
+    expect(await cluster.maps.flags.get('key')).toBe(value)
+  })
 })
 
 test('delete takes a key, or counts the keys of a prefix and asks', async () => {

@@ -27,6 +27,7 @@ const direct = {
     queries: { list: anyCall, metrics: anyCall },
   }),
 }
+const directMap = defineMachine({ state: () => ({}), commands: { updateUnlessRegistered: anyCall } })
 
 export async function callBuiltIns(connect: Connect, cluster: NodeCluster): Promise<void> {
   const first = await connect('first', builtIns)
@@ -73,6 +74,14 @@ export async function callBuiltIns(connect: Connect, cluster: NodeCluster): Prom
   const limiter = await connect('limiter', builtIns)
   for (const key of ['hits', 'hits']) await limiter.machines.values.increment(key, 2, { ttlMs: 60_000 })
   await limiter.close()
+
+  const repairer = await connect('repairer', { values: directMap })
+  const owner = await connect('owner', builtIns)
+  await owner.machines.values.register('owned', 1)
+  for (const takesOver of [false, true])
+    await repairer.machines.values.updateUnlessRegistered([{ key: 'owned', value: 2 }], [takesOver])
+  await owner.close()
+  await repairer.close()
 }
 
 async function callMap({ values }: Caller, cluster: NodeCluster): Promise<void> {

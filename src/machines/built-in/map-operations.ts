@@ -113,17 +113,16 @@ async function* watch(
 }
 
 /**
- * Yields whether the key was set.
+ * Yields whether the key was set. It is not if it has another revision, or would be taken over unasked.
  * @param expectedRevision - 0 requires the key to be missing
  */
 async function* set(
-  { call }: Context,
-  [change]: readonly [KeyChange],
+  context: Context,
+  changes: readonly [KeyChange],
   expectedRevision: number | undefined,
 ): AsyncGenerator<boolean> {
   const condition = { expectedRevision: expectedRevision === 0 ? undefined : expectedRevision }
-  const update = { ...toUpdate(change), ...(expectedRevision === undefined ? {} : condition) }
-  yield (await call('update', [update])) as boolean
+  yield await commit(context, changes, expectedRevision === undefined ? {} : condition)
 }
 
 /**
@@ -135,21 +134,21 @@ async function* write(
   changes: readonly KeyChange[],
   mayReplace: boolean,
 ): AsyncGenerator<WriteResult> {
-  // A key that is created after the capture fails its condition. It exists at the next attempt.
+  // The command fails if a key is created or registered after the capture. The next attempt sees that.
   const condition = mayReplace ? {} : { expectedRevision: undefined }
   for (;;) {
     const captured = await captureLatest(context)
-    const updates: object[] = []
+    const needed: KeyChange[] = []
     const kept: string[] = []
     for (const change of changes) {
       // The stored values may be far larger than the batch with which they are compared.
       await context.pause()
       const action = chooseAction(change, describeKey(captured, change.key), mayReplace)
-      if (action === 'write') updates.push({ ...toUpdate(change), ...condition })
+      if (action === 'write') needed.push(change)
       else if (action === 'keep') kept.push(change.key)
     }
-    if (updates.length > 0 && (await context.call('update', updates)) === false) continue
-    yield { changed: updates.length, unchanged: changes.length - updates.length - kept.length, kept }
+    if (needed.length > 0 && !(await commit(context, needed, condition))) continue
+    yield { changed: needed.length, unchanged: changes.length - needed.length - kept.length, kept }
     return
   }
 }
@@ -164,6 +163,16 @@ function chooseAction(
   if (!mayReplace) return isSame ? 'none' : 'keep'
   if (current.isRegistered) return takesOver ? 'write' : 'keep'
   return isSame && ttlMs === undefined && current.expiresInMs === null ? 'none' : 'write'
+}
+
+/**
+ * Returns whether the changes were made. A condition on each key's revision would notice a registration too,
+ * but would never hold for a key that the application writes constantly.
+ */
+async function commit({ call }: Context, changes: readonly KeyChange[], condition: object): Promise<boolean> {
+  const updates = changes.map((change) => ({ ...toUpdate(change), ...condition }))
+  const takesOver = changes.map((change) => change.takesOver === true)
+  return (await call('updateUnlessRegistered', updates, takesOver)) as boolean
 }
 
 function toUpdate({ key, value, ttlMs }: KeyChange): object {

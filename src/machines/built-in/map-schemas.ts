@@ -17,6 +17,7 @@ export function mapSchemas(): ReadonlyMap<string, readonly StandardSchema[]> {
   // A client of 1.0.0-rc.2 passes on the options that writes.ts refuses or gives a command of their own.
   const noCondition = schema('no options; for a condition, call update()', (value) => !isOptions(value))
   const noTtl = schema('no options; `ttlMs` needs a client of 1.0.0-rc.3', (value) => !isOptions(value))
+  const updates = { '~standard': { validate: validateUpdates } }
   const amount = optional(schema<number>('a finite number', Number.isFinite))
   const leaseName = schema<string>('the name of a lease', isLeaseName)
   const registrationId = schema<number>(positiveInteger.expected, positiveInteger.accepts)
@@ -27,7 +28,8 @@ export function mapSchemas(): ReadonlyMap<string, readonly StandardSchema[]> {
       set: [text, valueSchema(validateValue), setOptions],
       delete: [text, noCondition],
       compareAndSet: [text, valueSchema(validateExpected), valueSchema(validateValue), setOptions],
-      update: [{ '~standard': { validate: validateUpdates } }, noOptions],
+      update: [updates, noOptions],
+      updateUnlessRegistered: [updates, schema('an array', Array.isArray)],
       increment: [text, amount, noTtl],
       incrementWithTtl: [text, amount, setOptions],
       register: [text, valueSchema(validateValue), leaseName, registrationId, flag],

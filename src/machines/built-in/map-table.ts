@@ -12,8 +12,9 @@ import type { BuiltInContext, BuiltInQueryContext, Overdue } from '../api/built-
 import { splitRevisionRow, toRevisionRow } from '../data/revision-row.ts'
 import type { BufferedTable, ReadonlyTable, Table } from '../data/table.ts'
 import { type LeaseState, type Removal, takeOver, timerOf } from './map-leases.ts'
-import type { KeyDescription, MapChange, MapEntry, MapPage, MapRange } from './map-types.ts'
-import { fromStored, toStored } from './map-values.ts'
+import { isDeletion } from './map-schemas.ts'
+import type { KeyDescription, MapChange, MapEntry, MapPage, MapRange, MapUpdate } from './map-types.ts'
+import { fromStored, matches, toStored } from './map-values.ts'
 
 /** These limits bound the time for which one call blocks the event loop. */
 const maxPageEntries = 10_000
@@ -71,6 +72,25 @@ export function write<Value>(context: MapContext<Value>, key: string, value: Val
 export function deleteKey<Value>(context: MapContext<Value>, key: string): boolean {
   if (purgeAndRead(context, key) === undefined) return false
   erase(context, key, 'delete')
+  return true
+}
+
+/** Returns `false`, and applies no update, if a condition fails. */
+export function applyUpdates<Value>(
+  context: MapContext<Value>,
+  updates: readonly MapUpdate<Value>[],
+): boolean {
+  for (const update of updates) {
+    if (!('expectedRevision' in update || 'expected' in update)) continue
+    const current = purgeAndRead(context, update.key)
+    if ('expectedRevision' in update && current?.revision !== update.expectedRevision) return false
+    if ('expected' in update && !matches(current?.value, update.expected)) return false
+  }
+
+  for (const update of updates) {
+    if (isDeletion(update)) deleteKey(context, update.key)
+    else if (update.value !== undefined) write(context, update.key, update.value, update.ttlMs)
+  }
   return true
 }
 
