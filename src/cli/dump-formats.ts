@@ -20,6 +20,9 @@ export interface Omissions {
   droppedFlags: number
 }
 
+/** Other arrays have entries with `key` and `value` too, but decode differently: `map list`, or etcd's `kvs`. */
+const consulProperties = new Set(['key', 'flags', 'value', 'namespace', 'partition'])
+
 export function isDump(bytes: Buffer): boolean {
   return /^\s*(\[|\{\s*"(header|kvs|count|more)")/.test(bytes.toString('utf8', 0, 1024))
 }
@@ -44,6 +47,11 @@ export function readDump(bytes: Buffer, name: string, type: ValueType, add: AddE
       `Entry ${i + 1}${key === undefined ? '' : ` (${printable(key)})`} on line ${lineOfEntry(text, i)} of ${name}`
     reading(describeEntry, () => {
       if (!isRecord(entry) || typeof entry['key'] !== 'string') throw new InputError('has no string as `key`')
+      if (isConsul && Object.keys(entry).some((property) => !consulProperties.has(property))) {
+        throw new InputError(
+          'has a property that Consul does not export. Pass the whole output of `map export`, `etcdctl get -w json` or `consul kv export`',
+        )
+      }
       if (Number(entry['lease'] ?? 0) !== 0) return void omissions.leased++
       key = isConsul ? entry['key'] : toText(toBytes(entry['key'], 'key'), 'key')
       const value = toBytes(entry['value'] ?? '', 'value')

@@ -85,7 +85,8 @@ export function parseJson(text: string, fix = ''): unknown {
 function isRounded(digits: string): boolean {
   const number = Number(digits)
   if (!Number.isFinite(number)) return true
-  return digits !== String(number) && /^-?\d+$/.test(digits) && BigInt(digits) !== BigInt(number)
+  const integer = /^(-?\d+)(\.0+)?$/.exec(digits)?.[1]
+  return integer !== undefined && integer !== String(number) && BigInt(integer) !== BigInt(number)
 }
 
 export type ValueType = 'json' | 'text' | 'bytes'

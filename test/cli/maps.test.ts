@@ -103,6 +103,7 @@ describe('get, list and set', () => {
     ['--hunter2', 'put the options first'],
     ['{"hunter2":12345678901234567891}', 'cannot represent exactly'],
     ['["\\\\", 9007199254740993, ""]', 'cannot represent exactly'],
+    ['9007199254740993.0', 'cannot represent exactly'],
     ['[1e999]', 'cannot represent exactly'],
     ['{"$Date":"2030-02-30T00:00:00Z"}', 'not a time in UTC'],
     ['{"$Date":"2030-01-31T09:00:00"}', 'not a time in UTC'],
@@ -117,10 +118,20 @@ describe('get, list and set', () => {
     expect(await cluster.entries('flags')).toEqual([])
   })
 
+  test('set refuses an argument whose bytes Node.js has replaced', async () => {
+    for (const type of ['text', 'bytes'])
+      expect(await cluster.error(2, `set flags key \uFFFD --as ${type}`)).toContain('--file')
+    await cluster.out('set flags a --file - --as text', { input: '\uFFFD' })
+    await cluster.out(['set', 'flags', 'b', await cluster.out('get flags a')])
+    expect(Object.fromEntries(await cluster.entries('flags'))).toEqual({ a: '\uFFFD', b: '\uFFFD' })
+  })
+
   test('set accepts long digits in a string, and the large numbers that JavaScript has', async () => {
     const value = ['"12345678901234567891', 2 ** 53, 2 ** 69, 0.1 + 0.2, 1e300]
     await cluster.out(['set', 'flags', 'key', JSON.stringify(value)])
     expect(await cluster.maps.flags.get('key')).toEqual(value)
+    await cluster.out('set flags key [5.0,-0.0,9007199254740992.00]')
+    expect(await cluster.maps.flags.get('key')).toEqual([5, -0, 2 ** 53])
   })
 
   test('set compares the revision', async () => {
@@ -415,6 +426,16 @@ describe('import', () => {
   ])('refuses output of etcdctl that it cannot import exactly (%#)', async (option, input, cause) => {
     expect(await cluster.error(2, `import copy -${option}`, { input })).toContain(cause)
     expect(await cluster.entries('copy')).toEqual([])
+  })
+
+  test('does not take another array for an export of Consul', async () => {
+    await cluster.maps.flags.set('theme', 'dark')
+    const { kvs } = JSON.parse(etcd) as { kvs: unknown }
+    for (const input of [await cluster.out('list flags --json'), JSON.stringify(kvs)])
+      expect(await cluster.error(2, 'import copy - --as bytes', { input })).toContain('`map export`')
+    expect(await cluster.entries('copy')).toEqual([])
+    const input = JSON.stringify([{ key: 'a', value: base64('1'), namespace: 'n', partition: 'p' }])
+    expect(await json('import copy - --as json', input)).toMatchObject({ imported: 1 })
   })
 
   test('reads an export of Consul, and reports its flags', async () => {
