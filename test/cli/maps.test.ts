@@ -75,6 +75,13 @@ describe('get, list and set', () => {
     expect(await json('list flags --prefix none')).toEqual([])
   })
 
+  test('list does not pad every row to one long key', async () => {
+    for (const key of ['a', 'b'.repeat(100), 'c'.repeat(20_000)]) await cluster.maps.flags.set(key, 1)
+    const [header, short, aligned, long] = (await cluster.out('list flags')).split('\n')
+    expect([header!.indexOf('REVISION'), short!.length]).toEqual([102, aligned!.length])
+    expect(long).toMatch(/^c{20000} +\d+ +- +no +1$/)
+  })
+
   test('exit with 1 for a missing key or map', async () => {
     const { code, out } = await cluster.run('get flags none --json')
     expect([code, JSON.parse(out)]).toMatchObject([1, { error: { code: 'ERR_KEY_NOT_FOUND' } }])
