@@ -496,6 +496,18 @@ test('keys and values reach a terminal and the log only escaped, and no value re
   expect(logged.join()).toContain('{"machine":"flags","operation":"import","count":2} from')
 })
 
+test('an import that reaches the quota says to make room, and then finishes', async () => {
+  const member = await Member.create('a')
+  await member.open({ stateMachine: undefined, machines: { flags: map() }, maxDataBytes: 1_000_000 } as never)
+  const run = (args: string, input = '') => cluster.run(`${args} --endpoints ${member.address}`, { input })
+  const value = 'x'.repeat(400_000)
+  await run('set flags old --file - --as text', value)
+  const input = lines({ key: 'a', value }, { key: 'b', value })
+  expect((await run('import flags -', input)).error).toMatch(/quota.*First make room.*same command finishes/)
+  await run('delete flags old')
+  expect((await run('import flags -', input)).out).toContain('Imported 1 key. 1 key already')
+})
+
 test('a read-only member exports, but changes nothing, even if the change is sent as a read', async () => {
   const member = await Member.create('a')
   await member.open({ stateMachine: undefined, machines: { flags: map() }, admin: 'read-only' } as never)
