@@ -10,7 +10,7 @@ import type {
   WriteResult,
 } from '../machines/built-in/map-operations.ts'
 import type { KeyDescription } from '../machines/built-in/map-types.ts'
-import { CallPacker, unpackEntry, validateValue } from '../machines/built-in/map-values.ts'
+import { CallPacker, maxUpdates, unpackEntry, validateValue } from '../machines/built-in/map-values.ts'
 import type { Client, Reached } from './client.ts'
 import type { Invocation } from './command.ts'
 import { connect } from './connect.ts'
@@ -28,8 +28,6 @@ export interface PendingChange extends KeyChange {
   readonly bytes: number
 }
 
-/** The limit of a map's `update`. */
-const maxBatchKeys = 1000
 /** A larger batch is no faster, and delays the commands of the application for longer. */
 const maxBatchBytes = 2 ** 19
 
@@ -59,7 +57,7 @@ export class RemoteMap {
     throw new CommandError('ERR_REFUSED', `No map is named ${printable(name)}. The maps are ${known}`)
   }
 
-  get maxCommandBytes(): number {
+  get #maxCommandBytes(): number {
     return this.#member.maxCommandBytes as number
   }
 
@@ -107,9 +105,9 @@ export class RemoteMap {
       throw new InputError(`is undefined, too large, or has more than ${valueLimits.row.depth} levels`)
     const options = ttlMs === undefined ? [] : [{ ttlMs }]
     const bytes = Buffer.byteLength(serialize([this.name, 'set', key, packed, ...options]))
-    if (bytes <= this.maxCommandBytes) return { key, value: packed, ttlMs, bytes }
+    if (bytes <= this.#maxCommandBytes) return { key, value: packed, ttlMs, bytes }
     throw new InputError(
-      `needs a command of ${bytes} bytes, and the members' \`maxCommandBytes\` is ${this.maxCommandBytes}`,
+      `needs a command of ${bytes} bytes, and the members' \`maxCommandBytes\` is ${this.#maxCommandBytes}`,
     )
   }
 
@@ -126,7 +124,7 @@ export class RemoteMap {
     const total = { changed: 0, unchanged: 0, kept: [] as string[] }
     const bytesOf = (some: readonly PendingChange[]): number => some.reduce((sum, one) => sum + one.bytes, 0)
     progress.total = bytesOf(changes)
-    for (const batch of toBatches(changes, Math.min(maxBatchBytes, this.maxCommandBytes / 2))) {
+    for (const batch of toBatches(changes, Math.min(maxBatchBytes, this.#maxCommandBytes / 2))) {
       const { changed, unchanged, kept } = await this.change(operation, batch, mayReplace)
       total.changed += changed
       total.unchanged += unchanged
@@ -168,7 +166,7 @@ function* toBatches(changes: readonly PendingChange[], maxBytes: number): Genera
     // The effect of a batch may have four times `maxCommandBytes`. It repeats a key in its row, its event and
     // its timers, each with some bytes of its own.
     const weight = change.bytes + Buffer.byteLength(JSON.stringify(change.key)) + 128
-    if (batch.length === maxBatchKeys || (batch.length > 0 && size + weight > maxBytes)) {
+    if (batch.length === maxUpdates || (batch.length > 0 && size + weight > maxBytes)) {
       yield batch
       batch = []
       size = 0
