@@ -20,7 +20,7 @@ export interface Omissions {
   droppedFlags: number
 }
 
-/** Other arrays have entries with `key` and `value` too, but decode differently: `map list`, or etcd's `kvs`. */
+/** The entries of `map list` and of etcd's `kvs` also have `key` and `value`, but in other encodings. */
 const consulProperties = new Set(['key', 'flags', 'value', 'namespace', 'partition'])
 
 export function isDump(bytes: Buffer): boolean {

@@ -140,7 +140,7 @@ async function readValue({ args, values, terminal }: Invocation): Promise<unknow
   const type = valueTypeOption(values) ?? 'json'
   if ((argument === undefined) === (values.file === undefined))
     throw usageError('Pass either VALUE, or --file with a file or with - for standard input')
-  // Node.js decodes arguments as UTF-8, and replaces other bytes. JSON may have U+FFFD, because `get` prints it.
+  // Node.js replaces bytes of an argument that are not UTF-8. JSON may have U+FFFD, because `get` prints it.
   if (type !== 'json' && argument?.includes('\uFFFD') === true)
     throw usageError('The value is not UTF-8, or has the character U+FFFD. Pass it with --file')
   const input = argument ?? (await readInput(values.file as string, maxValueFileBytes, terminal))
