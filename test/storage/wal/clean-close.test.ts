@@ -44,6 +44,47 @@ test.each([512, 4096])('no %i zeroed bytes lose a write after a close', async (s
   }
 })
 
+test('`lenient` gives up only the damaged end of a closed log, and the log then continues', async () => {
+  const disk = new SimulatedFileSystem()
+  await (await openAndWrite(disk)).close()
+  const files = filesOf(disk)
+  const [name, bytes] = [...files].find(([file]) => file.endsWith('1.wal'))!
+  const end = bytes.findLastIndex((byte) => byte !== 0)
+  const withZeros = (from: number, to?: number) =>
+    diskWith(new Map(files).set(name, bytes.slice().fill(0, from, to)))
+  const corrupt = { code: 'ERR_WAL_CORRUPT' }
+  const lenient = { tornTail: 'lenient' } as const
+  await expect(openOn(withZeros(end - 600, end - 500), lenient)).rejects.toMatchObject(corrupt)
+
+  const damaged = withZeros(end - (end % 512) - 512)
+  const crashes: SimulatedFileSystem[] = []
+  observe(damaged, () => crashes.push(damaged.durableCopy(() => false)))
+  const opened = await openOn(damaged, lenient)
+  expect(opened.torn).toMatchObject({ kind: 'ambiguous' })
+  expect(opened.lastIndex()).toBeGreaterThan(0)
+  for (const crashed of crashes) expect(contentsOf(await openOn(crashed, lenient))).toBe(contentsOf(opened))
+  await opened.close()
+  const continued = await openAndWrite(damaged)
+  const contents = contentsOf(continued)
+  await continued.close()
+  expect(contentsOf(await openOn(damaged))).toBe(contents)
+})
+
+test('`lenient` refuses a damaged end of a segment if the log continues in the next one', async () => {
+  const disk = new SimulatedFileSystem()
+  const storage = await openOn(disk, { segmentSize: 4096 })
+  for (let term = 1; segmentsOf(disk).length < 2; term++)
+    await storage.write(
+      batchOf({ entries: [entryOf(term, term, 100)], hardState: { term, vote: 1, commit: 0 } }),
+    )
+  await storage.close()
+  const files = filesOf(disk)
+  const [, bytes] = [...files].find(([file]) => file.endsWith('1.wal'))!
+  bytes[bytes.findLastIndex((byte) => byte !== 0)]! ^= 1
+  const opened = openOn(diskWith(files), { tornTail: 'lenient' })
+  await expect(opened).rejects.toThrow(/A record is damaged or missing.*1\.wal/)
+})
+
 test('a crash at any call of a close leaves the whole log', async () => {
   const disk = new SimulatedFileSystem()
   const storage = await openAndWrite(disk)

@@ -252,13 +252,11 @@ test('merges small segments, so repeated restarts do not accumulate files', asyn
 })
 
 test('leaves a segment unchanged when lenient recovery drops its last record', async () => {
-  const options = { directory, cluster: 'c', node: 1, onWarning() {} }
+  const options = { directory, cluster: 'c', node: 1 }
   const storage = await WalStorage.open(options)
   await fill(storage, 50)
-  // Without its lock, the close cannot record the end of the log, so the files are as after a crash.
-  for (const file of fs.readdirSync(directory)) if (file.startsWith('LOCK.')) rmSync(join(directory, file))
-  await storage.close()
   const name = fs.readdirSync(directory).findLast((file) => file.endsWith('.wal')) as string
+  await storage.close()
   const bytes = fs.readFileSync(join(directory, name))
   const last = bytes.findLastIndex((byte) => byte !== 0)
   bytes[last] = 1
