@@ -354,6 +354,8 @@ export class CommandLog {
           outcome,
           machines: changes.map(([name]) => name),
           downtimes: recordedDowntimes(changes),
+          downtimeChanges: changes.filter(([, , writes]) => writes.every(([table]) => table === 'meta'))
+            .length,
           requiredVersion: evaluated.requiredVersion,
           exceedsQuota: outcome === '"failed"' && isQuotaFailure(JSON.stringify(changes)),
         }

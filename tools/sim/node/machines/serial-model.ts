@@ -50,11 +50,10 @@ interface Choices {
   readonly outcome: unknown
   /** The machine of each change in the effect. */
   readonly machines: readonly string[]
-  /**
-   * The total downtime that the effect records, by map. It depends on which leaders the process has known. An
-   * effect of timers has one change for each of these maps, before the changes of its timers.
-   */
+  /** The total downtime that the effect records, by map. It depends on which leaders the process has known. */
   readonly downtimes: ReadonlyMap<string, number>
+  /** The number of changes that only record downtime. In an effect of timers, they precede the timers. */
+  readonly downtimeChanges: number
   /** It depends on how far the leader had applied its log. */
   readonly requiredVersion: number
   /** Whether a migration has failed because of the leader's `maxDataBytes`. */
@@ -100,9 +99,10 @@ export class SerialModel {
       elapsed: entry.elapsed + (this.#downtimes.get(one) ?? 0),
     })
     if (name === undefined) {
-      const { size } = choices.downtimes
-      const timers = choices.machines.slice(size)
-      result = size + timers.filter((one) => this.#fireTimer(one, machineOf(one), entryOf(one))).length
+      const { downtimeChanges } = choices
+      const timers = choices.machines.slice(downtimeChanges)
+      result =
+        downtimeChanges + timers.filter((one) => this.#fireTimer(one, machineOf(one), entryOf(one))).length
     } else if (method === undefined)
       result = name in machines ? this.#migrate(name, machineOf(name), entry, choices) : 'idle'
     else result = this.#call(name, machineOf(name), method, args, entryOf(name))
