@@ -24,7 +24,7 @@ function observeBytes(cluster: NodeCluster): () => number {
   const record = (bytes: Uint8Array) => seen.push([bytes, Buffer.from(bytes)])
   for (const { node, transport } of cluster.ids.map((id) => cluster.host(id))) {
     node.on('logAppended', ({ entries }) => {
-      for (const entry of entries) if ('data' in entry) record(entry.data)
+      for (const entry of entries) if ('data' in entry && entry.data !== null) record(entry.data)
     })
     const request = transport.request.bind(transport)
     vi.spyOn(transport, 'request').mockImplementation((to, bytes, signal) => {
