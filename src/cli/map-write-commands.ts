@@ -203,6 +203,10 @@ async function confirmPrefix(map: RemoteMap, { values, terminal }: Invocation): 
   return keys
 }
 
+/**
+ * Makes the changes in batches, each of which is atomic.
+ * @param mayReplace - whether a key that exists with another value is changed
+ */
 function write(
   map: RemoteMap,
   operation: 'delete' | 'import',
@@ -210,13 +214,26 @@ function write(
   mayReplace: boolean,
   { terminal }: Invocation,
 ): Promise<WriteResult> {
-  return terminal.showProgress(operation === 'delete' ? 'Deleting' : 'Importing', (progress) =>
-    map.write(operation, changes, mayReplace, progress).catch((error: unknown) => {
-      if (progress.done === 0) throw error
-      const { code, message } = toCommandError(error)
-      throw new CommandError(code, `${message}. A part of the work is done, and the same command finishes it`)
-    }),
-  )
+  const bytesOf = (some: readonly PendingChange[]): number => some.reduce((sum, one) => sum + one.bytes, 0)
+  return terminal.showProgress(operation === 'delete' ? 'Deleting' : 'Importing', async (progress) => {
+    const total = { changed: 0, unchanged: 0, kept: [] as string[] }
+    progress.total = bytesOf(changes)
+    for (const batch of map.toBatches(changes)) {
+      const result = await map.change(operation, batch, mayReplace).catch((error: unknown) => {
+        if (progress.done === 0) throw error
+        const { code, message } = toCommandError(error)
+        throw new CommandError(
+          code,
+          `${message}. A part of the work is done, and the same command finishes it`,
+        )
+      })
+      total.changed += result.changed
+      total.unchanged += result.unchanged
+      total.kept.push(...result.kept)
+      progress.done += bytesOf(batch)
+    }
+    return total
+  })
 }
 
 function describeKept(keys: readonly string[], reason: string): string[] {

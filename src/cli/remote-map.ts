@@ -3,12 +3,7 @@
 import { parseValue, serialize, stringifyValue } from '../common/codecs.ts'
 import { toBytes } from '../common/encoded.ts'
 import { valueLimits } from '../common/plain-data.ts'
-import type {
-  KeyChange,
-  MapOperations,
-  ScannedKey,
-  WriteResult,
-} from '../machines/built-in/map-operations.ts'
+import type { KeyChange, MapOperations, ScannedKey } from '../machines/built-in/map-operations.ts'
 import type { KeyDescription } from '../machines/built-in/map-types.ts'
 import { CallPacker, maxUpdates, unpackEntry, validateValue } from '../machines/built-in/map-values.ts'
 import type { Client, Reached } from './client.ts'
@@ -17,7 +12,7 @@ import { connect } from './connect.ts'
 import { CommandError, exitCodes } from './errors.ts'
 import type { FileEntry } from './export-format.ts'
 import { InputError } from './input.ts'
-import { printable, type Progress } from './terminal.ts'
+import { printable } from './terminal.ts'
 
 type Name = keyof MapOperations
 type Arguments<N extends Name> = Parameters<MapOperations[N]['run']> extends [unknown, ...infer A] ? A : never
@@ -111,27 +106,24 @@ export class RemoteMap {
     )
   }
 
-  /**
-   * Makes the changes in batches, each of which is atomic.
-   * @param mayReplace - whether a key that exists with another value is changed
-   */
-  async write(
-    operation: 'delete' | 'import',
-    changes: readonly PendingChange[],
-    mayReplace: boolean,
-    progress: Progress,
-  ): Promise<WriteResult> {
-    const total = { changed: 0, unchanged: 0, kept: [] as string[] }
-    const bytesOf = (some: readonly PendingChange[]): number => some.reduce((sum, one) => sum + one.bytes, 0)
-    progress.total = bytesOf(changes)
-    for (const batch of toBatches(changes, Math.min(maxBatchBytes, this.#maxCommandBytes / 2))) {
-      const { changed, unchanged, kept } = await this.change(operation, batch, mayReplace)
-      total.changed += changed
-      total.unchanged += unchanged
-      total.kept.push(...kept)
-      progress.done += bytesOf(batch)
+  /** Divides the changes into batches that each fit into one command. */
+  *toBatches(changes: readonly PendingChange[]): Generator<PendingChange[]> {
+    const maxBytes = Math.min(maxBatchBytes, this.#maxCommandBytes / 2)
+    let batch: PendingChange[] = []
+    let size = 0
+    for (const change of changes) {
+      // The effect of a batch may have four times `maxCommandBytes`. It repeats a key in its row, its event and
+      // its timers, each with some bytes of its own.
+      const weight = change.bytes + Buffer.byteLength(JSON.stringify(change.key)) + 128
+      if (batch.length === maxUpdates || (batch.length > 0 && size + weight > maxBytes)) {
+        yield batch
+        batch = []
+        size = 0
+      }
+      batch.push(change)
+      size += weight
     }
-    return total
+    if (batch.length > 0) yield batch
   }
 
   async *#run<N extends Name>(
@@ -157,22 +149,4 @@ function findCapable(views: readonly Reached[]): Reached {
     'The members that respond run a release of quorate without the commands for maps. Upgrade them to 1.0.0-rc.3 or later',
     exitCodes.cannotRun,
   )
-}
-
-function* toBatches(changes: readonly PendingChange[], maxBytes: number): Generator<PendingChange[]> {
-  let batch: PendingChange[] = []
-  let size = 0
-  for (const change of changes) {
-    // The effect of a batch may have four times `maxCommandBytes`. It repeats a key in its row, its event and
-    // its timers, each with some bytes of its own.
-    const weight = change.bytes + Buffer.byteLength(JSON.stringify(change.key)) + 128
-    if (batch.length === maxUpdates || (batch.length > 0 && size + weight > maxBytes)) {
-      yield batch
-      batch = []
-      size = 0
-    }
-    batch.push(change)
-    size += weight
-  }
-  if (batch.length > 0) yield batch
 }
