@@ -49,8 +49,10 @@ export function withHead(
   return copy
 }
 
-/** Makes {@link withHead} copy these bytes. Call it before the application gets them. */
-export function seal(bytes: Uint8Array): Uint8Array {
-  owners.delete(bytes)
-  return bytes
+/**
+ * Returns bytes that the application may change or transfer. An array that owns headroom is copied, because it
+ * may share its memory with an array that it has extended, such as the payload of an entry.
+ */
+export function unshared(bytes: Uint8Array): Uint8Array {
+  return owners.has(bytes) ? bytes.slice() : bytes
 }

@@ -51,3 +51,13 @@ test('headers are put in front of a large value without a copy', () => {
   const message = prefixed('header\n', attach('call', [value])) as Uint8Array
   expect(message.buffer).toBe(value.buffer)
 })
+
+test('the default codec returns a large encoding in a buffer of its own, and leaves its input alone', () => {
+  const payload = toBytes('x'.repeat(65_536))
+  for (const value of ['x'.repeat(65_536), new Uint8Array(65_536), { payload }]) {
+    const bytes = jsonCodec().encode(value)
+    expect(bytes.buffer.byteLength).toBe(bytes.length)
+    structuredClone(bytes, { transfer: [bytes.buffer as ArrayBuffer] })
+  }
+  expect(payload.length).toBe(65_536)
+})

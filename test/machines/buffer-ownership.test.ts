@@ -82,6 +82,26 @@ test('no command of a state machine changes, whichever codec has encoded it', as
   )
 })
 
+test('a storage or a transport may overwrite what the default codec has encoded from a payload', () =>
+  new NodeCluster().run(async (cluster) => {
+    await cluster.bootstrap(3)
+    const codec = jsonCodec()
+    for (const { node, transport } of cluster.ids.map((id) => cluster.host(id))) {
+      node.on('logAppended', ({ entries }) => {
+        for (const entry of entries) codec.encode(entry).fill(255)
+      })
+      const request = transport.request.bind(transport)
+      vi.spyOn(transport, 'request').mockImplementation((to, bytes, signal) => {
+        codec.encode({ to, bytes }).fill(255)
+        return request(to, bytes, signal)
+      })
+    }
+    for (const id of cluster.ids) await cluster.node(id).propose(new Uint8Array(50_000).fill(id))
+    await cluster.converged()
+    for (const id of cluster.ids)
+      expect(cluster.host(id).machine.items.map(describeBytes)).toEqual([1, 2, 3].map((i) => `50000 of ${i}`))
+  }))
+
 test('no value of a map changes, although its writer and its readers overwrite their arrays', async () => {
   await fc.assert(
     fc.asyncProperty(writes, fc.constantFrom('follower', 'client'), (steps, kind) =>

@@ -6,7 +6,7 @@
 import { describeCause, describeValue } from '../../base/errors.ts'
 import { isBytes } from '../../base/validate.ts'
 import { ByteReader, decodeText, encodeText, putVarint } from '../../codec/bytes.ts'
-import { jsonCodec } from '../../common/codecs.ts'
+import { encodePrivately, jsonCodec } from '../../common/codecs.ts'
 import { toBytes } from '../../common/encoded.ts'
 import { CommandRejectedError, ResultCodecError, ResultOutdatedError } from '../../common/errors.ts'
 import type { Codec, Revision } from '../../common/state-machine.ts'
@@ -45,7 +45,7 @@ const rejectionCodec =
 export function encodeValue(value: unknown, codec: Codec<unknown>): EncodedResult {
   let problem: string
   try {
-    const bytes: unknown = codec.encode(value)
+    const bytes: unknown = encodePrivately(codec, value)
     if (isBytes(bytes)) return { kind: 'value', bytes }
     problem = `the codec returned ${describeValue(bytes)} instead of a Uint8Array`
   } catch (error) {
