@@ -46,6 +46,15 @@ test('drops the response to an announcement, but not the response to a later pro
   expect(delayedMessages.takeDelayed()).toEqual([acknowledgment])
 })
 
+test('sends the response to the first probe after a heartbeat has reported the commit', () => {
+  const delayedMessages = new DelayedMessages()
+  const acknowledgment = message('MsgAppResp', { reject: false, match: 5 })
+  delayedMessages.filter([acknowledgment])
+  delayedMessages.recordCommit(5)
+  delayedMessages.filter([message('MsgHeartbeatResp', {}), acknowledgment])
+  expect(delayedMessages.takeDelayed()).toEqual([acknowledgment])
+})
+
 const heartbeat = (to: number, commit: number) => message('MsgHeartbeat', { to, commit })
 
 test('sends only the last of several heartbeats to a follower', () => {
