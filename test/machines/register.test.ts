@@ -5,7 +5,7 @@ import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
 import { callerTest } from './callers.ts'
-import { accessOf, running, start as startMembers, take } from './cluster.ts'
+import { aborted, accessOf, running, start as startMembers, take } from './cluster.ts'
 
 const machines = { values: map<unknown>() }
 const takenOver = { code: 'ERR_COMMAND_REJECTED', reason: 'taken-over' }
@@ -197,9 +197,9 @@ for (const ttlMs of [10_000, 5000]) {
       const [caller, other] = await start(machines)
       const earlier = await caller.machines.values.register('a', 'ready')
       const present = await caller.machines.values.register('a', 'draining', { ttlMs })
-      expect(earlier.signal.reason).toMatchObject(takenOver)
       await earlier.unregister()
       expect(await other.machines.values.get('a')).toBe('draining')
+      expect(earlier.signal.reason).toMatchObject(takenOver)
       if (ends) await present.unregister()
 
       caller.isolate()
@@ -260,6 +260,15 @@ for (const ttlMs of [4000, 1000, 60_000]) {
     })
   }
 }
+
+callerTest('the caller has the new handle before a change aborts the earlier one', async (_, start) => {
+  const { values } = (await start(machines))[0].machines
+  const earlier = await values.register('a', 'ready')
+  let present = earlier
+  const presentAtAbort = aborted(earlier).then(() => present)
+  present = await values.register('a', 'draining')
+  expect(await presentAtAbort).toBe(present)
+})
 
 callerTest('a refused change leaves the registration as it is', async (cluster, start) => {
   const { values } = (await start(machines))[0].machines
@@ -331,6 +340,21 @@ for (const [method, warns, write] of takeovers) {
     })
   }
 }
+
+for (const [method, warns, write] of [
+  ...takeovers,
+  ['compareAndSet', true, (values) => values.compareAndSet('a', 1, 2)],
+  ['failed compareAndSet', false, (values) => values.compareAndSet('a', 0, 2)],
+  ['update that only checks the key', false, (values) => values.update([{ key: 'a', expected: 1 }])],
+] satisfies typeof takeovers)
+  clusterTest(`${warns ? 'warns' : 'does not warn'} of its own ${method} before a stop`, async (cluster) => {
+    await cluster.bootstrap(1, running(machines))
+    const { client, warnings } = await connectTo(cluster, machines, [1])
+    await client.machines.values.register('a', 1)
+    await write(client.machines.values)
+    await client.close()
+    expect(warnings).toEqual(warns ? [expect.stringContaining('taken over a registered key')] : [])
+  })
 
 clusterTest('warns of a write although its member lacks `describe`', async (cluster) => {
   const earlier = { values: map<unknown>() }

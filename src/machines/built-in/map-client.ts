@@ -19,7 +19,12 @@ import type {
   SetOptions,
 } from './map-types.ts'
 import { CallPacker, unpack, unpackEntry } from './map-values.ts'
-import { createRegister, type RegisterOptions, type Registration } from './registration.ts'
+import {
+  createRegister,
+  type RegisteredKeys,
+  type RegisterOptions,
+  type Registration,
+} from './registration.ts'
 import type { LeaseCalls } from './shared-lease.ts'
 import { guardWrite } from './writes.ts'
 
@@ -137,9 +142,10 @@ export interface MapClient<Value> extends MapMethods<Value> {
 export function createMapClient<Value>(machine: object, context: ClientContext): MapClient<Value> {
   // The compiler cannot resolve the types of the methods for a generic value.
   const packed = machine as PackedCalls<Value> & CommonCalls<PackedCalls<Value>, Value>
+  const keys: RegisteredKeys = new Map()
   const calls: AllCalls<Value> & CommonCalls<AllCalls<Value>, Value> = {
-    ...withPacking(packed, machine, context),
-    with: (callOptions) => withPacking(packed.with(callOptions), machine, context),
+    ...withPacking(packed, machine, context, keys),
+    with: (callOptions) => withPacking(packed.with(callOptions), machine, context, keys),
     watch: packed.watch,
   }
   return {
@@ -150,7 +156,7 @@ export function createMapClient<Value>(machine: object, context: ClientContext):
     register: guardWrite(
       machine,
       ['register', 3, 'Pass `ttlMs` in the third argument'],
-      createRegister(calls, context),
+      createRegister(calls, context, keys),
     ),
   }
 }
@@ -187,8 +193,13 @@ function withPacking<Value>(
   { incrementWithTtl, ...calls }: PackedCalls<Value>,
   machine: object,
   context: ClientContext,
+  keys: RegisteredKeys,
 ): AllCalls<Value> {
   const packer = (): CallPacker => new CallPacker(context.maxCallBytes())
+  function writeTo<Result>(key: string, result: Promise<Result>): Promise<Result> {
+    keys.get(key)?.observeWrite(result)
+    return result
+  }
   return {
     ...calls,
     get: async (key) => unpack(await calls.get(key)),
@@ -200,19 +211,24 @@ function withPacking<Value>(
       return page
     },
     set: guardWrite(machine, ['set', 3, optionsFix], (key, value, options) =>
-      calls.set(key, packer().pack(value), options),
+      writeTo(key, calls.set(key, packer().pack(value), options)),
     ),
     delete: guardWrite(machine, ['delete', 1, deleteFix], (key) => calls.delete(key)),
     compareAndSet: guardWrite(machine, ['compareAndSet', 4, optionsFix], (key, expected, value, options) => {
       const both = packer()
-      return calls.compareAndSet(key, both.pack(expected), both.pack(value), options)
+      return writeTo(key, calls.compareAndSet(key, both.pack(expected), both.pack(value), options))
     }),
-    update: guardWrite(machine, ['update', 1, updateFix], (updates, ...rest) =>
-      calls.update(packer().packUpdates(updates), ...rest),
-    ),
+    update: guardWrite(machine, ['update', 1, updateFix], (updates, ...rest) => {
+      const result = calls.update(packer().packUpdates(updates), ...rest)
+      // Malformed updates are left for the schema to report.
+      const list: readonly (MapUpdate<Value> | null)[] = Array.isArray(updates) ? updates : []
+      for (const one of list) if (one?.value !== undefined) keys.get(one.key)?.observeWrite(result)
+      return result
+    }),
     increment: guardWrite(machine, ['increment', 3, optionsFix], (key, by, options) => {
       checkSetOptions(options)
-      return options?.ttlMs === undefined ? calls.increment(key, by) : incrementWithTtl(key, by, options)
+      const hasTtl = options?.ttlMs !== undefined
+      return writeTo(key, hasTtl ? incrementWithTtl(key, by, options) : calls.increment(key, by))
     }),
     register: guardWrite(machine, ['register', 5, ''], (key, value, ...rest) =>
       calls.register(key, packer().pack(value), ...rest),

@@ -28,8 +28,8 @@ export interface Registration extends AsyncDisposable {
   /**
    * Aborted when the registration ends: by `unregister`, by a stop, or by a takeover of the key. After a
    * takeover, the reason is a `CommandRejectedError` (`taken-over`). The abort follows the next renewal, which
-   * is due four times per `ttlMs`, or at once if this process has registered the key again. An expiry does not
-   * end the registration.
+   * is due four times per `ttlMs`. If this process registers the key again, the abort directly follows the
+   * resolution of that call. An expiry does not end the registration.
    */
   readonly signal: AbortSignal
   /**
@@ -45,13 +45,16 @@ interface Reads {
   getEntry(key: string): Promise<object | undefined>
 }
 
+/** The registered keys of one process in one map. */
+export type RegisteredKeys = Map<string, RegisteredKey>
+
 /** Returns the method `register` of one process. */
 export function createRegister(
   calls: Calls & Reads,
   context: ClientContext,
+  keys: RegisteredKeys,
 ): (key: string, value: unknown, options?: RegisterOptions) => Promise<Registration> {
   const leases = new Map<number, SharedLease>()
-  const keys = new Map<string, RegisteredKey>()
   return async (key, value, options = {}) => {
     checkOptions(options, { ttlMs: leaseTime })
     const { ttlMs = defaultLeaseMs } = options
@@ -78,7 +81,7 @@ class RegisteredKey {
   readonly #key: string
   readonly #reads: Reads
   readonly #context: ClientContext
-  readonly #keys: Map<string, RegisteredKey>
+  readonly #keys: RegisteredKeys
   /** Controls the signal of the present registration, which is that of the last call to succeed. */
   #present: AbortController | null = null
   /** The claims of settled calls that may hold the key, newest first. The array is replaced at each change. */
@@ -87,8 +90,10 @@ class RegisteredKey {
   #pendingCalls = 0
   /** Whether a check has begun, or was put off, and has not found the holder. */
   #isCheckDue = false
+  /** The `#callCount` at the latest warning. */
+  #warnedAt = 0
 
-  constructor(key: string, reads: Reads, context: ClientContext, keys: Map<string, RegisteredKey>) {
+  constructor(key: string, reads: Reads, context: ClientContext, keys: RegisteredKeys) {
     this.#key = key
     this.#reads = reads
     this.#context = context
@@ -114,7 +119,9 @@ class RegisteredKey {
       const earlier = this.#present
       this.#present = controller.signal.aborted ? null : controller
       void this.#keepOnly([claim, ...this.#claims.filter((other) => !replaced.includes(other))])
-      earlier?.abort(takenOverError())
+      // A listener tells a change from a takeover by the handle that its caller holds, so the caller must have
+      // the new one first.
+      if (earlier !== null) this.#context.clock.defer(() => earlier.abort(takenOverError()))
     } catch (error) {
       const mayBeNeeded = this.#present !== null || this.#pendingCalls > 1
       if (error instanceof OutcomeUnknownError && mayBeNeeded) this.#claims = [claim, ...this.#claims]
@@ -130,6 +137,11 @@ class RegisteredKey {
       await settlesWithin(this.#context.clock, ttlMs, ended)
     }
     return { signal: controller.signal, unregister, [Symbol.asyncDispose]: unregister }
+  }
+
+  /** Warns as soon as a write of this process has succeeded, because it may stop before its next renewal. */
+  observeWrite(result: Promise<unknown>): void {
+    void result.then((isWritten) => isWritten !== false && this.#warn()).catch(() => {})
   }
 
   #afterCalls(): void {
@@ -186,10 +198,15 @@ class RegisteredKey {
     const key = this.#key
     // A member of release 1.0.0-rc.2 lacks `describe`, so any key that exists counts as written.
     const entry = await this.#reads.describe(key).catch(() => this.#reads.getEntry(key))
-    if (entry === undefined || ('isRegistered' in entry && entry.isRegistered)) return
+    if (entry !== undefined && !('isRegistered' in entry && entry.isRegistered)) this.#warn()
+  }
+
+  #warn(): void {
+    if (this.#warnedAt === this.#callCount) return
+    this.#warnedAt = this.#callCount
     const message =
       'a write has taken over a registered key, which may now outlive this process; to change the value of a registered key, call register() again'
-    this.#context.log('warn', message, { key })
+    this.#context.log('warn', message, { key: this.#key })
   }
 }
 
