@@ -397,6 +397,14 @@ clusterTest('a machine serves between late attempts, which wait for a rollback',
   expect([await on(2).users.get('ann'), stall.runs]).toEqual([{}, 2])
 })
 
+clusterTest('a renamed correction of a late migration is not reported as late', async (cluster) => {
+  const on = await startUsers(cluster)
+  await deploy(cluster, release({ 2: lateMigration(cluster).migration }))
+  await deploy(cluster, release({ 2: { name: 'faster', step() {} } }))
+  await cluster.sleep(10_000)
+  await expect(on(2).users.get('ann')).rejects.toThrow('the migration has failed')
+})
+
 clusterTest('a migration that throws is not tried again', async (cluster) => {
   await startUsers(cluster)
   let runs = 0

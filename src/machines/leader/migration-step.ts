@@ -48,7 +48,7 @@ export function migrate(input: StepInput): Candidate {
   const failure = failureOf(draft.rowsOf(instance).store)
   if (failure?.version === version && failure.name !== name) {
     const problem = `it was started as ${JSON.stringify(failure.name)}, which the leader's release lacks`
-    return fail(instance, failure, { problem })
+    return fail(instance, { ...failure, isLate: undefined }, { problem })
   }
 
   const attempt: Attempt = { version, name, term: entry.term }
