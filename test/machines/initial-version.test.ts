@@ -131,7 +131,10 @@ clusterTest(
     await deploy(cluster, machines)
     await cluster.stop(3)
     cluster.wipe(3)
-    await (await cluster.start(3, running(machines))).barrier()
+    const node = await cluster.start(3, running(machines))
+    expect(node.metrics().machines).toMatchObject([{ dataBytes: 0, problem: null }])
+    expect(await on(3).shop.with({ consistency: 'local' }).fee()).toBe(500)
+    await node.barrier()
     expect([await on(3).shop.fee(), await on(3).shop.sweeps()]).toEqual([500, 1])
 
     await deploy(cluster, release({ fee: 5 }, migrations, 1))
@@ -146,6 +149,7 @@ clusterTest('a new machine that breaks the rule is refused, and stops no member'
   const migrations = [sweep, times(100)]
   await deploy(cluster, { other, ...release({ fee: 500 }, migrations, 3) })
   await expect(on(2).shop.fee()).rejects.toThrow(toOne)
+  expect(cluster.node(2).metrics().machines).toMatchObject([{ problem: null }, { problem: 'paused' }])
   expect(await on(2).other.fee()).toBe(1)
 
   await deploy(cluster, { other, ...release({ fee: 5 }, migrations, 1) })
