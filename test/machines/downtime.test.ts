@@ -61,6 +61,30 @@ clusterTest('the first calls after an outage do not see the keys that have expir
   )
 })
 
+clusterTest('a follower omits no key that a new leader with a lagging time still has', async (cluster) => {
+  const on = await start(cluster, machines)
+  await on(1).values.set('key', 1, { ttlMs: 2000 })
+  // The others have the entry, but apply it only after the outage, and continue from its time.
+  for (const id of ids) cluster.network.isolate(id)
+  await cluster.sleep(5000)
+  cluster.network.heal()
+  const value = await on(1).values.get('key')
+  expect(cluster.node(1).status().role).toBe('follower')
+  expect([value, await on(1).values.increment('key', 1)]).toEqual([1, 2])
+})
+
+clusterTest('a local query omits an overdue key without a quorum, and does not wait', async (cluster) => {
+  const on = await start(cluster, machines)
+  await on(1).values.set('key', 1, { ttlMs: 2000 })
+  await cluster.elect(2)
+  await cluster.sleep(100)
+  for (const id of ids) cluster.network.isolate(id)
+  await cluster.sleep(5000)
+  const before = cluster.time.now
+  for (const id of ids) expect(await on(id).values.with({ consistency: 'local' }).get('key')).toBeUndefined()
+  expect(cluster.time.now - before).toBeLessThan(10)
+})
+
 clusterTest('a lease does not count downtime', async (cluster) => {
   const on = await start(cluster, machines)
   await on(1).locks.acquire('lock', { ttlMs: 15_000 })

@@ -6,8 +6,9 @@ import type { QueryContext } from '../api/definition.ts'
 import { copyRejection, tooSlowError } from '../api/errors.ts'
 import { validateArguments } from '../api/schema.ts'
 import { refusePromise } from '../api/synchronous.ts'
+import { recordedDowntime } from '../data/expiry.ts'
 import type { Store } from '../data/store.ts'
-import { isDue, remainingMs } from '../data/timers.ts'
+import { firstDueAt, isDue, remainingMs } from '../data/timers.ts'
 import { storedVersion } from '../releases/migrations.ts'
 import type { History } from '../watch/history.ts'
 import type { Instance } from './instance.ts'
@@ -58,6 +59,12 @@ export function captureContext(instance: Instance): BuiltInQueryContext<unknown>
     position: history.positionOf(history.last),
     ...readTimers(instance, store),
   }
+}
+
+/** Returns whether a query would now regard any timer as overdue. */
+export function hasOverdueTimer({ clock, store, owner }: Instance): boolean {
+  const { overdueUpTo } = clock.readForQuery(store, owner.now)
+  return firstDueAt(store, 'elapsed', Infinity) + recordedDowntime(store) <= overdueUpTo
 }
 
 function readTimers(

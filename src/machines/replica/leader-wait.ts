@@ -1,10 +1,13 @@
 /**
- * Makes queries wait until the leader has stored the initial values of a machine. If each member used its own
- * initial values, a random value such as a signing key would differ between linearizable reads.
+ * Makes a query wait for a command of the present leader, at most once per term and machine. The member
+ * proposes that command itself. There are two reasons to wait:
  *
- * During a rollout, the leader's release may lack a field, and the wait would not end. A member therefore
- * asks the leader to store the leader's initial values. If a field is still missing afterwards, the leader's
- * release lacks that field, and the member uses its own initial value for that term.
+ * - **The machine lacks initial values.** If each member used its own, a random value such as a signing key
+ *   would differ between linearizable reads. If a field is still missing after the command, the leader's
+ *   release lacks that field, and the member uses its own initial value for that term.
+ * - **A timer is overdue by the time of an earlier leader.** A new leader continues from the last command
+ *   when it applies that command, so its time can be far behind. It would then still find a key that the
+ *   query has omitted.
  */
 
 import type { NodeEnvironment } from '../../cluster/raft-node.ts'
@@ -12,29 +15,32 @@ import { RefusedError } from '../../common/errors.ts'
 import type { Term } from '../../core/types.ts'
 import { type MachineHandle, upgradeStep } from '../api/call.ts'
 
-export class InitialValuesWait {
+type Purpose = 'initial values' | 'time'
+
+export class LeaderWait {
   readonly #node: MachineHandle
   readonly #environment: NodeEnvironment
+  readonly #purpose: Purpose
   /** For each machine, the latest term whose leader has responded. */
   readonly #answeredTerms = new Map<string, Term>()
   /** The machines for which the leader's response is outstanding. */
   readonly #pending = new Set<string>()
 
-  constructor(node: MachineHandle, environment: NodeEnvironment) {
+  constructor(node: MachineHandle, environment: NodeEnvironment, purpose: Purpose) {
     this.#node = node
     this.#environment = environment
+    this.#purpose = purpose
   }
 
   /**
-   * Call this method before a query of a machine whose store lacks initial values. The query may run if the
-   * leader of this term has responded. Otherwise this method asks the leader, unless it already has.
+   * Lets a query run if the leader of this term has responded. Otherwise asks the leader.
    * @throws RefusedError (`migrating`) if the query must wait. The node runs it again after the response
    */
   admitQuery(name: string): void {
     const { term } = this.#environment.applier
     if (this.#answeredTerms.get(name) === term) return
     if (!this.#pending.has(name)) void this.#ask(name, term)
-    throw new RefusedError('migrating', `The leader has not stored the initial values of ${name} yet`)
+    throw new RefusedError('migrating', `The leader has not stored the ${this.#purpose} of ${name} yet`)
   }
 
   async #ask(name: string, term: Term): Promise<void> {
@@ -46,8 +52,9 @@ export class InitialValuesWait {
       await this.#node.propose(upgradeStep(name), { priority: 'high' })
       this.#answeredTerms.set(name, term)
     } catch (error) {
-      // `unknown-command` means that the leader lacks the machine. After any other error, a query asks again.
-      if (error instanceof RefusedError && error.reason === 'unknown-command')
+      // `unknown-command` means that the leader lacks the machine. After any other error, a query asks for the
+      // initial values again. It does not for the time, because reads must continue while commands fail.
+      if (this.#purpose === 'time' || (error instanceof RefusedError && error.reason === 'unknown-command'))
         this.#answeredTerms.set(name, term)
     }
     this.#pending.delete(name)
