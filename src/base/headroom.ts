@@ -50,8 +50,8 @@ export function withHead(
 }
 
 /**
- * Returns bytes that the application may change or transfer. An array that owns headroom is copied, because it
- * may share its memory with an array that it has extended, such as the payload of an entry.
+ * Returns bytes that the application may change or transfer. An array that owns headroom is copied, because
+ * it may share its memory with an array that it has extended, such as the payload of an entry.
  */
 export function unshared(bytes: Uint8Array): Uint8Array {
   return owners.has(bytes) ? bytes.slice() : bytes

@@ -3,7 +3,9 @@ import { basename, dirname } from 'node:path'
 import { mayBeKey } from '../transport/tcp/pem.ts'
 import { usageError } from './errors.ts'
 
-/** @throws CommandError if the file cannot be read. It omits a path that may be the secret or the key itself */
+/**
+ * @throws CommandError if the file cannot be read. It omits a path that may be the secret or the key itself
+ */
 export function readCredential(option: string, path: string): string {
   try {
     return readFileSync(path, 'utf8')

@@ -112,8 +112,8 @@ export class RemoteMap {
     let batch: PendingChange[] = []
     let size = 0
     for (const change of changes) {
-      // The effect of a batch may have four times `maxCommandBytes`. It repeats a key in its row, its event and
-      // its timers, each with some bytes of its own.
+      // The effect of a batch may have four times `maxCommandBytes`. It repeats a key in its row, its event
+      // and its timers, each with some bytes of its own.
       const weight = change.bytes + Buffer.byteLength(JSON.stringify(change.key)) + 128
       if (batch.length === maxUpdates || (batch.length > 0 && size + weight > maxBytes)) {
         yield batch

@@ -179,7 +179,9 @@ export class EventPublisher {
     for (const error of errors) this.#channel.send(error)
   }
 
-  /** Returns the watcher's next event, if any. Ends a watcher that fails, and adds its response to `errors`. */
+  /**
+   * Returns the watcher's next event, if any. Ends a watcher that fails, and adds its response to `errors`.
+   */
   #take(id: number, { cursor, checkVersion }: Watcher, errors: Encoded[]): number | null {
     this.#behind.delete(id)
     try {

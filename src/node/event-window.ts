@@ -1,9 +1,10 @@
 /**
  * Limits the events that a member has sent to a client, but that the client has not acknowledged.
  *
- * A fixed window allows only so much per round trip, so a watcher could fall behind the history on a link with
- * capacity to spare. A large window would delay the responses to calls on a slow link. The window therefore
- * starts at `eventWindow`, and grows only while a full window takes little longer than the fastest one did.
+ * A fixed window allows only so much per round trip, so a watcher could fall behind the history on a link
+ * with capacity to spare. A large window would delay the responses to calls on a slow link. The window
+ * therefore starts at `eventWindow`, and grows only while a full window takes little longer than the fastest
+ * one did.
  */
 
 import { eventWindow } from '../client/protocol.ts'

@@ -15,7 +15,9 @@ function create(application: Partial<Application>, path = newPath()) {
   return machine
 }
 
-/** Creates the database of a member on which `scripts` have run, without checks and without `raft_commands`. */
+/**
+ * Creates the database of a member on which `scripts` have run, without checks and without `raft_commands`.
+ */
 function existingDatabase(...scripts: string[]): string {
   const db = new Database(newPath()).exec(`
     CREATE TABLE raft (key TEXT PRIMARY KEY, value BLOB) WITHOUT ROWID;

@@ -91,7 +91,8 @@ export class IdempotencyKeys {
 
   /**
    * Returns whether 1.0.0-rc.1 may have stored a key that a lookup has just found. Records do not tell, so
-   * that is true of every key that was loaded. The answer differs between nodes, and must not affect the state.
+   * that is true of every key that was loaded. The answer differs between nodes, and must not affect the
+   * state.
    */
   mayBeLegacy(key: string): boolean {
     const { result } = (this.#outcomes.get(key) ?? this.#results.get(key)) as StoredKey

@@ -1,6 +1,7 @@
 /**
- * An **operation** is work that a built-in machine offers to the `quorate-raft` command. It runs on the member
- * that the command has reached, and combines the machine's commands and queries. Only those are replicated.
+ * An **operation** is work that a built-in machine offers to the `quorate-raft` command. It runs on the
+ * member that the command has reached, and combines the machine's commands and queries. Only those are
+ * replicated.
  */
 
 import type { Clock } from '../../common/clock.ts'

@@ -101,7 +101,8 @@ export interface MapClient<Value> extends MapMethods<Value> {
    * import { map } from 'quorate-raft/machines'
    * import { openNode } from 'quorate-raft/node'
    *
-   * const node = await openNode({ name: 'a', directory: 'data/services', machines: { services: map<string>() } })
+   * const machines = { services: map<string>() }
+   * const node = await openNode({ name: 'a', directory: 'data/services', machines })
    * const registration = await node.machines.services.register('api/a', '10.0.0.1:8080')
    * await registration.unregister()
    * await node.stop()

@@ -27,9 +27,9 @@ export interface RegisterOptions {
 export interface Registration extends AsyncDisposable {
   /**
    * Aborted when the registration ends: by `unregister`, by a stop, or by a takeover of the key. After a
-   * takeover, the reason is a `CommandRejectedError` (`taken-over`). The abort follows the next renewal, which
-   * is due four times per `ttlMs`. If this process registers the key again, the abort directly follows the
-   * resolution of that call. An expiry does not end the registration.
+   * takeover, the reason is a `CommandRejectedError` (`taken-over`). The abort follows the next renewal,
+   * which is due four times per `ttlMs`. If this process registers the key again, the abort directly follows
+   * the resolution of that call. An expiry does not end the registration.
    */
   readonly signal: AbortSignal
   /**
@@ -84,7 +84,9 @@ class RegisteredKey {
   readonly #keys: RegisteredKeys
   /** Controls the signal of the present registration, which is that of the last call to succeed. */
   #present: AbortController | null = null
-  /** The claims of settled calls that may hold the key, newest first. The array is replaced at each change. */
+  /**
+   * The claims of settled calls that may hold the key, newest first. The array is replaced at each change.
+   */
   #claims: readonly Claim[] = []
   #callCount = 0
   #pendingCalls = 0
@@ -119,8 +121,8 @@ class RegisteredKey {
       const earlier = this.#present
       this.#present = controller.signal.aborted ? null : controller
       void this.#keepOnly([claim, ...this.#claims.filter((other) => !replaced.includes(other))])
-      // A listener tells a change from a takeover by the handle that its caller holds, so the caller must have
-      // the new one first.
+      // A listener tells a change from a takeover by the handle that its caller holds, so the caller must
+      // have the new one first.
       if (earlier !== null) this.#context.clock.defer(() => earlier.abort(takenOverError()))
     } catch (error) {
       const mayBeNeeded = this.#present !== null || this.#pendingCalls > 1

@@ -3,9 +3,9 @@
  * of the cluster's registrations as this process knows it, which the command `register` creates, and the
  * command `unregister` **releases**. registration.ts decides which claims the process has.
  *
- * The cluster may deviate from those claims: a key expires while the process is cut off, or a claim is applied
- * although its call has failed. A renewal reveals that the cluster's registrations have changed, and the
- * process then **reconciles** them with its claims.
+ * The cluster may deviate from those claims: a key expires while the process is cut off, or a claim is
+ * applied although its call has failed. A renewal reveals that the cluster's registrations have changed, and
+ * the process then **reconciles** them with its claims.
  */
 
 import type { ClientContext, MachineCallOptions } from '../api/client.ts'

@@ -11,10 +11,11 @@ export type TimerClock = 'elapsed' | 'elapsed-with-downtime'
 /** Release 1.0.0-rc.2 ignores the {@link Steps}, and drops them when it writes the row. */
 type Row = readonly [term: number, offsetMs: number, totalMs: number, ...steps: Steps]
 /**
- * - `steppedMs` is the sum of the offset's changes that were no downtime. While it is negative, the clocks may
- *   be behind, and growth of the offset first counts as their correction.
- * - `doubtMs` is set if a timer may be from that time. Clocks that start behind hide the preceding outage until
- *   their correction, and that outage must not count for such a timer. This much more is therefore ignored.
+ * - `steppedMs` is the sum of the offset's changes that were no downtime. While it is negative, the clocks
+ *   may be behind, and growth of the offset first counts as their correction.
+ * - `doubtMs` is set if a timer may be from that time. Clocks that start behind hide the preceding outage
+ *   until their correction, and that outage must not count for such a timer. This much more is therefore
+ *   ignored.
  */
 type Steps = readonly [steppedMs?: number, doubtMs?: number]
 type Reading = { readonly elapsed: number; readonly writes: readonly Write[] }
@@ -128,8 +129,8 @@ const ticksPerLease = 4
 const firstIntervalMs = 10
 const intervalGrowth = 1.25
 /**
- * A leader has stalled if the time since its tick exceeds both this multiple of the interval and this share of
- * a lease. It has accepted no renewals either, so the rest of the delay is not counted.
+ * A leader has stalled if the time since its tick exceeds both this multiple of the interval and this share
+ * of a lease. It has accepted no renewals either, so the rest of the delay is not counted.
  */
 const stalledIntervals = 1.2
 const stalledShare = 0.2

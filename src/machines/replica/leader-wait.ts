@@ -52,8 +52,8 @@ export class LeaderWait {
       await this.#node.propose(upgradeStep(name), { priority: 'high' })
       this.#answeredTerms.set(name, term)
     } catch (error) {
-      // `unknown-command` means that the leader lacks the machine. After any other error, a query asks for the
-      // initial values again. It does not for the time, because reads must continue while commands fail.
+      // `unknown-command` means that the leader lacks the machine. After any other error, a query asks for
+      // the initial values again. It does not for the time, because reads must continue while commands fail.
       if (this.#purpose === 'time' || (error instanceof RefusedError && error.reason === 'unknown-command'))
         this.#answeredTerms.set(name, term)
     }

@@ -49,7 +49,9 @@ export function runQuery(instance: Instance, method: string, input: unknown[], v
   }
 }
 
-/** Returns the context that a query of a built-in machine would have now. It stays valid, and never changes. */
+/**
+ * Returns the context that a query of a built-in machine would have now. It stays valid, and never changes.
+ */
 export function captureContext(instance: Instance): BuiltInQueryContext<unknown> {
   const { history, upgrade } = instance
   const store = instance.view(upgrade.activeVersion).clone()

@@ -36,7 +36,8 @@ export interface WalOptions {
   /**
    * How to treat a damaged final record that could be either a torn write or corruption. `strict` fails to
    * open. `lenient` drops the record. If it was durable, the node forgets acknowledged entries or a vote, and
-   * the cluster may lose committed entries. After a `close`, a zeroed sector at the end counts as such damage.
+   * the cluster may lose committed entries. After a `close`, a zeroed sector at the end counts as such
+   * damage.
    * @defaultValue `'strict'`
    */
   readonly tornTail?: 'strict' | 'lenient' | undefined

@@ -177,7 +177,9 @@ describe('a slow checksum', () => {
   const checksumMs = 11_000
   const snapshots = { trailingEntries: 0 }
 
-  /** Starts three nodes, and returns the ids of the nodes that have called `checksum` since, once per call. */
+  /**
+   * Starts three nodes, and returns the ids of the nodes that have called `checksum` since, once per call.
+   */
   async function startSlow(cluster: NodeCluster, checksumIntervalMs = 86_400_000): Promise<number[]> {
     let calls: number[] | null = null
     const machine = ({ id }: Host) =>

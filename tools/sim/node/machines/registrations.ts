@@ -1,6 +1,6 @@
 /**
- * Registers keys on every member and client. `MapChecks` checks what becomes of the keys that processes share,
- * and each process checks a key of its own, whose value it changes.
+ * Registers keys on every member and client. `MapChecks` checks what becomes of the keys that processes
+ * share, and each process checks a key of its own, whose value it changes.
  */
 
 import { CommandRejectedError } from '../../../../src/common/errors.ts'

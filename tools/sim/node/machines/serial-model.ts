@@ -50,7 +50,9 @@ interface Choices {
   readonly outcome: unknown
   /** The machine of each change in the effect. */
   readonly machines: readonly string[]
-  /** The total downtime that the effect records, by map. It depends on which leaders the process has known. */
+  /**
+   * The total downtime that the effect records, by map. It depends on which leaders the process has known.
+   */
   readonly downtimes: ReadonlyMap<string, number>
   /** The number of changes that only record downtime. In an effect of timers, they precede the timers. */
   readonly downtimeChanges: number
