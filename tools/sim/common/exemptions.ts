@@ -66,6 +66,9 @@ export const nodeExemptions = [
   // The checker cannot tell under which schedule the slot was claimed, or whether it was triggered.
   'jobs: slot of an unknown schedule not checked',
 
+  // The node runs the query again (src/machines/replica/leader-wait.ts).
+  'clocks: query waited for the time of a new leader',
+
   // A release refuses to run once a later version is active, or with machines, once its migration has
   // completed (reference/errors.md).
   'releases: previous release stopped',
