@@ -61,17 +61,23 @@ clusterTest('the first calls after an outage do not see the keys that have expir
   )
 })
 
-clusterTest('a follower omits no key that a new leader with a lagging time still has', async (cluster) => {
-  const on = await start(cluster, machines)
-  await on(1).values.set('key', 1, { ttlMs: 2000 })
-  // The others have the entry, but apply it only after the outage, and continue from its time.
-  for (const id of ids) cluster.network.isolate(id)
-  await cluster.sleep(5000)
-  cluster.network.heal()
-  const value = await on(1).values.get('key')
-  expect(cluster.node(1).status().role).toBe('follower')
-  expect([value, await on(1).values.increment('key', 1)]).toEqual([1, 2])
-})
+for (const follower of ['running', 'restarted'])
+  clusterTest(
+    `a ${follower} follower omits no key that a leader with a lagging time has`,
+    async (cluster) => {
+      const on = await start(cluster, machines)
+      await on(1).values.set('key', 1, { ttlMs: 2000 })
+      // The others have the entry, but apply it only after the outage, and continue from its time.
+      for (const id of ids) cluster.network.isolate(id)
+      if (follower === 'restarted') cluster.crash(1)
+      await cluster.sleep(5000)
+      if (follower === 'restarted') await cluster.start(1)
+      cluster.network.heal()
+      const value = await on(1).values.get('key')
+      expect(cluster.node(1).status().role).toBe('follower')
+      expect([value, await on(1).values.increment('key', 1)]).toEqual([1, 2])
+    },
+  )
 
 clusterTest('a local query omits an overdue key without a quorum, and does not wait', async (cluster) => {
   const on = await start(cluster, machines)

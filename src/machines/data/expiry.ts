@@ -55,6 +55,11 @@ export class ExpiryClock {
     return this.#clock === 'elapsed-with-downtime' && store.rows('timers').size > 0
   }
 
+  /** Returns whether the leader of `term` has yet to record its time for such timers. */
+  lacksRecord(store: Store, term: number): boolean {
+    return this.needsDowntime(store) && readRow(store)?.[0] !== term
+  }
+
   /**
    * Returns the time, and the write that records its downtime, unless the row is current.
    * @param setsTimer - whether the write may accompany a new timer

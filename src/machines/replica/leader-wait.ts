@@ -5,15 +5,15 @@
  * - **The machine lacks initial values.** If each member used its own, a random value such as a signing key
  *   would differ between linearizable reads. If a field is still missing after the command, the leader's
  *   release lacks that field, and the member uses its own initial value for that term.
- * - **A timer is overdue by the time of an earlier leader.** A new leader continues from the last command
- *   when it applies that command, so its time can be far behind. It would then still find a key that the
- *   query has omitted.
+ * - **A timer is overdue, but the leader has not recorded its time yet.** A new leader continues from the
+ *   last command when it applies that command, so its time can be far behind. It may also know that what a
+ *   restarted member takes for downtime was none. It would then still find a key that the query has omitted.
  */
 
 import type { NodeEnvironment } from '../../cluster/raft-node.ts'
 import { RefusedError } from '../../common/errors.ts'
 import type { Term } from '../../core/types.ts'
-import { type MachineHandle, upgradeStep } from '../api/call.ts'
+import { fireTimers, type MachineHandle, upgradeStep } from '../api/call.ts'
 
 type Purpose = 'initial values' | 'time'
 
@@ -49,7 +49,8 @@ export class LeaderWait {
     // The proposal is deferred, because the query runs within a pass of the node.
     await new Promise<void>((resolve) => config.clock.defer(resolve))
     try {
-      await this.#node.propose(upgradeStep(name), { priority: 'high' })
+      const call = this.#purpose === 'time' ? fireTimers : upgradeStep(name)
+      await this.#node.propose(call, { priority: 'high' })
       this.#answeredTerms.set(name, term)
     } catch (error) {
       // `unknown-command` means that the leader lacks the machine. After any other error, a query asks for

@@ -54,6 +54,8 @@ export const nodeExemptions = [
   'clocks: current time and jobs not checked with skew',
   // Elapsed time is measured by the leader's clock.
   'clocks: elapsed time lost during a slowdown',
+  // The node runs the query again (src/machines/replica/leader-wait.ts).
+  'clocks: query waited for the time of a new leader',
   // Leases need clocks that run at about the same rate (guide/locks.md#leases).
   'clocks: lock or job outlasted its lease',
 
@@ -65,9 +67,6 @@ export const nodeExemptions = [
   'jobs: late slot of a backlog',
   // The checker cannot tell under which schedule the slot was claimed, or whether it was triggered.
   'jobs: slot of an unknown schedule not checked',
-
-  // The node runs the query again (src/machines/replica/leader-wait.ts).
-  'clocks: query waited for the time of a new leader',
 
   // A release refuses to run once a later version is active, or with machines, once its migration has
   // completed (reference/errors.md).
