@@ -69,7 +69,8 @@ test('lists locks, and takes one from its holders after a confirmation', async (
   expect((await run('lock release import --yes')).out).toBe('Took the lock import from 2 holders.\n')
   expect((await next).token).toBeGreaterThan(third.token)
   await vi.waitFor(() => expect(first.signal.reason).toMatchObject({ code: 'ERR_LOCK_LOST' }), 30_000)
-  await Promise.all([(await next).release(), other.release()])
+  await (await next).release()
+  await other.release()
   expect((await run('lock release import --yes')).error).toContain('Nobody holds the lock import')
 
   await a.acquire('moves', { limit: 3 })

@@ -98,7 +98,7 @@ describe('a lease read (thesis §6.4.1)', () => {
     testNode.node.readIndex(bytes('by lease'))
     expect(readsOf(testNode.stabilize())).toEqual(['by lease at 2'])
     const [round] = testNode.takeSentOf('MsgHeartbeat')
-    testNode.step(message('MsgHeartbeatResp', { context: round!.context as number }))
+    testNode.step(message('MsgHeartbeatResp', { context: round!.context }))
     expect(readsOf(testNode)).toEqual(['by lease at 2', 'by round at 2'])
   })
 

@@ -20,7 +20,7 @@ export function describe(value: unknown, ancestors: unknown[] = []): string {
   if (types.isDate(value)) return `Date(${value.getTime()})`
   if (value instanceof CommandRejectedError)
     return `rejection ${describe([value.reason, value.message, value.details], ancestors)}`
-  if (types.isNativeError(value)) return `${value.name}(${JSON.stringify(value.message)})`
+  if (Error.isError(value)) return `${value.name}(${JSON.stringify(value.message)})`
   ancestors.push(value)
   const inner = (item: unknown): string => describe(item, ancestors)
   let text: string
