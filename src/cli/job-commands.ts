@@ -1,7 +1,7 @@
 /** The commands for the jobs of a `scheduler`. */
 
 import { escapeControls } from '../common/text.ts'
-import { type JobInfo, listAllJobs } from '../machines/built-in/job-info.ts'
+import { type JobInfo, listAllJobs } from '../machines/built-in/jobs/info.ts'
 import type { Command, Commands, Invocation } from './command.ts'
 import { CommandError } from './errors.ts'
 import { findMachine, findMachines, machineOptions, type RemoteMachine } from './remote-machine.ts'

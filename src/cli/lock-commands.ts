@@ -5,7 +5,7 @@ import {
   type LockSnapshot,
   readLocks,
   requestsToRelease,
-} from '../machines/built-in/lock-client.ts'
+} from '../machines/built-in/locks/client.ts'
 import type { Commands } from './command.ts'
 import { CommandError, usageError } from './errors.ts'
 import { findMachine, findMachines, machineOptions, type RemoteMachine } from './remote-machine.ts'

@@ -1,6 +1,6 @@
 /** The commands that change a map. */
 
-import type { ScannedKey, WriteResult } from '../machines/built-in/map-operations.ts'
+import type { ScannedKey, WriteResult } from '../machines/built-in/map/operations.ts'
 import { type Commands, connectionOptions, type Invocation } from './command.ts'
 import { isDump, type Omissions, readDump } from './dump-formats.ts'
 import { CommandError, toCommandError, usageError } from './errors.ts'

@@ -1,11 +1,11 @@
-/** Reaches one map of a running cluster, through the operations of machines/built-in/map-operations.ts. */
+/** Reaches one map of a running cluster, through the operations of machines/built-in/map/operations.ts. */
 
 import { parseValue, serialize, stringifyValue } from '../common/codecs.ts'
 import { toBytes } from '../common/encoded.ts'
 import { valueLimits } from '../common/plain-data.ts'
-import type { KeyChange, MapOperations, ScannedKey } from '../machines/built-in/map-operations.ts'
-import type { KeyDescription } from '../machines/built-in/map-types.ts'
-import { CallPacker, maxUpdates, unpackEntry, validateValue } from '../machines/built-in/map-values.ts'
+import type { KeyChange, MapOperations, ScannedKey } from '../machines/built-in/map/operations.ts'
+import type { KeyDescription } from '../machines/built-in/map/types.ts'
+import { CallPacker, maxUpdates, unpackEntry, validateValue } from '../machines/built-in/map/values.ts'
 import type { Client, Reached } from './client.ts'
 import type { Invocation } from './command.ts'
 import { connect } from './connect.ts'

@@ -2,7 +2,7 @@ import { getEventListeners } from 'node:events'
 import { OutcomeUnknownError, RefusedError } from 'quorate-raft/cluster'
 import { LockLostError } from 'quorate-raft/machines'
 import { describe, expect, test } from 'vitest'
-import { forcedEvent } from '../../src/machines/built-in/lock-table.ts'
+import { forcedEvent } from '../../src/machines/built-in/locks/table.ts'
 import { ScriptedLocks } from './scripted-locks.ts'
 
 const refusal = new RefusedError('timeout', 'The command was not sent')

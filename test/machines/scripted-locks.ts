@@ -3,10 +3,10 @@
 import { RefusedError } from 'quorate-raft/cluster'
 import { stopBudget } from '../../src/common/stop-budget.ts'
 import { StopHooks } from '../../src/common/stop-hooks.ts'
-import { AbortedRequests } from '../../src/machines/built-in/aborted-requests.ts'
-import type { HeldLock } from '../../src/machines/built-in/lease.ts'
-import { acquire, type RequestOptions } from '../../src/machines/built-in/lock-request.ts'
-import { RequestOrder } from '../../src/machines/built-in/request-order.ts'
+import { AbortedRequests } from '../../src/machines/built-in/locks/aborted-requests.ts'
+import type { HeldLock } from '../../src/machines/built-in/locks/lease.ts'
+import { RequestOrder } from '../../src/machines/built-in/locks/request-order.ts'
+import { acquire, type RequestOptions } from '../../src/machines/built-in/locks/request.ts'
 import { VirtualTime } from '../../tools/sim/common/env/virtual-clock.ts'
 
 interface Request {

@@ -5,9 +5,9 @@
 
 import { defineMachine } from '../../../../src/machines/api/definition.ts'
 import { PositionError } from '../../../../src/machines/api/errors.ts'
-import { locks } from '../../../../src/machines/built-in/locks.ts'
-import { map } from '../../../../src/machines/built-in/map.ts'
-import { isTemporary } from '../../../../src/machines/built-in/waiting.ts'
+import { locks } from '../../../../src/machines/built-in/locks/locks.ts'
+import { map } from '../../../../src/machines/built-in/map/map.ts'
+import { isTemporary } from '../../../../src/machines/built-in/shared/waiting.ts'
 import { sequenceOf } from '../../../../src/machines/watch/history.ts'
 import { mix, Rng } from '../../common/env/rng.ts'
 import type { Application } from '../application.ts'

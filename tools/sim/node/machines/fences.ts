@@ -3,7 +3,7 @@
 import type { MachineClient } from '../../../../src/machines/api/client.ts'
 import { defineMachine, type Machine } from '../../../../src/machines/api/definition.ts'
 import type { Fence } from '../../../../src/machines/api/fence.ts'
-import { isTemporary } from '../../../../src/machines/built-in/waiting.ts'
+import { isTemporary } from '../../../../src/machines/built-in/shared/waiting.ts'
 import type { SimulatedMember } from './simulated-machines.ts'
 
 export const fenceCoverage: readonly string[] = ['fenced write applied', 'fenced write refused']

@@ -3,8 +3,8 @@
  */
 
 import type { Machine } from '../../../../src/machines/api/definition.ts'
-import type { MapClient } from '../../../../src/machines/built-in/map-client.ts'
-import { isTemporary } from '../../../../src/machines/built-in/waiting.ts'
+import type { MapClient } from '../../../../src/machines/built-in/map/client.ts'
+import { isTemporary } from '../../../../src/machines/built-in/shared/waiting.ts'
 import { keysWithoutTtl } from './registrations.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 

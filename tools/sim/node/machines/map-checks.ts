@@ -5,7 +5,7 @@
 
 import type { ApplyContext } from '../../../../src/common/state-machine.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
-import type { KeyDescription, MapChange, MapPage } from '../../../../src/machines/built-in/map-types.ts'
+import type { KeyDescription, MapChange, MapPage } from '../../../../src/machines/built-in/map/types.ts'
 import type { Change } from '../../../../src/machines/replica/effect.ts'
 import type { World } from '../world.ts'
 import type { EmittedEvents } from './serial-model.ts'

@@ -5,8 +5,8 @@
 
 import { CommandRejectedError } from '../../../../src/common/errors.ts'
 import type { Machine } from '../../../../src/machines/api/definition.ts'
-import type { MapClient } from '../../../../src/machines/built-in/map-client.ts'
-import { isTemporary } from '../../../../src/machines/built-in/waiting.ts'
+import type { MapClient } from '../../../../src/machines/built-in/map/client.ts'
+import { isTemporary } from '../../../../src/machines/built-in/shared/waiting.ts'
 import { registrationTtlMs } from './map-checks.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 

@@ -8,7 +8,7 @@ import { OutcomeUnknownError, RefusedError } from '../../../../src/common/errors
 import type { Log } from '../../../../src/common/logger.ts'
 import type { MachineClient } from '../../../../src/machines/api/client.ts'
 import { defineMachine, type Machine, type Machines } from '../../../../src/machines/api/definition.ts'
-import { isTemporary } from '../../../../src/machines/built-in/waiting.ts'
+import { isTemporary } from '../../../../src/machines/built-in/shared/waiting.ts'
 import type { Rng } from '../../common/env/rng.ts'
 import type { CommandLog } from '../command-log.ts'
 import { afterStopTimeout } from '../grace-period.ts'

@@ -2,8 +2,8 @@
 
 import type { Machine } from '../../../../src/machines/api/definition.ts'
 import { LockLostError } from '../../../../src/machines/api/errors.ts'
-import type { LocksClient } from '../../../../src/machines/built-in/lock-client.ts'
-import { isTemporary } from '../../../../src/machines/built-in/waiting.ts'
+import type { LocksClient } from '../../../../src/machines/built-in/locks/client.ts'
+import { isTemporary } from '../../../../src/machines/built-in/shared/waiting.ts'
 import { type GuardedMachine, writeFenced } from './fences.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 

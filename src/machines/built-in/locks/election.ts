@@ -1,0 +1,180 @@
+/**
+ * Leader election among the processes of a service, which is unrelated to the election of Raft's leader. The
+ * leader is the holder of an exclusive lock. client.ts creates the election, and supplies that lock.
+ */
+
+import { argumentError, describeCause } from '../../../base/errors.ts'
+import { onAbort } from '../../../common/async.ts'
+import { RefusedError } from '../../../common/errors.ts'
+import { refuseGenerator } from '../../../common/generators.ts'
+import type { ClientContext } from '../../api/client.ts'
+import { LockLostError } from '../../api/errors.ts'
+import { copyFence } from '../../api/fence.ts'
+import { checkCallback } from '../shared/callback.ts'
+import { checkOnRead } from '../shared/renewal.ts'
+import { sleep } from '../shared/waiting.ts'
+import { refuseOptions } from '../shared/writes.ts'
+import type { Lock } from './lease.ts'
+import type { ObserveOptions } from './observe.ts'
+import type { Leader } from './table.ts'
+
+/** The part of one process in an election, from {@link LocksClient.election}. */
+export interface Election<Value = unknown> {
+  /**
+   * Takes part in the election, and calls `callback` each time this process becomes the leader. Resolves once
+   * the election's `signal` is aborted or `stop()` or `close()` is called, and the callback has finished.
+   *
+   * The callback gets a fencing `token`, which is higher for each later leader, and a `signal`, which is
+   * aborted when the leadership ends. Reading `signal.aborted` checks the lease. If the callback returns, the
+   * process remains the leader. If the callback throws, the error is logged, the leadership ends, and the
+   * process takes part again after one second. Pass the callback's argument as the `fence` of its commands.
+   * @throws UsageError if `callback` is not a function, is a generator or has a second parameter, or if
+   * `run` has been called before
+   * @throws RefusedError if the member is removed or shut out, or if the client can never work again. After
+   * a fatal error of the member, the reason is `stopped`, and the `cause` is that error
+   * @throws CommandRejectedError (`too-many-waiters`) if the lock already has 10,000 requests
+   */
+  run(
+    callback?: (leadership: { readonly token: number; readonly signal: AbortSignal }) => unknown,
+  ): Promise<void>
+  /**
+   * Returns whether this process is the leader. Each call compares the lease with the clock, whereas a stored
+   * result is stale after a pause of the process.
+   */
+  isLeader(): boolean
+  /**
+   * Streams the present leader, and then each change, without taking part in the election. An item is `null`
+   * while there is no leader, as between two leaders. A leader that has died remains until its lease expires.
+   *
+   * The stream waits through outages. If it falls behind the retained history, it continues with the present
+   * leader. It ends when its own `signal` or that of the election is aborted, or the process is stopped.
+   * @throws OptionsError if an option is unknown or invalid
+   * @throws RefusedError, from the stream, like `watch`
+   */
+  observe(options?: ObserveOptions): AsyncIterableIterator<Leader<Value> | null>
+}
+
+type Callback = NonNullable<Parameters<Election['run']>[0]>
+
+/** Waits for the lock until `signal` is aborted, and holds the lock until `hold` has settled. */
+type RequestLock = (signal: AbortSignal, hold: (lock: Lock) => Promise<void>) => Promise<unknown>
+
+/** Without a delay, a callback that always throws would flood the cluster with requests. */
+const retryDelayMs = 1000
+
+export function createElection(
+  context: ClientContext,
+  name: string,
+  callerSignal: AbortSignal | undefined,
+  requestLock: RequestLock,
+): Omit<Election, 'observe'> {
+  const subject = `the election ${JSON.stringify(name)}`
+  /** Aborted when this process leaves the election: by `callerSignal`, or because the process stops. */
+  const ended = new AbortController()
+  /** The signal of the present or latest leadership of this process. */
+  let leadership: AbortSignal | null = null
+  let hasRun = false
+  let loggedLoss: LockLostError | null = null
+
+  async function run(...args: Parameters<Election['run']>): Promise<void> {
+    refuseOptions(['run', 1, 'Pass the options to election()'], args)
+    const [callback = () => {}] = args
+    checkCallback(`run ${subject}`, callback)
+    if (hasRun) throw argumentError(`Cannot run ${subject} twice`, 'Call `election` again', name)
+    hasRun = true
+
+    /** Set if the election ends because of a removal or a fatal error, which `run` then throws. */
+    let failure = null as Error | null
+    const subscriptions = [
+      forwardAbort(callerSignal, ended),
+      context.beforeStop(() => ended.abort()),
+      context.onStop((error) => {
+        if (!isOrdinaryStop(error) && !ended.signal.aborted) failure = error
+        ended.abort(error)
+      }),
+    ]
+
+    try {
+      while (!ended.signal.aborted) await waitAndLead(callback)
+    } finally {
+      for (const unsubscribe of subscriptions) unsubscribe()
+    }
+    if (failure !== null) throw failure
+  }
+
+  /** Waits for the lock, and leads until the leadership ends. */
+  async function waitAndLead(callback: Callback): Promise<void> {
+    try {
+      await requestLock(ended.signal, (lock) => lead(lock, callback))
+    } catch (error) {
+      if (ended.signal.aborted) return
+      // The request itself waits through outages, so a retry would not help with any other error.
+      if (!(error instanceof LockLostError)) throw error
+      logLoss(error)
+    }
+    await sleep(context, retryDelayMs, ended.signal)
+  }
+
+  /**
+   * Logs the loss of the lock once, although both the lock's signal and `requestLock` report it. A release
+   * and a stop also abort the lock's signal, but are not losses.
+   */
+  function logLoss(reason: unknown): void {
+    const isStop = ended.signal.aborted && context.isStopping()
+    if (!(reason instanceof LockLostError) || reason === loggedLoss || isStop) return
+    loggedLoss = reason
+    context.log('warn', reason.message, { err: reason })
+  }
+
+  /** Calls `callback`, and resolves when the leadership has ended. The caller then releases the lock. */
+  async function lead(lock: Lock, callback: Callback): Promise<void> {
+    // A stop first waits for running jobs, and only then ends the election. A lock that is granted during
+    // that wait passes on unused.
+    if (context.isStopping()) return
+
+    // `requestLock` reports a loss only after the callback has finished, which a hung callback never does.
+    lock.signal.addEventListener('abort', () => logLoss(lock.signal.reason))
+
+    const controller = new AbortController()
+    const { signal } = controller
+    const aborted = new Promise((resolve) => signal.addEventListener('abort', resolve))
+    // The release aborts the lock's signal, so the leadership also ends if the callback throws.
+    forwardAbort(lock.signal, controller)
+    const unsubscribe = forwardAbort(ended.signal, controller)
+    // Reading `lock.signal.aborted` compares the lease with the clock.
+    checkOnRead(signal, () => lock.signal.aborted)
+    leadership = signal
+
+    try {
+      signal.throwIfAborted()
+      refuseGenerator(await callback(copyFence({ token: lock.token, signal }, lock)))
+      // The callback may have started work that continues until the signal is aborted.
+      await aborted
+    } catch (error) {
+      if (!isCausedByAbort(error, signal))
+        context.log('error', `the callback of ${subject} has failed: ${describeCause(error)}`, { err: error })
+    } finally {
+      unsubscribe()
+    }
+  }
+
+  return { run, isLeader: () => leadership?.aborted === false }
+}
+
+/** A fatal error has the same `reason` as a call of `stop()`, and differs only in having a `cause`. */
+function isOrdinaryStop(error: Error): boolean {
+  return error instanceof RefusedError && error.reason === 'stopped' && error.cause === undefined
+}
+
+/** Some functions, such as `stream.pipeline`, throw an `AbortError` that lacks the signal's reason. */
+function isCausedByAbort(error: unknown, signal: AbortSignal): boolean {
+  const { name, cause } = Object(error) as Partial<Error>
+  return signal.aborted && (error === signal.reason || cause === signal.reason || name === 'AbortError')
+}
+
+/** Aborts `target` with the reason of `source`. Returns a function that removes the listener. */
+function forwardAbort(source: AbortSignal | undefined, target: AbortController): () => void {
+  const abort = (): void => target.abort(source?.reason)
+  if (source?.aborted === true) abort()
+  return onAbort(source, abort)
+}

@@ -1,0 +1,89 @@
+/**
+ * Defines the machine of locks, which are shaped like the Web Locks API. The replicated part is in
+ * table.ts, and the methods that an application calls are in client.ts.
+ */
+
+import { isObject } from '../../../base/validate.ts'
+import { defineBuiltIn } from '../../api/built-in.ts'
+import type { Machine } from '../../api/definition.ts'
+import { boolean, leaseTime, optional, positiveInteger, schema, text } from '../shared/schemas.ts'
+import { createLocksClient, isSmallValue, lockMode, type LocksClient } from './client.ts'
+import {
+  type Claim,
+  createLockTable,
+  eventKey,
+  expireLease,
+  lockCommands,
+  lockQueries,
+  type LockTable,
+  type Variant,
+} from './table.ts'
+
+/**
+ * Returns a machine of exclusive and shared locks, with fair waiting, automatic renewal and fencing tokens.
+ *
+ * @example
+ * ```ts
+ * import { locks } from 'quorate-raft/machines'
+ * import { openNode } from 'quorate-raft/node'
+ *
+ * const node = await openNode({
+ *   name: 'app-0',
+ *   directory: 'data/locks',
+ *   machines: { locks: locks() },
+ * })
+ * await node.machines.locks.request('import', ({ token }) =>
+ *   console.log(`importing with token ${token}`),
+ * )
+ * await node.stop()
+ * ```
+ */
+export function locks(): Machine<LocksClient> {
+  const token = schema<number>(positiveInteger.expected, positiveInteger.accepts)
+  const tokenOrNull = schema<number | null>(
+    `${positiveInteger.expected} or null`,
+    (value) => value === null || positiveInteger.accepts(value),
+  )
+  const claim = schema<Claim>('a mode, a member, a lease and whether to wait', isClaim)
+  const { resolved } = defineBuiltIn({
+    kind: 'locks',
+    state: createLockTable,
+    eventKey,
+    commands: lockCommands,
+    queries: lockQueries,
+    onTimer: expireLease,
+    schemas: {
+      claim: [text, text, claim],
+      renew: [text, text, token],
+      release: [text, text],
+      forceRelease: [text, text, tokenOrNull],
+      list: [optional(text), optional(text)],
+      leader: [text],
+    },
+    client: createLocksClient,
+  })
+  const tokenOf = ({ requests }: LockTable, key: string) => requests.get(key)?.token
+  // The holder of a lock may be what deletes old data.
+  return { resolved: { ...resolved, tokenOf, exemptFromQuota: Object.keys(lockCommands) } }
+}
+
+/** Checks every field, because a client may send any value as a claim. */
+function isClaim(value: unknown): boolean {
+  const { mode, member, ttlMs, wait, ...variant } = Object(value) as Partial<Claim>
+  return (
+    lockMode.accepts(mode) &&
+    typeof member === 'string' &&
+    leaseTime.accepts(ttlMs) &&
+    boolean.accepts(wait) &&
+    isVariant(mode, variant)
+  )
+}
+
+/** Only an exclusive request may have a `limit` or a `candidate`, and never both. */
+function isVariant(mode: unknown, { limit, candidate }: Variant): boolean {
+  if (limit === undefined && candidate === undefined) return true
+  if (mode !== 'exclusive') return false
+  if (candidate === undefined) return positiveInteger.accepts(limit)
+  const hasOnlyValue = isObject(candidate) && Object.keys(candidate).every((key) => key === 'value')
+  return limit === undefined && hasOnlyValue && isSmallValue(candidate.value ?? null)
+}

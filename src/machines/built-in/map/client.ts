@@ -1,0 +1,242 @@
+/**
+ * The methods of a map, as a member or a client exposes them. They are built from the commands and queries of
+ * map.ts, by packing their values (values.ts), hiding those for leases, and adding `follow` and
+ * `register`.
+ */
+
+import { argumentError } from '../../../base/errors.ts'
+import type { ClientContext, MachineCallOptions } from '../../api/client.ts'
+import type { WatchOptions, WatchStream } from '../../api/watch.ts'
+import { guardWrite } from '../shared/writes.ts'
+import { follow, type Followed, type FollowOptions } from './follow.ts'
+import {
+  createRegister,
+  type RegisteredKeys,
+  type RegisterOptions,
+  type Registration,
+} from './registration.ts'
+import { checkSetOptions } from './schemas.ts'
+import type { LeaseCalls } from './shared-lease.ts'
+import type { KeyDescription, MapEntry, MapEvent, MapPage, MapRange, MapUpdate, SetOptions } from './types.ts'
+import { CallPacker, unpack, unpackEntry } from './values.ts'
+
+/** The commands and queries of a map. Values are copied, and compared by their contents. */
+export interface MapMethods<Value> {
+  /** Returns the value, or `undefined` if the key is missing. */
+  readonly get: (key: string) => Promise<Value | undefined>
+  /** Returns the value and the revision of its write, or `undefined` if the key is missing. */
+  readonly getEntry: (key: string) => Promise<MapEntry<Value> | undefined>
+  /**
+   * Like `getEntry`, with the remaining time to live and whether the key is registered.
+   * @throws RefusedError (`unknown-command`) if the member of a client runs 1.0.0-rc.2. Upgrade the members
+   */
+  readonly describe: (key: string) => Promise<KeyDescription<Value> | undefined>
+  /**
+   * Sets a key to a value of the default codec. Like every write, fails with `ERR_INVALID_ARGUMENT`
+   * if the value is `undefined`, contains `NaN` or an invalid `Date`, or has more than 128 levels.
+   */
+  readonly set: (key: string, value: Value, options?: SetOptions) => Promise<void>
+  /** Returns whether the key existed. For a conditional deletion, use `update`. */
+  readonly delete: (key: string) => Promise<boolean>
+  /**
+   * Sets a key if the key has the expected value, and returns whether the key was set. To require a missing
+   * key, expect `undefined`. The new value must not be `undefined`; for a conditional deletion, use `update`.
+   */
+  readonly compareAndSet: (
+    key: string,
+    expected: Value | undefined,
+    value: Value,
+    options?: SetOptions,
+  ) => Promise<boolean>
+  /**
+   * Makes up to 1,000 changes atomically if every key has its expected value and revision, and returns
+   * whether the changes were made. Fails with `ERR_INVALID_ARGUMENT` if it would set a key twice, or both set
+   * and delete it.
+   */
+  readonly update: (updates: readonly MapUpdate<Value>[]) => Promise<boolean>
+  /**
+   * Adds `by`, or 1, to a number atomically, and returns the sum. A missing key counts as 0. `ttlMs` applies
+   * only if this call creates the key, and an existing key keeps its time to live.
+   * Fails with `ERR_INVALID_ARGUMENT` unless `by` is a finite number.
+   * @throws CommandRejectedError (`not-a-number`) if the key has another type of value, or (`inexact-result`)
+   * if the sum would be rounded, or would exceed `Number.MAX_SAFE_INTEGER` in magnitude
+   * @throws RefusedError (`unknown-command`) with `ttlMs`, while the member or the leader runs 1.0.0-rc.2
+   */
+  readonly increment: (key: string, by?: number, options?: SetOptions) => Promise<number>
+  /**
+   * Returns entries in the order of their keys. A page ends at `limit`, or once the page has 10,000 entries
+   * or 1 MiB.
+   * @throws CommandRejectedError (`range-too-large`) if there is no `limit`, and the range does not fit into
+   * one page
+   */
+  readonly list: (range?: MapRange) => Promise<MapPage<Value>>
+}
+
+/** A map as `node.machines` exposes it. */
+export interface MapClient<Value> extends MapMethods<Value> {
+  /**
+   * Returns the commands and queries with these options, as in `flags.with({ signal }).get('beta')`.
+   * `register`, `watch` and `follow` last longer than one request, and take options of their own.
+   */
+  with(options: MachineCallOptions): MapMethods<Value>
+  /**
+   * Sets a key, and keeps it for as long as this process lives. Renewals cause no event. A stop of the node
+   * or the client deletes the key at once. If the key expires while the process is cut off, the process sets
+   * it again when it returns, unless the key exists.
+   *
+   * Any later write, deletion or registration of the key takes it over, and ends this registration. The call
+   * fails like `set`, or with a `RefusedError` (`stopped`) if a stop begins first. The key is then not kept.
+   * @throws OptionsError if an option is unknown or invalid
+   *
+   * @example
+   * ```ts
+   * import { map } from 'quorate-raft/machines'
+   * import { openNode } from 'quorate-raft/node'
+   *
+   * const machines = { services: map<string>() }
+   * const node = await openNode({ name: 'a', directory: 'data/services', machines })
+   * const registration = await node.machines.services.register('api/a', '10.0.0.1:8080')
+   * await registration.unregister()
+   * await node.stop()
+   * ```
+   */
+  register(key: string, value: Value, options?: RegisterOptions): Promise<Registration>
+  /**
+   * Streams committed changes in order, once each. The stream ends when the signal is aborted or the node is
+   * stopped.
+   * @throws PositionError, from the stream, if `after` is unknown or the watcher is behind the retained
+   * history
+   * @throws RefusedError, from the stream, if the node fails, is removed or cannot catch up with `after`.
+   * With `failIfStale`, also if the member is cut off
+   */
+  watch(options?: WatchOptions): WatchStream<MapEvent<Value>>
+  /**
+   * Streams the present contents of the map, and then its contents after each change. The stream reads a map
+   * of any size in pages, waits through outages, and reads the map again after falling behind the history.
+   * The stream ends and fails like the stream of `watch`.
+   *
+   * @example
+   * ```ts
+   * import { map } from 'quorate-raft/machines'
+   * import { openNode } from 'quorate-raft/node'
+   *
+   * const node = await openNode({
+   *   name: 'app-0',
+   *   directory: 'data/flags',
+   *   machines: { flags: map<boolean>() },
+   * })
+   * for await (const { entries } of node.machines.flags.follow()) console.log(entries)
+   * ```
+   */
+  follow(options?: FollowOptions): AsyncIterableIterator<Followed<Value>>
+}
+
+/** @param machine - has a method for each command and query of the map */
+export function createMapClient<Value>(machine: object, context: ClientContext): MapClient<Value> {
+  // The compiler cannot resolve the types of the methods for a generic value.
+  const packed = machine as PackedCalls<Value> & CommonCalls<PackedCalls<Value>, Value>
+  const keys: RegisteredKeys = new Map()
+  const calls: AllCalls<Value> & CommonCalls<AllCalls<Value>, Value> = {
+    ...withPacking(packed, machine, context, keys),
+    with: (callOptions) => withPacking(packed.with(callOptions), machine, context, keys),
+    watch: packed.watch,
+  }
+  return {
+    ...withoutLeaseCalls(calls),
+    with: (callOptions) => ({ ...withoutLeaseCalls(calls.with(callOptions)), ...refusedAfterWith }),
+    watch: calls.watch,
+    follow: (followOptions) => follow(calls, context, followOptions),
+    register: guardWrite(
+      machine,
+      ['register', 3, 'Pass `ttlMs` in the third argument'],
+      createRegister(calls, context, keys),
+    ),
+  }
+}
+
+type AllCalls<Value> = MapMethods<Value> & LeaseCalls
+
+type PackedCalls<Value> = AllCalls<Value> & { readonly incrementWithTtl: MapMethods<Value>['increment'] }
+
+interface CommonCalls<Calls, Value> {
+  readonly with: (options: MachineCallOptions) => Calls
+  readonly watch: MapClient<Value>['watch']
+}
+
+/** The types omit these methods after `with`. In JavaScript, a call gets an error that explains why. */
+const refusedAfterWith = {
+  register: () => refuseAfterWith('register'),
+  watch: () => refuseAfterWith('watch'),
+  follow: () => refuseAfterWith('follow'),
+}
+
+function refuseAfterWith(method: string): never {
+  const summary = `Cannot call ${method}() after with(), whose options apply to single commands and queries`
+  throw argumentError(summary, `Call ${method}() on the map itself`, method)
+}
+
+const optionsFix =
+  'Pass `ttlMs` directly after the value or the amount, a condition to update(), and the options of a request to with()'
+const deleteFix =
+  'For a condition, call update([{ key, delete: true, expectedRevision }]). Pass the options of a request to with()'
+const updateFix = 'Set `ttlMs` or a condition in each update. Pass the options of a request to with()'
+
+/** Wraps the writes, and the queries whose results have values. See values.ts. */
+function withPacking<Value>(
+  { incrementWithTtl, ...calls }: PackedCalls<Value>,
+  machine: object,
+  context: ClientContext,
+  keys: RegisteredKeys,
+): AllCalls<Value> {
+  const packer = (): CallPacker => new CallPacker(context.maxCallBytes())
+  function writeTo<Result>(key: string, result: Promise<Result>): Promise<Result> {
+    keys.get(key)?.observeWrite(result)
+    return result
+  }
+  return {
+    ...calls,
+    get: async (key) => unpack(await calls.get(key)),
+    getEntry: async (key) => unpackEntry(await calls.getEntry(key)),
+    describe: async (key) => unpackEntry(await calls.describe(key)),
+    async list(range) {
+      const page = await calls.list(range)
+      for (const entry of page.entries) entry[1] = unpack(entry[1])
+      return page
+    },
+    set: guardWrite(machine, ['set', 3, optionsFix], (key, value, options) =>
+      writeTo(key, calls.set(key, packer().pack(value), options)),
+    ),
+    delete: guardWrite(machine, ['delete', 1, deleteFix], (key) => calls.delete(key)),
+    compareAndSet: guardWrite(machine, ['compareAndSet', 4, optionsFix], (key, expected, value, options) => {
+      const both = packer()
+      return writeTo(key, calls.compareAndSet(key, both.pack(expected), both.pack(value), options))
+    }),
+    update: guardWrite(machine, ['update', 1, updateFix], (updates, ...rest) => {
+      const result = calls.update(packer().packUpdates(updates), ...rest)
+      // Malformed updates are left for the schema to report.
+      const list: readonly (MapUpdate<Value> | null)[] = Array.isArray(updates) ? updates : []
+      for (const one of list) if (one?.value !== undefined) keys.get(one.key)?.observeWrite(result)
+      return result
+    }),
+    increment: guardWrite(machine, ['increment', 3, optionsFix], (key, by, options) => {
+      checkSetOptions(options)
+      const hasTtl = options?.ttlMs !== undefined
+      return writeTo(key, hasTtl ? incrementWithTtl(key, by, options) : calls.increment(key, by))
+    }),
+    register: guardWrite(machine, ['register', 5, ''], (key, value, ...rest) =>
+      calls.register(key, packer().pack(value), ...rest),
+    ),
+  }
+}
+
+function withoutLeaseCalls<Value>(calls: AllCalls<Value>): MapMethods<Value> {
+  const {
+    register: _register,
+    renew: _renew,
+    revoke: _revoke,
+    unregister: _unregister,
+    registrations: _list,
+    ...methods
+  } = calls
+  return methods
+}

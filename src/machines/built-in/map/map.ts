@@ -1,0 +1,141 @@
+/**
+ * Defines the built-in map: its commands and queries, as the cluster runs them. table.ts stores the keys,
+ * leases.ts stores the registrations, and client.ts has the methods that an application calls.
+ */
+
+import { defineBuiltIn } from '../../api/built-in.ts'
+import type { Machine } from '../../api/definition.ts'
+import type { HistoryOptions } from '../../api/watch.ts'
+import { table } from '../../data/table.ts'
+import { checkOptions } from '../shared/schemas.ts'
+import { createMapClient, type MapClient } from './client.ts'
+import {
+  addRegistration,
+  createLeaseState,
+  isLeaseRevoked,
+  listRegistrations,
+  onMapTimer,
+  registeredKey,
+  removeRegistration,
+  renewLease,
+  revokeLease,
+} from './leases.ts'
+import { mapOperations } from './operations.ts'
+import { mapSchemas } from './schemas.ts'
+import {
+  applyUpdates,
+  deleteKey,
+  describeKey,
+  erase,
+  getEntry,
+  increment,
+  purgeAndRead,
+  readPage,
+  write,
+} from './table.ts'
+import type { MapChange, MapRange, MapUpdate, SetOptions } from './types.ts'
+import { fromStored, matches } from './values.ts'
+
+/** Options of {@link map}. */
+export interface MapOptions {
+  /** Limits the changes that are retained for watchers. */
+  readonly history?: HistoryOptions | undefined
+}
+
+/**
+ * Returns a replicated map, with compare-and-set, atomic updates of several keys, expiry and watch.
+ *
+ * @example
+ * ```ts
+ * import { map } from 'quorate-raft/machines'
+ * import { openNode } from 'quorate-raft/node'
+ *
+ * const node = await openNode({
+ *   name: 'app-0',
+ *   directory: 'data/flags',
+ *   machines: { flags: map<boolean>() },
+ * })
+ * await node.machines.flags.set('dark-mode', true, { ttlMs: 60_000 })
+ * await node.stop()
+ * ```
+ */
+export function map<Value>(options: MapOptions = {}): Machine<MapClient<Value>> {
+  checkOptions(options, {
+    history: { expected: 'an object', accepts: (value) => typeof value === 'object' },
+  })
+
+  const { resolved } = defineBuiltIn({
+    kind: 'map',
+    state: () => ({ values: table<Value>(), ...createLeaseState() }),
+    eventKey: (change: MapChange<Value>) => change.key,
+    history: options.history,
+    commands: {
+      set(context, key: string, value: Value, { ttlMs }: SetOptions = {}) {
+        write(context, key, value, ttlMs)
+      },
+      delete: (context, key: string) => deleteKey(context, key),
+      compareAndSet(
+        context,
+        key: string,
+        expected: Value | undefined,
+        value: Value,
+        { ttlMs }: SetOptions = {},
+      ) {
+        if (!matches(purgeAndRead(context, key)?.value, expected)) return false
+        write(context, key, value, ttlMs)
+        return true
+      },
+      update: (context, updates: readonly MapUpdate<Value>[]) => applyUpdates(context, updates),
+      // Only operations.ts sends this command. `takesOver` marks the updates that are exempt.
+      updateUnlessRegistered(context, updates: readonly MapUpdate<Value>[], takesOver: readonly boolean[]) {
+        const isRefused = updates.some(({ key }, i) => takesOver[i] !== true && context.state.owners.has(key))
+        return !isRefused && applyUpdates(context, updates)
+      },
+      increment: (context, key: string, by?: number) => increment(context, key, by ?? 1),
+      // A leader of 1.0.0-rc.2 would ignore an option of `increment`.
+      incrementWithTtl: (context, key: string, by?: number, { ttlMs }: SetOptions = {}) =>
+        increment(context, key, by ?? 1, ttlMs),
+      // Only shared-lease.ts sends the remaining commands. `LeaseCalls` describes them.
+      register(context, key: string, value: Value, ...[lease, id, ifMissing]: [string, number, boolean]) {
+        if (isLeaseRevoked(context, lease)) return false
+        const registered = registeredKey(context, lease, id)
+        if (registered !== undefined) return registered !== null
+        if (ifMissing && purgeAndRead(context, key) !== undefined) return false
+        write(context, key, value)
+        addRegistration(context, lease, id, key)
+        return true
+      },
+      renew: (context, lease: string) => renewLease(context, lease),
+      revoke: (context, lease: string) => revokeLease(context, lease, (key) => erase(context, key, 'delete')),
+      unregister(context, lease: string, id: number) {
+        removeRegistration(context, lease, id, (key) => erase(context, key, 'delete'))
+      },
+    },
+    queries: {
+      get: (context, key: string) => getEntry(context, key)?.value,
+      getEntry: (context, key: string) => getEntry(context, key),
+      describe(context, key: string) {
+        const entry = describeKey(context, key)
+        return entry && { ...entry, value: fromStored(entry.value) }
+      },
+      list: (context, range: MapRange = {}) => ({
+        ...readPage(context, range),
+        position: context.position,
+      }),
+      registrations: ({ state }, lease: string, afterId?: number) => listRegistrations(state, lease, afterId),
+    },
+    onTimer: (context, timer) => onMapTimer(context, timer, (key, why) => erase(context, key, why)),
+    client: (machine, context) => createMapClient<Value>(machine, context),
+  })
+
+  const needs = {
+    timerClock: 'elapsed-with-downtime',
+    rowForm: 'revision-and-value',
+    borrowsBytes: true,
+  } as const
+  // The keys of a live process must not expire at the quota, and those of a stopped one must not stay.
+  const exemptFromQuota = ['renew', 'revoke']
+  const operations = new Map(Object.entries({ ...mapOperations }))
+  // The option `schemas` would also limit the number of objects in a value (see input-limits.ts).
+  return { resolved: { ...resolved, ...needs, exemptFromQuota, operations, memberSchemas: mapSchemas() } }
+}

@@ -1,0 +1,181 @@
+/** The operations of a map, which `quorate-raft map` calls. Values in their arguments are packed. */
+
+import type { Encoded } from '../../../common/encoded.ts'
+import type { OperationContext } from '../../api/operation.ts'
+import type { MapClient } from './client.ts'
+import { describeKey, type DescribeContext } from './table.ts'
+import type { KeyDescription, MapEvent } from './types.ts'
+import { matches, validateValue } from './values.ts'
+
+type Context = OperationContext<MapClient<unknown>, DescribeContext>
+
+/** The value is in its stored form, or is `undefined` if only the keys were selected. */
+export type ScannedKey = { readonly key: string } & KeyDescription<Encoded | undefined>
+
+export interface KeyChange {
+  readonly key: string
+  /** Without a value, the key is deleted. */
+  readonly value?: unknown
+  readonly ttlMs?: number | undefined
+  /** Whether the operator has agreed to change the key although it is registered. */
+  readonly takesOver?: boolean
+}
+
+export interface WriteResult {
+  readonly changed: number
+  readonly unchanged: number
+  /** The keys that the operator has not allowed to be changed. */
+  readonly kept: readonly string[]
+}
+
+/** An item of `watch`. One without a change only advances the position. */
+interface WatchStep {
+  readonly position: string
+  readonly change?: MapEvent<unknown>
+}
+
+export interface MapOperations {
+  readonly scan: { readonly isChange: false; readonly run: typeof scan }
+  readonly watch: { readonly isChange: false; readonly run: typeof watch }
+  readonly set: { readonly isChange: true; readonly run: typeof set }
+  readonly delete: { readonly isChange: true; readonly run: typeof write }
+  readonly import: { readonly isChange: true; readonly run: typeof write }
+}
+
+export const mapOperations: MapOperations = {
+  scan: { isChange: false, run: scan },
+  watch: { isChange: false, run: watch },
+  set: { isChange: true, run: set },
+  delete: { isChange: true, run: write },
+  import: { isChange: true, run: write },
+}
+
+/** These limits bound the time for which one page blocks the event loop. */
+const maxPageKeys = 1000
+const maxPageBytes = 2 ** 18
+const positionIntervalMs = 1000
+
+/** The query makes the state linearizable, and fails if this member must not serve it. */
+async function captureLatest({ call, capture }: Context): Promise<ReturnType<Context['capture']>> {
+  await call('getEntry', '')
+  return capture()
+}
+
+/** Yields the keys of one state in pages. */
+async function* scan(
+  context: Context,
+  prefix: string,
+  selection: 'entries' | 'keys' | 'registered-keys',
+): AsyncGenerator<ScannedKey[]> {
+  const captured = await captureLatest(context)
+  const { values, owners } = captured.state
+  let page: ScannedKey[] = []
+  let bytes = 0
+  for (const key of (selection === 'registered-keys' ? owners : values).keys({ prefix })) {
+    const entry = describeKey(captured, key)
+    if (entry === undefined) continue
+    const value = selection === 'entries' ? entry.value : undefined
+    page.push({ key, ...entry, value })
+    bytes += key.length + (value?.length ?? 0)
+    if (page.length < maxPageKeys && bytes < maxPageBytes) continue
+    yield page
+    page = []
+    bytes = 0
+  }
+  if (page.length > 0) yield page
+}
+
+/** Also yields the position at intervals, so that a watch of a quiet key can continue on another member. */
+async function* watch(
+  context: Context,
+  text: string,
+  selects: 'key' | 'prefix',
+  after: string | undefined,
+): AsyncGenerator<WatchStep> {
+  const { client, clock, signal } = context
+  let position = after ?? (await captureLatest(context)).position
+  for (;;) {
+    yield { position }
+    const stream = client.watch({ [selects]: text, after: position, signal, failIfStale: true })
+    let isInterrupted = false as boolean
+    const cancel = clock.setTimer(positionIntervalMs, () => {
+      isInterrupted = true
+      void stream.return?.()
+    })
+    try {
+      for await (const change of stream) yield { position: change.position, change }
+    } finally {
+      cancel()
+    }
+    if (!isInterrupted) return
+    position = stream.position as string
+  }
+}
+
+/**
+ * Yields whether the key was set. It is not if it has another revision, or would be taken over unasked.
+ * @param expectedRevision - 0 requires the key to be missing
+ */
+async function* set(
+  context: Context,
+  changes: readonly [KeyChange],
+  expectedRevision: number | undefined,
+): AsyncGenerator<boolean> {
+  const condition = { expectedRevision: expectedRevision === 0 ? undefined : expectedRevision }
+  yield await commit(context, changes, expectedRevision === undefined ? {} : condition)
+}
+
+/**
+ * Makes the changes that are needed and allowed, in one command.
+ * @param mayReplace - whether a key that exists with another value is changed
+ */
+async function* write(
+  context: Context,
+  changes: readonly KeyChange[],
+  mayReplace: boolean,
+): AsyncGenerator<WriteResult> {
+  // The command fails if a key is created or registered after the capture. The next attempt sees that.
+  const condition = mayReplace ? {} : { expectedRevision: undefined }
+  for (;;) {
+    const captured = await captureLatest(context)
+    const needed: KeyChange[] = []
+    const kept: string[] = []
+    for (const change of changes) {
+      // The stored values may be far larger than the batch with which they are compared.
+      await context.pause()
+      const action = chooseAction(change, describeKey(captured, change.key), mayReplace)
+      if (action === 'write') needed.push(change)
+      else if (action === 'keep') kept.push(change.key)
+    }
+    if (needed.length > 0 && !(await commit(context, needed, condition))) continue
+    yield { changed: needed.length, unchanged: changes.length - needed.length - kept.length, kept }
+    return
+  }
+}
+
+function chooseAction(
+  { value, ttlMs, takesOver = false }: KeyChange,
+  current: KeyDescription<Encoded> | undefined,
+  mayReplace: boolean,
+): 'write' | 'keep' | 'none' {
+  if (current === undefined) return value === undefined ? 'none' : 'write'
+  const isSame = validateValue(value) === null && matches(current.value, value)
+  if (!mayReplace) return isSame ? 'none' : 'keep'
+  if (current.isRegistered) return takesOver ? 'write' : 'keep'
+  return isSame && ttlMs === undefined && current.expiresInMs === null ? 'none' : 'write'
+}
+
+/**
+ * Returns whether the changes were made. A condition on each key's revision would notice a registration too,
+ * but would never hold for a key that the application writes constantly.
+ */
+async function commit({ call }: Context, changes: readonly KeyChange[], condition: object): Promise<boolean> {
+  const updates = changes.map((change) => ({ ...toUpdate(change), ...condition }))
+  const takesOver = changes.map((change) => change.takesOver === true)
+  return (await call('updateUnlessRegistered', updates, takesOver)) as boolean
+}
+
+function toUpdate({ key, value, ttlMs }: KeyChange): object {
+  if (value === undefined) return { key, delete: true }
+  return ttlMs === undefined ? { key, value } : { key, value, ttlMs }
+}

@@ -1,0 +1,227 @@
+/**
+ * A map's `register`: which registration of a key is the present one in this process, and which claims
+ * (shared-lease.ts) may hold the key for it. Each call sends a new claim, whose lease depends on its `ttlMs`.
+ */
+
+import { detached } from '../../../common/async-context.ts'
+import { settlesWithin } from '../../../common/async.ts'
+import { CommandRejectedError, OutcomeUnknownError } from '../../../common/errors.ts'
+import { copyValue } from '../../../common/plain-data.ts'
+import type { ClientContext } from '../../api/client.ts'
+import { defaultLeaseMs } from '../shared/renewal.ts'
+import { checkOptions, leaseTime } from '../shared/schemas.ts'
+import { retryUntilStop, stoppingError } from '../shared/waiting.ts'
+import { type Calls, type Claim, SharedLease } from './shared-lease.ts'
+
+/** Options of a map's `register`. */
+export interface RegisterOptions {
+  /**
+   * The key expires once the cluster has had a leader for this many milliseconds since the last renewal, from
+   * 100 ms to one day.
+   * @defaultValue 10,000
+   */
+  readonly ttlMs?: number | undefined
+}
+
+/** A key that lasts as long as this process. See `MapClient.register`. */
+export interface Registration extends AsyncDisposable {
+  /**
+   * Aborted when the registration ends: by `unregister`, by a stop, or by a takeover of the key. After a
+   * takeover, the reason is a `CommandRejectedError` (`taken-over`). The abort follows the next renewal,
+   * which is due four times per `ttlMs`. If this process registers the key again, the abort directly follows
+   * the resolution of that call. An expiry does not end the registration.
+   */
+  readonly signal: AbortSignal
+  /**
+   * Deletes the key, unless it was taken over. If the cluster is unreachable, the promise resolves after
+   * `ttlMs`, and the deletion follows later. The method may be called again, and never rejects.
+   */
+  unregister(): Promise<void>
+}
+
+/** The queries of the map that tell what has become of a key. */
+interface Reads {
+  describe(key: string): Promise<{ readonly isRegistered: boolean } | undefined>
+  getEntry(key: string): Promise<object | undefined>
+}
+
+/** The registered keys of one process in one map. */
+export type RegisteredKeys = Map<string, RegisteredKey>
+
+/** Returns the method `register` of one process. */
+export function createRegister(
+  calls: Calls & Reads,
+  context: ClientContext,
+  keys: RegisteredKeys,
+): (key: string, value: unknown, options?: RegisterOptions) => Promise<Registration> {
+  const leases = new Map<number, SharedLease>()
+  return async (key, value, options = {}) => {
+    checkOptions(options, { ttlMs: leaseTime })
+    const { ttlMs = defaultLeaseMs } = options
+    const copy = copyIfSupported(value)
+    if (context.isStopping()) throw stoppingError(context)
+    // The renewals outlive this call, and must not keep its async context.
+    const lease =
+      leases.get(ttlMs) ?? detached(() => new SharedLease(calls, context, ttlMs, () => leases.delete(ttlMs)))
+    leases.set(ttlMs, lease)
+    const registered = keys.get(key) ?? new RegisteredKey(key, calls, context, keys)
+    keys.set(key, registered)
+    return registered.register(copy, lease, ttlMs)
+  }
+}
+
+/**
+ * One key of this process, for as long as it has a present registration or a pending call.
+ *
+ * A key usually has one claim. After a change with an unknown outcome, or after concurrent changes, any of
+ * several claims may hold the key. They all belong to the present registration, and are all renewed, until
+ * `#check` has found the holder.
+ */
+class RegisteredKey {
+  readonly #key: string
+  readonly #reads: Reads
+  readonly #context: ClientContext
+  readonly #keys: RegisteredKeys
+  /** Controls the signal of the present registration, which is that of the last call to succeed. */
+  #present: AbortController | null = null
+  /**
+   * The claims of settled calls that may hold the key, newest first. The array is replaced at each change.
+   */
+  #claims: readonly Claim[] = []
+  #callCount = 0
+  #pendingCalls = 0
+  /** Whether a check has begun, or was put off, and has not found the holder. */
+  #isCheckDue = false
+  /** The `#callCount` at the latest warning. */
+  #warnedAt = 0
+
+  constructor(key: string, reads: Reads, context: ClientContext, keys: RegisteredKeys) {
+    this.#key = key
+    this.#reads = reads
+    this.#context = context
+    this.#keys = keys
+  }
+
+  async register(value: unknown, lease: SharedLease, ttlMs: number): Promise<Registration> {
+    const controller = new AbortController()
+    const replaced = this.#claims
+    const claim = lease.add(this.#key, value, {
+      onLost: () => this.#check(),
+      onEnd: (reason) => {
+        controller.abort(reason)
+        void this.#end(reason)
+      },
+    })
+
+    this.#callCount++
+    this.#pendingCalls++
+    try {
+      // The claim is declined only if the revocation at a stop has passed it.
+      if (!(await claim.send({ ifMissing: false }))) throw stoppingError(this.#context)
+      const earlier = this.#present
+      this.#present = controller.signal.aborted ? null : controller
+      void this.#keepOnly([claim, ...this.#claims.filter((other) => !replaced.includes(other))])
+      // A listener tells a change from a takeover by the handle that its caller holds, so the caller must
+      // have the new one first.
+      if (earlier !== null) this.#context.clock.defer(() => earlier.abort(takenOverError()))
+    } catch (error) {
+      const mayBeNeeded = this.#present !== null || this.#pendingCalls > 1
+      if (error instanceof OutcomeUnknownError && mayBeNeeded) this.#claims = [claim, ...this.#claims]
+      else claim.forget()
+      throw error
+    } finally {
+      if (--this.#pendingCalls === 0) this.#afterCalls()
+    }
+
+    let ended: Promise<unknown> = Promise.resolve()
+    const unregister = async (): Promise<void> => {
+      if (this.#present === controller) ended = this.#end()
+      await settlesWithin(this.#context.clock, ttlMs, ended)
+    }
+    return { signal: controller.signal, unregister, [Symbol.asyncDispose]: unregister }
+  }
+
+  /** Warns as soon as a write of this process has succeeded, because it may stop before its next renewal. */
+  observeWrite(result: Promise<unknown>): void {
+    void result.then((isWritten) => isWritten !== false && this.#warn()).catch(() => {})
+  }
+
+  #afterCalls(): void {
+    if (this.#present === null) return void this.#end()
+    if (this.#claims.length === 1 && !this.#isCheckDue) return
+
+    // A later call starts its own retries, so they do not accumulate during an outage.
+    const callCount = this.#callCount
+    const check = async (): Promise<void> => (callCount === this.#callCount ? this.#check() : undefined)
+    void detached(() => retryUntilStop(this.#context, 'the check of a registered key', check))
+  }
+
+  /**
+   * Keeps the claim that holds the key. If the key has expired, the newest claim sets it again. If the key
+   * exists and no claim holds it, it was taken over.
+   */
+  async #check(): Promise<void> {
+    const claims = this.#claims
+    // A pending call may have taken the key from these claims. `#afterCalls` then repeats the check.
+    const isOutdated = (): boolean => this.#pendingCalls > 0 || this.#claims !== claims
+    this.#isCheckDue = true
+    if (isOutdated() || this.#present === null) return
+
+    for (const claim of claims) {
+      const isHeld = await claim.send({ ifMissing: true })
+      if (isOutdated()) return
+      if (!isHeld) continue
+      this.#isCheckDue = false
+      return void this.#keepOnly([claim])
+    }
+    void this.#end(takenOverError())
+    await this.#warnIfWritten()
+  }
+
+  /** Ends the present registration. A pending call continues, and may become the next one. */
+  #end(reason?: unknown): Promise<unknown> {
+    const present = this.#present
+    this.#present = null
+    if (this.#pendingCalls === 0 && this.#keys.get(this.#key) === this) this.#keys.delete(this.#key)
+    const released = this.#keepOnly([])
+    present?.abort(reason)
+    return released
+  }
+
+  /** Releases all other claims. */
+  #keepOnly(claims: readonly Claim[]): Promise<unknown> {
+    const others = this.#claims.filter((claim) => !claims.includes(claim))
+    this.#claims = claims
+    return Promise.all(others.map((claim) => claim.release()))
+  }
+
+  /** A deletion, or the registration of another process, leaves nothing behind and needs no warning. */
+  async #warnIfWritten(): Promise<void> {
+    const key = this.#key
+    // A member of release 1.0.0-rc.2 lacks `describe`, so any key that exists counts as written.
+    const entry = await this.#reads.describe(key).catch(() => this.#reads.getEntry(key))
+    if (entry !== undefined && !('isRegistered' in entry && entry.isRegistered)) this.#warn()
+  }
+
+  #warn(): void {
+    if (this.#warnedAt === this.#callCount) return
+    this.#warnedAt = this.#callCount
+    const message =
+      'a write has taken over a registered key, which may now outlive this process; to change the value of a registered key, call register() again'
+    this.#context.log('warn', message, { key: this.#key })
+  }
+}
+
+/** Returns an unsupported value as it is, so that the schema of the call reports it. */
+function copyIfSupported(value: unknown): unknown {
+  try {
+    return copyValue(value)
+  } catch {
+    return value
+  }
+}
+
+function takenOverError(): Error {
+  const message = 'The registration has ended, because a later write, deletion or registration took its key'
+  return new CommandRejectedError('taken-over', { message })
+}

@@ -1,0 +1,73 @@
+/**
+ * Checks and calls the application's function that runs under a lease: the callback of a lock or an election,
+ * or a job.
+ */
+
+import { argumentError } from '../../../base/errors.ts'
+import { isObject } from '../../../base/validate.ts'
+import { assertNoGenerator, callbackAdvice, refuseGenerator } from '../../../common/generators.ts'
+import { copyFence } from '../../api/fence.ts'
+
+/**
+ * Refuses the functions that return before their work is done, which would then run without the lease.
+ * @param operation - such as `request a lock`
+ * @throws UsageError unless `callback` is a function with at most one parameter, and no generator
+ */
+export function checkCallback(operation: string, callback: unknown): void {
+  if (typeof callback !== 'function')
+    throw argumentError(
+      `Cannot ${operation} with a callback that is not a function`,
+      callbackAdvice,
+      callback,
+    )
+  assertNoGenerator(operation, callback)
+  // The result of `util.promisify` supplies `done` itself, but has the `length` of the original function.
+  const isPromisified = Reflect.get(callback, Symbol.for('nodejs.util.promisify.custom')) === callback
+  if (callback.length > (isPromisified ? 2 : 1)) {
+    const summary = `Cannot ${operation} with a callback that has a second parameter, such as \`done\``
+    throw argumentError(summary, callbackAdvice, callback)
+  }
+}
+
+/**
+ * Checks the result of a job, which nothing uses. The result of a lock's callback may be an Observable,
+ * because the caller receives it.
+ * @throws UsageError if the result is a generator or an Observable
+ */
+export function checkJobResult(result: unknown): void {
+  refuseGenerator(result)
+  // RxJS uses the string unless a polyfill had defined the symbol when RxJS was loaded.
+  const { observable = '@@observable' } = Symbol as { readonly observable?: symbol }
+  if (!isObject(result) || !(observable in result || '@@observable' in result)) return
+  const fix = 'Wait for its end, as in `await observable.forEach(() => {})`'
+  throw argumentError('The job has returned an Observable, to which nothing subscribes', fix, result)
+}
+
+/**
+ * Calls `callback` with an object that has `fields` and `signal`, and returns its result.
+ *
+ * A callback that has read the property `signal`, and returns after the abort, may have given up, so its
+ * return is no success. Any other callback cannot have noticed the abort.
+ * @param fields - must be a fence (api/fence.ts). The callback's argument becomes the same fence
+ * @param isAborted - tells whether the signal counts as aborted once the callback has returned
+ * @throws the reason of `signal` if the callback may have given up
+ */
+export async function runCallback<Fields extends object>(
+  callback: (argument: Fields & { readonly signal: AbortSignal }) => unknown,
+  fields: Fields,
+  signal: AbortSignal,
+  isAborted: () => boolean = () => signal.aborted,
+): Promise<unknown> {
+  let hasReadSignal = false as boolean
+  const argument = {
+    ...fields,
+    get signal() {
+      hasReadSignal = true
+      return signal
+    },
+  }
+
+  const result = await refuseGenerator(callback(copyFence(argument, fields)))
+  if (hasReadSignal && isAborted()) throw signal.reason
+  return result
+}

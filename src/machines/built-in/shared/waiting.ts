@@ -1,0 +1,131 @@
+/** How the clients of the built-in machines wait, retry, and learn that their process stops. */
+
+import { deferred } from '../../../common/async.ts'
+import { OutcomeUnknownError, RefusedError } from '../../../common/errors.ts'
+import type { ClientContext } from '../../api/client.ts'
+
+/** The pause before a request is repeated. */
+export const retryMs = 100
+
+/** A request that has failed for this long is logged. An ordinary election is over much sooner. */
+const warnAfterMs = 10_000
+
+/**
+ * Resolves after `ms` milliseconds, or as soon as `signal` is aborted. A negative `ms`, from a deadline that
+ * has passed, counts as 0, because `setTimeout` warns about a negative delay.
+ */
+export function sleep({ clock }: ClientContext, ms: number, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      cancel()
+      signal.removeEventListener('abort', end)
+      resolve()
+    }
+    const cancel = clock.setTimer(Math.max(0, ms), end)
+    signal.addEventListener('abort', end)
+    if (signal.aborted) end()
+  })
+}
+
+/** Resolves after {@link retryMs}. */
+export function pause({ clock }: ClientContext): Promise<void> {
+  return new Promise((resolve) => void clock.setTimer(retryMs, resolve))
+}
+
+/** Resolves once `promise` has settled, or as soon as `signal` is aborted. */
+export function settledOrAborted(promise: Promise<unknown>, signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      signal?.removeEventListener('abort', end)
+      resolve()
+    }
+    promise.then(end, end)
+    signal?.addEventListener('abort', end)
+    if (signal?.aborted === true) end()
+  })
+}
+
+/**
+ * Returns whether a request has failed because of the state of the cluster, so that a later attempt may
+ * succeed.
+ */
+export function isTemporary(error: unknown): boolean {
+  return error instanceof RefusedError || error instanceof OutcomeUnknownError
+}
+
+/**
+ * Repeats an idempotent request until it succeeds. Rejects with the reason of `signal` once the signal is
+ * aborted. Lasting failures are logged, because the caller only sees a pending promise, and some causes need
+ * an operator, such as a version that `holdVersion` keeps inactive.
+ * @param subject - what is waiting, such as `the job cleanup`
+ */
+export async function retry<T>(
+  context: ClientContext,
+  subject: string,
+  signal: AbortSignal,
+  request: () => Promise<T>,
+): Promise<T> {
+  const warnAt = context.clock.now() + warnAfterMs
+  for (;;) {
+    signal.throwIfAborted()
+    try {
+      return await request()
+    } catch (error) {
+      if (!isTemporary(error)) throw error
+      if (!signal.aborted && context.clock.now() >= warnAt) {
+        const cause = describeFailure(error)
+        context.log('warn', `${subject} is waiting, because its request keeps failing (${cause})`, {
+          err: error,
+        })
+      }
+    }
+    await sleep(context, retryMs, signal)
+  }
+}
+
+/**
+ * Repeats the release of a lease until it succeeds or the node stops. The retries continue beyond the length
+ * of the lease, because a lease does not expire while all members are down. The promise never rejects.
+ */
+export async function retryUntilStop(
+  context: ClientContext,
+  subject: string,
+  release: () => Promise<void>,
+): Promise<void> {
+  const stopped = new AbortController()
+  const unsubscribe = context.onStop(() => stopped.abort())
+  await retry(context, subject, stopped.signal, release).then(unsubscribe, unsubscribe)
+}
+
+function describeFailure(error: unknown): string {
+  if (!(error instanceof RefusedError)) return 'unknown outcome'
+  // The reason `migrating` also covers the wait for a new machine's initial values. That reason would send
+  // the reader looking for a migration that does not exist, whereas the message names the actual cause.
+  return error.reason === 'migrating' ? error.message : error.reason
+}
+
+export function stoppingError({ name }: ClientContext): Error {
+  return new RefusedError('stopped', `${name} is about to stop`)
+}
+
+export interface StopSubscription {
+  /** Lets a graceful stop continue. */
+  readonly done: () => void
+  readonly unsubscribe: () => void
+}
+
+/**
+ * Calls `listener` when the node is about to stop, or no longer serves requests. A graceful stop then waits,
+ * for a limited time, until the caller calls `done`.
+ */
+export function onStopping(context: ClientContext, listener: (error: Error) => void): StopSubscription {
+  const finished = deferred()
+  const subscriptions = [
+    context.onStop(listener),
+    context.beforeStop(() => {
+      listener(stoppingError(context))
+      return finished.promise
+    }),
+  ]
+  return { done: finished.resolve, unsubscribe: () => subscriptions.forEach((unsubscribe) => unsubscribe()) }
+}
