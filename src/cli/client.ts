@@ -11,8 +11,8 @@ import {
   type AdminType,
   encodeRequest,
   type MemberView,
-} from '../node/admin-protocol.ts'
-import { isChange } from '../node/admin-service.ts'
+} from '../node/admin/protocol.ts'
+import { isChange } from '../node/admin/service.ts'
 import { addressesOf, isAddress, parseAddress } from '../transport/tcp/address.ts'
 import { requestAdmin } from '../transport/tcp/admin-stream.ts'
 import { TransportContext } from '../transport/tcp/context.ts'

@@ -2,7 +2,7 @@
 
 import type { ClientTransport } from '../client/member-connection.ts'
 import type { Channel, ChannelListener } from '../client/protocol.ts'
-import { ClientConnection, type ServingMember } from '../node/client-service.ts'
+import { ClientConnection, type ServingMember } from '../node/clients/service.ts'
 import type { MemNetwork } from '../transport/mem-transport.ts'
 
 export interface Members {

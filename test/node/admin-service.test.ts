@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { AdminService } from '../../src/node/admin-service.ts'
+import { AdminService } from '../../src/node/admin/service.ts'
 import type { AdminCall } from '../../src/transport/tcp/admin-call.ts'
 
 test('a member that has not started refuses a request with the reason `starting`', async () => {

@@ -1,7 +1,7 @@
 import { Socket } from 'node:dgram'
 import dns from 'node:dns'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { resolveAddresses } from '../../src/node/network.ts'
+import { resolveAddresses } from '../../src/node/member/network.ts'
 import { secret } from './nodes.ts'
 
 test.each([

@@ -30,7 +30,7 @@ interface Applicant {
 }
 
 /**
- * Present if the member's data was unusable and has been set aside (`node/repair.ts`). The node then joins in
+ * Present if the member's data was unusable and has been set aside (`node/member/repair.ts`). The node then joins in
  * place of its former self, and never bootstraps a cluster.
  */
 export interface Rejoin {

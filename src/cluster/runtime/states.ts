@@ -24,7 +24,7 @@
  * `opening`: The node chooses its id (`operations/choose-id.ts`) and opens its identity. A named node keeps
  * the id in its storage. A new named node uses its position in `members` as its id. If the node is not
  * listed, or a running cluster does not expect it at that position, the node draws a random id. If the log is
- * corrupt, `node/repair.ts` starts the node on an empty log, with a random id.
+ * corrupt, `node/member/repair.ts` starts the node on an empty log, with a random id.
  *
  * `bootstrapping`: An initial member exchanges hellos with the others (`formation/hellos.ts`), until all
  * agree on the initial members and state, or until the member finds that the others have already created a

@@ -33,7 +33,7 @@ interface Parts {
 }
 
 export class Monitor {
-  /** The open connections of clients. Each adds and removes itself (`node/client-service.ts`). */
+  /** The open connections of clients. Each adds and removes itself (`node/clients/service.ts`). */
   readonly clients: Set<object> = new Set()
   readonly #options: Options
   readonly #parts: Parts

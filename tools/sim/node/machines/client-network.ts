@@ -6,7 +6,7 @@
 import type { ClientTransport } from '../../../../src/client/member-connection.ts'
 import type { Channel, ChannelListener } from '../../../../src/client/protocol.ts'
 import type { Encoded } from '../../../../src/common/encoded.ts'
-import { ClientConnection, type ServingMember } from '../../../../src/node/client-service.ts'
+import { ClientConnection, type ServingMember } from '../../../../src/node/clients/service.ts'
 import type { VirtualClock, VirtualTime } from '../../common/env/virtual-clock.ts'
 
 export interface Server {

@@ -2,9 +2,9 @@
 
 import { lstatSync, statSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
-import { type FileSteps, listDirectory, makeDirectory, syncDirectory } from '../storage/fs/steps.ts'
-import { errorCode } from '../storage/fs/wal-error.ts'
-import { manifestFile } from '../storage/wal/format.ts'
+import { type FileSteps, listDirectory, makeDirectory, syncDirectory } from '../../storage/fs/steps.ts'
+import { errorCode } from '../../storage/fs/wal-error.ts'
+import { manifestFile } from '../../storage/wal/format.ts'
 
 /** Returns whether a log or its snapshots are behind a symbolic link, or on a file system of their own. */
 export function hasOwnDisk(path: string): boolean {

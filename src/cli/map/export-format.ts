@@ -1,7 +1,7 @@
 /** The JSON Lines that `map export` writes and `map import` reads (docs/reference/formats.md). */
 
-import { positiveInteger } from '../machines/built-in/shared/schemas.ts'
-import { usageError } from './errors.ts'
+import { positiveInteger } from '../../machines/built-in/shared/schemas.ts'
+import { usageError } from '../errors.ts'
 import { decodeFile, InputError, parseJson, reading } from './input.ts'
 import { fromTaggedJson, isRecord, toTaggedJson } from './tagged-json.ts'
 

@@ -1,17 +1,17 @@
 /** The commands that read a map. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { parseValue } from '../common/codecs.ts'
-import type { Encoded } from '../common/encoded.ts'
-import { escapeControls } from '../common/text.ts'
-import type { ScannedKey } from '../machines/built-in/map/operations.ts'
-import type { MapEvent } from '../machines/built-in/map/types.ts'
-import { type Commands, connectionOptions, type Invocation } from './command.ts'
-import { CommandError, toCommandError, usageError } from './errors.ts'
+import { parseValue } from '../../common/codecs.ts'
+import type { Encoded } from '../../common/encoded.ts'
+import { escapeControls } from '../../common/text.ts'
+import type { ScannedKey } from '../../machines/built-in/map/operations.ts'
+import type { MapEvent } from '../../machines/built-in/map/types.ts'
+import { type Commands, connectionOptions, type Invocation } from '../command.ts'
+import { CommandError, toCommandError, usageError } from '../errors.ts'
+import { formatDuration, plural, printable, table } from '../terminal.ts'
 import { entryLine, firstLine, lastLine } from './export-format.ts'
 import { RemoteMap } from './remote-map.ts'
 import { toTaggedJson } from './tagged-json.ts'
-import { formatDuration, plural, printable, table } from './terminal.ts'
 
 /** After these errors, another member or a later attempt may continue a watch. */
 const transientCodes = new Set(['ERR_TRANSPORT_CONNECTION', 'ERR_TRANSPORT_REQUEST_FAILED', 'ERR_REFUSED'])

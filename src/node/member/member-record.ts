@@ -5,12 +5,12 @@
 
 import { basename, dirname } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { describeCause } from '../base/errors.ts'
-import type { StartedNode } from '../cluster/operations/start.ts'
-import type { Cluster } from '../cluster/peers/identity/cluster-record.ts'
-import { type Membership, membersOf } from '../cluster/state/membership.ts'
-import { type FileSteps, readFile, writeFileAtomic } from '../storage/fs/steps.ts'
-import { errorCode } from '../storage/fs/wal-error.ts'
+import { describeCause } from '../../base/errors.ts'
+import type { StartedNode } from '../../cluster/operations/start.ts'
+import type { Cluster } from '../../cluster/peers/identity/cluster-record.ts'
+import { type Membership, membersOf } from '../../cluster/state/membership.ts'
+import { type FileSteps, readFile, writeFileAtomic } from '../../storage/fs/steps.ts'
+import { errorCode } from '../../storage/fs/wal-error.ts'
 
 export interface MemberRecord {
   readonly name: string

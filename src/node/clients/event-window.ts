@@ -7,8 +7,8 @@
  * one did.
  */
 
-import { eventWindow } from '../client/protocol.ts'
-import type { Clock } from '../common/clock.ts'
+import { eventWindow } from '../../client/protocol.ts'
+import type { Clock } from '../../common/clock.ts'
 
 const maxSize = 2 ** 23
 /** The time by which a grown window may delay a response. */

@@ -1,9 +1,10 @@
 /** The commands that change a map. */
 
-import type { ScannedKey, WriteResult } from '../machines/built-in/map/operations.ts'
-import { type Commands, connectionOptions, type Invocation } from './command.ts'
+import type { ScannedKey, WriteResult } from '../../machines/built-in/map/operations.ts'
+import { type Commands, connectionOptions, type Invocation } from '../command.ts'
+import { CommandError, toCommandError, usageError } from '../errors.ts'
+import { plural, printable, wrapQuoting } from '../terminal.ts'
 import { isDump, type Omissions, readDump } from './dump-formats.ts'
-import { CommandError, toCommandError, usageError } from './errors.ts'
 import { type AddEntry, readExport } from './export-format.ts'
 import {
   decodeFile,
@@ -15,10 +16,9 @@ import {
   readInput,
   valueTypeOption,
 } from './input.ts'
-import { missingKeyError } from './map-read-commands.ts'
+import { missingKeyError } from './read-commands.ts'
 import { type PendingChange, RemoteMap } from './remote-map.ts'
 import { fromTaggedJson } from './tagged-json.ts'
-import { plural, printable, wrapQuoting } from './terminal.ts'
 
 const maxValueFileBytes = 2 ** 28
 const maxImportBytes = 2 ** 31

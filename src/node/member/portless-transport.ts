@@ -1,4 +1,4 @@
-import { TcpTransport } from '../transport/tcp/tcp-transport.ts'
+import { TcpTransport } from '../../transport/tcp/tcp-transport.ts'
 
 /**
  * The transport of a node without any address, which has no peers. It never listens, because every user of

@@ -9,16 +9,16 @@ import {
   encodeMessage,
   type EventBatch,
   type Progress,
-} from '../client/protocol.ts'
-import type { Clock } from '../common/clock.ts'
-import { attach, type Encoded, toReference } from '../common/encoded.ts'
-import { overloadedError } from '../common/errors.ts'
-import type { TimeSlice } from '../common/time-slice.ts'
-import type { WatchOptions } from '../machines/api/watch.ts'
-import { assertKnownEvent, type EventVersions } from '../machines/watch/conversion.ts'
-import { Cursor, type Feed } from '../machines/watch/cursor.ts'
-import { type CallTime, sequenceOf, type StoredEvent } from '../machines/watch/history.ts'
-import { checkWatchOptions } from '../machines/watch/watchers.ts'
+} from '../../client/protocol.ts'
+import type { Clock } from '../../common/clock.ts'
+import { attach, type Encoded, toReference } from '../../common/encoded.ts'
+import { overloadedError } from '../../common/errors.ts'
+import type { TimeSlice } from '../../common/time-slice.ts'
+import type { WatchOptions } from '../../machines/api/watch.ts'
+import { assertKnownEvent, type EventVersions } from '../../machines/watch/conversion.ts'
+import { Cursor, type Feed } from '../../machines/watch/cursor.ts'
+import { type CallTime, sequenceOf, type StoredEvent } from '../../machines/watch/history.ts'
+import { checkWatchOptions } from '../../machines/watch/watchers.ts'
 import { EventWindow } from './event-window.ts'
 
 const maxWatcherBytes = 32 * 2 ** 20

@@ -4,8 +4,8 @@
  * too, but a person can neither read nor edit its marks.
  */
 
-import { isObject } from '../base/validate.ts'
-import { maxBigIntLength, valueLimits } from '../common/plain-data.ts'
+import { isObject } from '../../base/validate.ts'
+import { maxBigIntLength, valueLimits } from '../../common/plain-data.ts'
 import { decodeBase64, InputError } from './input.ts'
 
 type Revive = (content: unknown) => unknown

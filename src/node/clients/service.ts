@@ -1,7 +1,7 @@
 /** The member's side of the connection of a client. It trusts nothing that the client sends. */
 
-import { argumentError, describeCause, describeValue } from '../base/errors.ts'
-import { assertInteger } from '../base/validate.ts'
+import { argumentError, describeCause, describeValue } from '../../base/errors.ts'
+import { assertInteger } from '../../base/validate.ts'
 import {
   type Channel,
   type ChannelListener,
@@ -16,15 +16,15 @@ import {
   type Outcome,
   type Request,
   resultError,
-} from '../client/protocol.ts'
-import type { StartedNode } from '../cluster/operations/start.ts'
-import type { RaftNode } from '../cluster/raft-node.ts'
-import { serialize, stringifyValue } from '../common/codecs.ts'
-import type { Encoded } from '../common/encoded.ts'
-import { overloadedError, withoutFix } from '../common/errors.ts'
-import type { VersionRange } from '../common/version-range.ts'
-import { findMigration, type MachineAccess, parseCall } from '../machines/access.ts'
-import type { WatchOptions } from '../machines/api/watch.ts'
+} from '../../client/protocol.ts'
+import type { StartedNode } from '../../cluster/operations/start.ts'
+import type { RaftNode } from '../../cluster/raft-node.ts'
+import { serialize, stringifyValue } from '../../common/codecs.ts'
+import type { Encoded } from '../../common/encoded.ts'
+import { overloadedError, withoutFix } from '../../common/errors.ts'
+import type { VersionRange } from '../../common/version-range.ts'
+import { findMigration, type MachineAccess, parseCall } from '../../machines/access.ts'
+import type { WatchOptions } from '../../machines/api/watch.ts'
 import { EventPublisher } from './event-publisher.ts'
 
 export interface ServingMember {

@@ -6,11 +6,11 @@
  * leader in its own name.
  */
 
-import type { CallOptions } from '../cluster/api/options.ts'
-import { beginRequest } from '../cluster/operations/call-options.ts'
-import type { StartedNode } from '../cluster/operations/start.ts'
-import { RefusedError } from '../common/errors.ts'
-import { revokedError } from '../transport/tcp/errors.ts'
+import type { CallOptions } from '../../cluster/api/options.ts'
+import { beginRequest } from '../../cluster/operations/call-options.ts'
+import type { StartedNode } from '../../cluster/operations/start.ts'
+import { RefusedError } from '../../common/errors.ts'
+import { revokedError } from '../../transport/tcp/errors.ts'
 
 /**
  * - `quorum`: a change or a consistent backup. It is checked against all revocations that were committed

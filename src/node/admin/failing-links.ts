@@ -3,10 +3,10 @@
  * keep the `quorate-raft` command from reaching the member that sees it, so any other member must know too.
  */
 
-import type { StartedNode } from '../cluster/operations/start.ts'
-import { isMember, memberIds } from '../core/conf-state.ts'
-import type { TcpTransport } from '../transport/tcp/tcp-transport.ts'
-import type { FailingLink } from './admin-protocol.ts'
+import type { StartedNode } from '../../cluster/operations/start.ts'
+import { isMember, memberIds } from '../../core/conf-state.ts'
+import type { TcpTransport } from '../../transport/tcp/tcp-transport.ts'
+import type { FailingLink } from './protocol.ts'
 
 /** Makes this node's reports list the members to which its bulk connection keeps failing. */
 export function reportFailingLinks({ reports, applier }: StartedNode, transport: TcpTransport): void {

@@ -3,14 +3,14 @@
  * JSON, and a request may have an attachment.
  */
 
-import type { ClusterStatus } from '../cluster/operations/cluster-status.ts'
-import { attach, detach, toBytes } from '../common/encoded.ts'
-import type { Health } from '../common/health.ts'
-import type { JobMetrics } from '../common/job-metrics.ts'
-import type { MachineInfo } from '../machines/access.ts'
-import type { RowPage, TableInfo } from '../machines/data/rows.ts'
-import type { TableRange } from '../machines/data/table.ts'
-import type { MachineStatus } from '../machines/replica/status.ts'
+import type { ClusterStatus } from '../../cluster/operations/cluster-status.ts'
+import { attach, detach, toBytes } from '../../common/encoded.ts'
+import type { Health } from '../../common/health.ts'
+import type { JobMetrics } from '../../common/job-metrics.ts'
+import type { MachineInfo } from '../../machines/access.ts'
+import type { RowPage, TableInfo } from '../../machines/data/rows.ts'
+import type { TableRange } from '../../machines/data/table.ts'
+import type { MachineStatus } from '../../machines/replica/status.ts'
 
 /** The names of a member, and of a peer to which its connection for entries and commands keeps failing. */
 export interface FailingLink {

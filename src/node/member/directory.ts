@@ -1,12 +1,12 @@
 /** The data directory of a member. */
 
 import { join, resolve } from 'node:path'
-import { OptionsError, redacted } from '../base/errors.ts'
-import { isObject } from '../base/validate.ts'
-import { withoutFix } from '../common/errors.ts'
-import { WalError } from '../storage/fs/wal-error.ts'
-import { type WalOptions, WalStorage } from '../storage/wal/index.ts'
-import { checkCluster, checkName } from '../transport/tcp/options.ts'
+import { OptionsError, redacted } from '../../base/errors.ts'
+import { isObject } from '../../base/validate.ts'
+import { withoutFix } from '../../common/errors.ts'
+import { WalError } from '../../storage/fs/wal-error.ts'
+import { type WalOptions, WalStorage } from '../../storage/wal/index.ts'
+import { checkCluster, checkName } from '../../transport/tcp/options.ts'
 
 /** Identifies a member and its data. */
 export interface DirectoryOptions {

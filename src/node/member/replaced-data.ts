@@ -4,10 +4,10 @@
  */
 
 import { createHash } from 'node:crypto'
-import { isRaftError } from '../base/errors.ts'
-import type { ReplacedData } from '../cluster/api/replaced-data.ts'
-import type { Log } from '../common/logger.ts'
-import type { FileHandle, FileSystem } from '../storage/fs/file-system.ts'
+import { isRaftError } from '../../base/errors.ts'
+import type { ReplacedData } from '../../cluster/api/replaced-data.ts'
+import type { Log } from '../../common/logger.ts'
+import type { FileHandle, FileSystem } from '../../storage/fs/file-system.ts'
 import {
   discardFile,
   type FileSteps,
@@ -17,8 +17,8 @@ import {
   runAsync,
   syncDirectory,
   writeAll,
-} from '../storage/fs/steps.ts'
-import { toWalError } from '../storage/fs/wal-error.ts'
+} from '../../storage/fs/steps.ts'
+import { toWalError } from '../../storage/fs/wal-error.ts'
 
 /** @param directory - the member's directory. Unlike the log's, an operator does not delete it to rejoin */
 export function replacedDataIn(directory: string, fileSystem: FileSystem, log: Log): ReplacedData {

@@ -1,9 +1,9 @@
-import { toAsyncStorage } from '../cluster/api/storage-adapter.ts'
-import type { Cluster } from '../cluster/peers/identity/cluster-record.ts'
-import { type Metadata, readMetadata, writeMetadata } from '../cluster/peers/identity/metadata.ts'
-import { MemStorage } from '../storage/mem-storage.ts'
-import type { SnapshotStore } from '../storage/snapshot-store.ts'
-import type { AsyncStorage } from '../storage/storage.ts'
+import { toAsyncStorage } from '../../cluster/api/storage-adapter.ts'
+import type { Cluster } from '../../cluster/peers/identity/cluster-record.ts'
+import { type Metadata, readMetadata, writeMetadata } from '../../cluster/peers/identity/metadata.ts'
+import { MemStorage } from '../../storage/mem-storage.ts'
+import type { SnapshotStore } from '../../storage/snapshot-store.ts'
+import type { AsyncStorage } from '../../storage/storage.ts'
 
 /** Makes the id of a joining node survive a restart, although its log does not exist yet. */
 export interface PendingJoin {

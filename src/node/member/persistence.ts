@@ -2,8 +2,8 @@
 
 import { existsSync, statfsSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { OptionsError } from '../base/errors.ts'
-import type { WalOptions } from '../storage/wal/wal-options.ts'
+import { OptionsError } from '../../base/errors.ts'
+import type { WalOptions } from '../../storage/wal/wal-options.ts'
 import type { DirectoryOptions } from './directory.ts'
 
 /** By their types in statfs(2). */

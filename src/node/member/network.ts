@@ -3,9 +3,9 @@
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { isIP } from 'node:net'
-import { OptionsError } from '../base/errors.ts'
-import { isObject } from '../base/validate.ts'
-import type { ClusterTransport } from '../transport/cluster-transport.ts'
+import { OptionsError } from '../../base/errors.ts'
+import { isObject } from '../../base/validate.ts'
+import type { ClusterTransport } from '../../transport/cluster-transport.ts'
 import {
   insecureError,
   isAddress,
@@ -14,9 +14,9 @@ import {
   lookupAll,
   parseAddress,
   type PeerAddress,
-} from '../transport/tcp/address.ts'
-import type { TcpOptions } from '../transport/tcp/options.ts'
-import type { TlsFiles } from '../transport/tcp/tls-files.ts'
+} from '../../transport/tcp/address.ts'
+import type { TcpOptions } from '../../transport/tcp/options.ts'
+import type { TlsFiles } from '../../transport/tcp/tls-files.ts'
 
 /**
  * How a member reaches its peers. Addresses have the form `host:port`, such as `app-0.app:7100` or

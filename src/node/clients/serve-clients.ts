@@ -1,12 +1,12 @@
 /** Connects the clients that the TCP transport accepts to the machines of a node. */
 
-import { accessMachines } from '../machines/machine-set.ts'
-import { formatAddress } from '../transport/tcp/address.ts'
-import type { ClientHandler } from '../transport/tcp/client-handler.ts'
-import { revokedError } from '../transport/tcp/errors.ts'
-import type { TcpTransport } from '../transport/tcp/tcp-transport.ts'
-import type { AdminService } from './admin-service.ts'
-import { ClientConnection, type ServingMember } from './client-service.ts'
+import { accessMachines } from '../../machines/machine-set.ts'
+import { formatAddress } from '../../transport/tcp/address.ts'
+import type { ClientHandler } from '../../transport/tcp/client-handler.ts'
+import { revokedError } from '../../transport/tcp/errors.ts'
+import type { TcpTransport } from '../../transport/tcp/tcp-transport.ts'
+import type { AdminService } from '../admin/service.ts'
+import { ClientConnection, type ServingMember } from './service.ts'
 
 export function serveClients(
   admin: Pick<AdminService, 'member' | 'node'>,

@@ -4,11 +4,11 @@
  */
 
 import { constants, isUtf8 } from 'node:buffer'
-import { usageError } from './errors.ts'
+import { usageError } from '../errors.ts'
+import { formatBytes, printable } from '../terminal.ts'
 import type { AddEntry } from './export-format.ts'
 import { decodeBase64, decodeFile, InputError, parseJson, reading, type ValueType } from './input.ts'
 import { isRecord } from './tagged-json.ts'
-import { formatBytes, printable } from './terminal.ts'
 
 /** The numbers of keys that a map cannot take over as they are. */
 export interface Omissions {

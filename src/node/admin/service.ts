@@ -3,21 +3,23 @@
  * arguments.
  */
 
-import { argumentError, describeValue, isRaftError, OptionsError } from '../base/errors.ts'
-import type { CallOptions } from '../cluster/api/options.ts'
-import type { StartedNode } from '../cluster/operations/start.ts'
-import type { RaftNode } from '../cluster/raft-node.ts'
-import { serialize, stringifyValue } from '../common/codecs.ts'
-import { toBytes } from '../common/encoded.ts'
-import { overloadedError, RefusedError, withoutFix } from '../common/errors.ts'
-import type { Log } from '../common/logger.ts'
-import { memberIds } from '../core/conf-state.ts'
-import type { MachineAccess } from '../machines/access.ts'
-import { listTables, readRows } from '../machines/data/rows.ts'
-import { accessMachines } from '../machines/machine-set.ts'
-import type { AdminCall, AdminHandler } from '../transport/tcp/admin-call.ts'
-import { maxAdminConnections } from '../transport/tcp/admin-stream.ts'
-import { decodeCall, describeCall } from './admin-machine-call.ts'
+import { argumentError, describeValue, isRaftError, OptionsError } from '../../base/errors.ts'
+import type { CallOptions } from '../../cluster/api/options.ts'
+import type { StartedNode } from '../../cluster/operations/start.ts'
+import type { RaftNode } from '../../cluster/raft-node.ts'
+import { serialize, stringifyValue } from '../../common/codecs.ts'
+import { toBytes } from '../../common/encoded.ts'
+import { overloadedError, RefusedError, withoutFix } from '../../common/errors.ts'
+import type { Log } from '../../common/logger.ts'
+import { memberIds } from '../../core/conf-state.ts'
+import type { MachineAccess } from '../../machines/access.ts'
+import { listTables, readRows } from '../../machines/data/rows.ts'
+import { accessMachines } from '../../machines/machine-set.ts'
+import type { AdminCall, AdminHandler } from '../../transport/tcp/admin-call.ts'
+import { maxAdminConnections } from '../../transport/tcp/admin-stream.ts'
+import { type Access, authorize } from './authorize.ts'
+import { listFailingLinks } from './failing-links.ts'
+import { decodeCall, describeCall } from './machine-call.ts'
 import {
   type AdminRequest,
   type AdminRequests,
@@ -25,9 +27,7 @@ import {
   type AdminType,
   decodeRequest,
   type LocalFacts,
-} from './admin-protocol.ts'
-import { type Access, authorize } from './authorize.ts'
-import { listFailingLinks } from './failing-links.ts'
+} from './protocol.ts'
 
 type Node = RaftNode<never, unknown, never, unknown>
 

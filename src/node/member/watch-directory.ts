@@ -4,7 +4,7 @@
  * because its memory may hold the last copy of the data.
  */
 
-import type { StartedNode } from '../cluster/operations/start.ts'
+import type { StartedNode } from '../../cluster/operations/start.ts'
 
 const intervalMs = 2000
 

@@ -1,18 +1,18 @@
 /** Reaches one map of a running cluster, through the operations of machines/built-in/map/operations.ts. */
 
-import { parseValue, serialize, stringifyValue } from '../common/codecs.ts'
-import { toBytes } from '../common/encoded.ts'
-import { valueLimits } from '../common/plain-data.ts'
-import type { KeyChange, MapOperations, ScannedKey } from '../machines/built-in/map/operations.ts'
-import type { KeyDescription } from '../machines/built-in/map/types.ts'
-import { CallPacker, maxUpdates, unpackEntry, validateValue } from '../machines/built-in/map/values.ts'
-import type { Client, Reached } from './client.ts'
-import type { Invocation } from './command.ts'
-import { connect } from './connect.ts'
-import { CommandError, exitCodes } from './errors.ts'
+import { parseValue, serialize, stringifyValue } from '../../common/codecs.ts'
+import { toBytes } from '../../common/encoded.ts'
+import { valueLimits } from '../../common/plain-data.ts'
+import type { KeyChange, MapOperations, ScannedKey } from '../../machines/built-in/map/operations.ts'
+import type { KeyDescription } from '../../machines/built-in/map/types.ts'
+import { CallPacker, maxUpdates, unpackEntry, validateValue } from '../../machines/built-in/map/values.ts'
+import type { Client, Reached } from '../client.ts'
+import type { Invocation } from '../command.ts'
+import { connect } from '../connect.ts'
+import { CommandError, exitCodes } from '../errors.ts'
+import { printable } from '../terminal.ts'
 import type { FileEntry } from './export-format.ts'
 import { InputError } from './input.ts'
-import { printable } from './terminal.ts'
 
 type Name = keyof MapOperations
 type Arguments<N extends Name> = Parameters<MapOperations[N]['run']> extends [unknown, ...infer A] ? A : never

@@ -2,9 +2,9 @@
 
 import { createReadStream } from 'node:fs'
 import { addAbortSignal, type Readable } from 'node:stream'
-import type { Values } from './command.ts'
-import { usageError } from './errors.ts'
-import { formatBytes, printable, type Terminal } from './terminal.ts'
+import type { Values } from '../command.ts'
+import { usageError } from '../errors.ts'
+import { formatBytes, printable, type Terminal } from '../terminal.ts'
 
 /** The message completes a sentence whose subject is a part of the input, as in "is not valid JSON". */
 export class InputError extends Error {}
