@@ -12,7 +12,7 @@ import type { World } from '../world.ts'
 
 /**
  * Situations that a large batch of runs must reach. A rollback that loses the race with a completion is only
- * counted, because 1,000 seeds may have none. test/machines/rollback.test.ts forces it.
+ * counted, because 1,000 seeds may have none. test/machines/releases/rollback.test.ts forces it.
  */
 export const migrationCoverage: readonly string[] = [
   'migration repeated after a rollback',
