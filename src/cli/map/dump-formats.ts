@@ -7,7 +7,9 @@ import { constants, isUtf8 } from 'node:buffer'
 import { usageError } from '../errors.ts'
 import { formatBytes, printable } from '../terminal.ts'
 import type { AddEntry } from './export-format.ts'
-import { decodeBase64, decodeFile, InputError, parseJson, reading, type ValueType } from './input.ts'
+import { decodeBase64, decodeFile, InputError, reading } from './input.ts'
+import type { ValueType } from './options.ts'
+import { parseJson } from './parse-json.ts'
 import { isRecord } from './tagged-json.ts'
 
 /** The numbers of keys that a map cannot take over as they are. */

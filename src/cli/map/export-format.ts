@@ -2,7 +2,8 @@
 
 import { positiveInteger } from '../../machines/built-in/shared/schemas.ts'
 import { usageError } from '../errors.ts'
-import { decodeFile, InputError, parseJson, reading } from './input.ts'
+import { decodeFile, InputError, reading } from './input.ts'
+import { parseJson } from './parse-json.ts'
 import { fromTaggedJson, isRecord, toTaggedJson } from './tagged-json.ts'
 
 export interface FileEntry {

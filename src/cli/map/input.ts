@@ -2,7 +2,6 @@
 
 import { createReadStream } from 'node:fs'
 import { addAbortSignal, type Readable } from 'node:stream'
-import type { Values } from '../command.ts'
 import { usageError } from '../errors.ts'
 import { formatBytes, printable, type Terminal } from '../terminal.ts'
 
@@ -61,48 +60,4 @@ export function decodeBase64(text: unknown): Uint8Array | null {
   if (typeof text !== 'string') return null
   const bytes = Buffer.from(text, 'base64')
   return bytes.toString('base64') === text ? new Uint8Array(bytes) : null
-}
-
-/**
- * @param fix - follows the message for invalid JSON
- * @throws InputError if the text is not JSON, or has an integer that would be rounded, such as a 64-bit id
- */
-export function parseJson(text: string, fix = ''): unknown {
-  let json: unknown
-  try {
-    json = JSON.parse(text)
-  } catch {
-    throw new InputError(
-      `is not valid JSON${text.includes('\0') ? ', and has zero bytes, as UTF-16 has' : ''}${fix}`,
-    )
-  }
-  const withoutStrings = text.replaceAll(/\\./g, '').replaceAll(/"[^"]*"/g, '')
-  if (withoutStrings.match(/-?\d[\d.e+-]*/gi)?.some(isRounded) === true)
-    throw new InputError('has a number that JavaScript cannot represent exactly. Store it as a string')
-  return json
-}
-
-function isRounded(digits: string): boolean {
-  const number = Number(digits)
-  if (!Number.isFinite(number)) return true
-  const integer = /^(-?\d+)(\.0+)?$/.exec(digits)?.[1]
-  return integer !== undefined && integer !== String(number) && BigInt(integer) !== BigInt(number)
-}
-
-export type ValueType = 'json' | 'text' | 'bytes'
-
-export function valueTypeOption({ as: type }: Values): ValueType | undefined {
-  if (type === undefined || type === 'json' || type === 'text' || type === 'bytes') return type
-  throw usageError('Expected json, text or bytes in --as')
-}
-
-export function integerOption(
-  values: Values,
-  name: 'ttl-ms' | 'expected-revision',
-  min: number,
-): number | undefined {
-  const text = values[name]
-  if (text === undefined) return undefined
-  if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text)) && Number(text) >= min) return Number(text)
-  throw usageError(`Expected an integer of at least ${min} in --${name}, got "${text}"`)
 }

@@ -6,16 +6,9 @@ import { CommandError, toCommandError, usageError } from '../errors.ts'
 import { plural, printable, wrapQuoting } from '../terminal.ts'
 import { isDump, type Omissions, readDump } from './dump-formats.ts'
 import { type AddEntry, readExport } from './export-format.ts'
-import {
-  decodeFile,
-  describeFile,
-  InputError,
-  integerOption,
-  parseJson,
-  reading,
-  readInput,
-  valueTypeOption,
-} from './input.ts'
+import { decodeFile, describeFile, InputError, reading, readInput } from './input.ts'
+import { integerOption, valueTypeOption } from './options.ts'
+import { parseJson } from './parse-json.ts'
 import { missingKeyError } from './read-commands.ts'
 import { type PendingChange, RemoteMap } from './remote-map.ts'
 import { fromTaggedJson } from './tagged-json.ts'
