@@ -26,10 +26,7 @@ export interface MapMethods<Value> {
   readonly get: (key: string) => Promise<Value | undefined>
   /** Returns the value and the revision of its write, or `undefined` if the key is missing. */
   readonly getEntry: (key: string) => Promise<MapEntry<Value> | undefined>
-  /**
-   * Like `getEntry`, with the remaining time to live and whether the key is registered.
-   * @throws RefusedError (`unknown-command`) if the member of a client runs 1.0.0-rc.2. Upgrade the members
-   */
+  /** Like `getEntry`, with the remaining time to live and whether the key is registered. */
   readonly describe: (key: string) => Promise<KeyDescription<Value> | undefined>
   /**
    * Sets a key to a value of the default codec. Like every write, fails with `ERR_INVALID_ARGUMENT`
@@ -60,7 +57,6 @@ export interface MapMethods<Value> {
    * Fails with `ERR_INVALID_ARGUMENT` unless `by` is a finite number.
    * @throws CommandRejectedError (`not-a-number`) if the key has another type of value, or (`inexact-result`)
    * if the sum would be rounded, or would exceed `Number.MAX_SAFE_INTEGER` in magnitude
-   * @throws RefusedError (`unknown-command`) with `ttlMs`, while the member or the leader runs 1.0.0-rc.2
    */
   readonly increment: (key: string, by?: number, options?: SetOptions) => Promise<number>
   /**

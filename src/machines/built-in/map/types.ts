@@ -39,10 +39,7 @@ export type MapUpdate<Value> = {
 /** The result of a map's `getEntry`. */
 export interface MapEntry<Value> {
   readonly value: Value
-  /**
-   * The revision of the key's last write, which is higher for each later write. It is 1 for a key that
-   * version 1.0.0-rc.1 wrote.
-   */
+  /** The revision of the key's last write, which is higher for each later write. */
   readonly revision: number
 }
 
