@@ -1,7 +1,14 @@
 /** Defines a built-in machine, which needs more than `defineMachine` offers to applications. */
 
 import type { Encoded } from '../../common/encoded.ts'
-import type { Checked, CommandContext, Machine, MachineDefinition, QueryContext } from './definition.ts'
+import type {
+  Checked,
+  CommandContext,
+  Machine,
+  MachineDefinition,
+  QueryContext,
+  ResolvedMachine,
+} from './definition.ts'
 import { defineMachine } from './definition.ts'
 
 export interface Overdue {
@@ -20,8 +27,24 @@ export interface BuiltInContext<State, Event = unknown> extends CommandContext<S
   readonly maxEffectBytes: number
 }
 
-/** Like `defineMachine`, with the contexts above. The caller sets the other fields in which it differs. */
+/** The fields in which a built-in machine may differ from the machines of applications. */
+export type BuiltInNeeds = Partial<
+  Pick<
+    ResolvedMachine,
+    | 'timerClock'
+    | 'exemptFromQuota'
+    | 'borrowsBytes'
+    | 'rowForm'
+    | 'operations'
+    | 'jobMetricsQuery'
+    | 'tokenOf'
+    | 'memberSchemas'
+  >
+>
+
+/** Like `defineMachine`, with the contexts above. */
 export function defineBuiltIn<State extends object, Commands, Queries, Event, Client, Schemas = unknown>(
+  needs: BuiltInNeeds,
   definition: Omit<
     MachineDefinition<State, Event, Commands, Queries, Client, Schemas>,
     'commands' | 'queries' | 'onTimer'
@@ -32,5 +55,5 @@ export function defineBuiltIn<State extends object, Commands, Queries, Event, Cl
   },
 ): Machine<Client> {
   const { resolved } = defineMachine(definition as never)
-  return { resolved: { ...resolved, isBuiltIn: true, checksSharedObjects: false } }
+  return { resolved: { ...resolved, ...needs, isBuiltIn: true } }
 }

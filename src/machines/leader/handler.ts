@@ -32,7 +32,7 @@ export function runHandler(
   const { term, revision, timestamp } = entry
   const [store, initialWrites] = draft.withInitialValues(instance, entry)
   const { elapsed, writes: clockWrites } = instance.clock.read(store, entry, true)
-  const aliases = machine.checksSharedObjects ? new Aliases() : undefined
+  const aliases = machine.isBuiltIn ? undefined : new Aliases()
   const transaction = instance.begin(store, draft.guard.assertInTime, aliases)
 
   const events: EncodedEvent[] = []

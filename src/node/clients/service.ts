@@ -23,8 +23,10 @@ import { serialize, stringifyValue } from '../../common/codecs.ts'
 import type { Encoded } from '../../common/encoded.ts'
 import { overloadedError, withoutFix } from '../../common/errors.ts'
 import type { VersionRange } from '../../common/version-range.ts'
-import { findMigration, type MachineAccess, parseCall } from '../../machines/access.ts'
+import type { MachineAccess } from '../../machines/access.ts'
 import type { WatchOptions } from '../../machines/api/watch.ts'
+import { parseCall } from '../../machines/parse-call.ts'
+import { findMigration } from '../../machines/replica/status.ts'
 import { EventPublisher } from './event-publisher.ts'
 
 export interface ServingMember {

@@ -6,7 +6,7 @@
 
 import { argumentError } from '../../../base/errors.ts'
 import { CommandRejectedError } from '../../../common/errors.ts'
-import { defineBuiltIn } from '../../api/built-in.ts'
+import { type BuiltInNeeds, defineBuiltIn } from '../../api/built-in.ts'
 import type { Machine } from '../../api/definition.ts'
 import { table } from '../../data/table.ts'
 import { checkCallback } from '../shared/callback.ts'
@@ -99,7 +99,13 @@ export interface SchedulerClient {
  * ```
  */
 export function scheduler(): Machine<SchedulerClient> {
-  const { resolved } = defineBuiltIn({
+  const needs: BuiltInNeeds = {
+    tokenOf: ({ jobs }: JobTable, name: string) => jobs.get(name)?.lease?.token,
+    // A job may be what deletes old data.
+    exemptFromQuota: Object.keys(jobCommands),
+    jobMetricsQuery: 'metrics',
+  }
+  return defineBuiltIn(needs, {
     kind: 'scheduler',
     state: (): JobTable => ({ jobs: table() }),
     commands: jobCommands,
@@ -189,10 +195,6 @@ export function scheduler(): Machine<SchedulerClient> {
       }
     },
   })
-  const tokenOf = ({ jobs }: JobTable, name: string) => jobs.get(name)?.lease?.token
-  // A job may be what deletes old data.
-  const exemptFromQuota = Object.keys(jobCommands)
-  return { resolved: { ...resolved, tokenOf, exemptFromQuota, jobMetricsQuery: 'metrics' } }
 }
 
 function checkArguments(name: string, options: ScheduleOptions, run: unknown): void {

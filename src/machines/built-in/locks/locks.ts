@@ -4,7 +4,7 @@
  */
 
 import { isObject } from '../../../base/validate.ts'
-import { defineBuiltIn } from '../../api/built-in.ts'
+import { type BuiltInNeeds, defineBuiltIn } from '../../api/built-in.ts'
 import type { Machine } from '../../api/definition.ts'
 import { boolean, leaseTime, optional, positiveInteger, schema, text } from '../shared/schemas.ts'
 import { createLocksClient, isSmallValue, lockMode, type LocksClient } from './client.ts'
@@ -45,7 +45,12 @@ export function locks(): Machine<LocksClient> {
     (value) => value === null || positiveInteger.accepts(value),
   )
   const claim = schema<Claim>('a mode, a member, a lease and whether to wait', isClaim)
-  const { resolved } = defineBuiltIn({
+  const needs: BuiltInNeeds = {
+    tokenOf: ({ requests }: LockTable, key: string) => requests.get(key)?.token,
+    // The holder of a lock may be what deletes old data.
+    exemptFromQuota: Object.keys(lockCommands),
+  }
+  return defineBuiltIn(needs, {
     kind: 'locks',
     state: createLockTable,
     eventKey,
@@ -62,9 +67,6 @@ export function locks(): Machine<LocksClient> {
     },
     client: createLocksClient,
   })
-  const tokenOf = ({ requests }: LockTable, key: string) => requests.get(key)?.token
-  // The holder of a lock may be what deletes old data.
-  return { resolved: { ...resolved, tokenOf, exemptFromQuota: Object.keys(lockCommands) } }
 }
 
 /** Checks every field, because a client may send any value as a claim. */

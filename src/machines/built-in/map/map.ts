@@ -3,7 +3,7 @@
  * leases.ts stores the registrations, and client.ts has the methods that an application calls.
  */
 
-import { defineBuiltIn } from '../../api/built-in.ts'
+import { type BuiltInNeeds, defineBuiltIn } from '../../api/built-in.ts'
 import type { Machine } from '../../api/definition.ts'
 import type { HistoryOptions } from '../../api/watch.ts'
 import { table } from '../../data/table.ts'
@@ -64,7 +64,17 @@ export function map<Value>(options: MapOptions = {}): Machine<MapClient<Value>> 
     history: { expected: 'an object', accepts: (value) => typeof value === 'object' },
   })
 
-  const { resolved } = defineBuiltIn({
+  const needs: BuiltInNeeds = {
+    timerClock: 'elapsed-with-downtime',
+    rowForm: 'revision-and-value',
+    borrowsBytes: true,
+    // The keys of a live process must not expire at the quota, and those of a stopped one must not stay.
+    exemptFromQuota: ['renew', 'revoke'],
+    operations: new Map(Object.entries({ ...mapOperations })),
+    // The option `schemas` would also limit the number of objects in a value (see input-limits.ts).
+    memberSchemas: mapSchemas(),
+  }
+  return defineBuiltIn(needs, {
     kind: 'map',
     state: () => ({ values: table<Value>(), ...createLeaseState() }),
     eventKey: (change: MapChange<Value>) => change.key,
@@ -127,15 +137,4 @@ export function map<Value>(options: MapOptions = {}): Machine<MapClient<Value>> 
     onTimer: (context, timer) => onMapTimer(context, timer, (key, why) => erase(context, key, why)),
     client: (machine, context) => createMapClient<Value>(machine, context),
   })
-
-  const needs = {
-    timerClock: 'elapsed-with-downtime',
-    rowForm: 'revision-and-value',
-    borrowsBytes: true,
-  } as const
-  // The keys of a live process must not expire at the quota, and those of a stopped one must not stay.
-  const exemptFromQuota = ['renew', 'revoke']
-  const operations = new Map(Object.entries({ ...mapOperations }))
-  // The option `schemas` would also limit the number of objects in a value (see input-limits.ts).
-  return { resolved: { ...resolved, ...needs, exemptFromQuota, operations, memberSchemas: mapSchemas() } }
 }

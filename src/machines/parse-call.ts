@@ -1,0 +1,14 @@
+import { parseBorrowing } from '../common/codecs.ts'
+import type { Encoded } from '../common/encoded.ts'
+import type { Instance } from './replica/instance.ts'
+
+/**
+ * Decodes a call. If its machine borrows bytes, the arguments refer to the input.
+ * @throws if the input is invalid
+ */
+export function parseCall(encoded: Encoded, instances: ReadonlyMap<string, Instance>): unknown {
+  return parseBorrowing(
+    encoded,
+    (call) => Array.isArray(call) && instances.get(call[0] as string)?.machine.borrowsBytes === true,
+  )
+}
