@@ -51,6 +51,7 @@ const leader: Reached = {
   confIndex: 1,
   mostVoters: 0,
   maxDataBytes: null,
+  maxCommandBytes: 2 ** 20,
   lastIndex: 1,
   lastTerm: 1,
   lastWriteAt: 0,

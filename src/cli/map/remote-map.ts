@@ -9,7 +9,7 @@ import { CallPacker, maxUpdates, unpackEntry, validateValue } from '../../machin
 import type { Client, Reached } from '../client.ts'
 import type { Invocation } from '../command.ts'
 import { connect } from '../connect.ts'
-import { CommandError, exitCodes } from '../errors.ts'
+import { CommandError } from '../errors.ts'
 import { printable } from '../terminal.ts'
 import type { FileEntry } from './export-format.ts'
 import { InputError } from './input.ts'
@@ -39,12 +39,12 @@ export class RemoteMap {
 
   /**
    * Opens the map that the first argument names.
-   * @throws CommandError if there is no such map, or no member supports the commands for maps
+   * @throws CommandError if there is no such map
    */
   static async open(invocation: Invocation): Promise<RemoteMap> {
     const [name] = invocation.args
     const { client, views } = await connect(invocation)
-    const member = findCapable(views)
+    const [member] = views
     const machines = await client.call(member.endpoint, { type: 'listMachines' })
     const names = machines.filter(({ kind }) => kind === 'map').map((machine) => machine.name)
     if (names.includes(name)) return new RemoteMap(name, client, member)
@@ -52,17 +52,13 @@ export class RemoteMap {
     throw new CommandError('ERR_REFUSED', `No map is named ${printable(name)}. The maps are ${known}`)
   }
 
-  get #maxCommandBytes(): number {
-    return this.#member.maxCommandBytes as number
-  }
-
   /** Chooses a member of the same cluster again, after a failure of the previous one. */
   async reconnect(): Promise<void> {
     const { views } = await this.#client.survey()
     const { clusterId } = this.#member
-    const ready = views.filter((view) => view.clusterId === clusterId && view.health === 'ready')
-    if (ready.length === 0) throw new CommandError('ERR_REFUSED', 'No member is ready')
-    this.#member = findCapable(ready)
+    const ready = views.find((view) => view.clusterId === clusterId && view.health === 'ready')
+    if (ready === undefined) throw new CommandError('ERR_REFUSED', 'No member is ready')
+    this.#member = ready
   }
 
   async describe(key: string): Promise<KeyDescription<unknown> | undefined> {
@@ -100,15 +96,16 @@ export class RemoteMap {
       throw new InputError(`is undefined, too large, or has more than ${valueLimits.row.depth} levels`)
     const options = ttlMs === undefined ? [] : [{ ttlMs }]
     const bytes = Buffer.byteLength(serialize([this.name, 'set', key, packed, ...options]))
-    if (bytes <= this.#maxCommandBytes) return { key, value: packed, ttlMs, bytes }
+    const { maxCommandBytes } = this.#member
+    if (bytes <= maxCommandBytes) return { key, value: packed, ttlMs, bytes }
     throw new InputError(
-      `needs a command of ${bytes} bytes, and the members' \`maxCommandBytes\` is ${this.#maxCommandBytes}`,
+      `needs a command of ${bytes} bytes, and the members' \`maxCommandBytes\` is ${maxCommandBytes}`,
     )
   }
 
   /** Divides the changes into batches that each fit into one command. */
   *toBatches(changes: readonly PendingChange[]): Generator<PendingChange[]> {
-    const maxBytes = Math.min(maxBatchBytes, this.#maxCommandBytes / 2)
+    const maxBytes = Math.min(maxBatchBytes, this.#member.maxCommandBytes / 2)
     let batch: PendingChange[] = []
     let size = 0
     for (const change of changes) {
@@ -135,18 +132,4 @@ export class RemoteMap {
     for await (const item of this.#client.stream(this.#member.endpoint, { type, attachment }))
       yield parseValue(item) as Item<N>
   }
-}
-
-/**
- * A member of 1.0.0-rc.2 would close the connection at a large request, and log the values of a small one.
- * Any later member will do for a read. A leader of 1.0.0-rc.2 refuses a change with `unknown-command`.
- */
-function findCapable(views: readonly Reached[]): Reached {
-  const member = views.find(({ maxCommandBytes }) => maxCommandBytes !== undefined)
-  if (member !== undefined) return member
-  throw new CommandError(
-    'ERR_REFUSED',
-    'The members that respond run a release of quorate without the commands for maps. Upgrade them to 1.0.0-rc.3 or later',
-    exitCodes.cannotRun,
-  )
 }

@@ -39,8 +39,7 @@ export interface LocalFacts {
   readonly failingLinks?: readonly FailingLink[]
   /** The member's quota, or `null` if it is infinite. */
   readonly maxDataBytes: number | null
-  /** A member that reports this limit also serves `readMachine` and `changeMachine`. */
-  readonly maxCommandBytes?: number
+  readonly maxCommandBytes: number
   /** Risks that do not affect the member's health. */
   readonly warnings: readonly string[]
 }

@@ -518,22 +518,3 @@ test('a read-only member exports, but changes nothing, even if the change is sen
   await expect(client.call(member.address, { type: 'readMachine', attachment })).rejects.toThrow('cannot run')
   expect((await quorate('map', 'export', 'flags', ...at)).out).toContain('"count":0')
 })
-
-test('a member that does not report its limit, as in 1.0.0-rc.2, gets no request for a map', async () => {
-  const ask = vi.spyOn(Client.prototype, 'survey')
-  onTestFinished(() => ask.mockRestore())
-  const { views } = await new Client(
-    { endpoints: cluster.members['a']! },
-    new Terminal(process, new AbortController().signal),
-  ).survey()
-  const old = views.map((view) => Object.assign(structuredClone(view), { maxCommandBytes: undefined }))
-  ask.mockResolvedValue({ views: old as never, failures: [] })
-  expect(await cluster.error(2, 'set flags key 1')).toContain('Upgrade them')
-  expect(cluster.logs.join()).not.toContain('admin request')
-
-  ask.mockResolvedValue({ views: [old[0] as never, views[1]!], failures: [] })
-  await cluster.out('set flags key 1')
-  expect(cluster.logs.find((line) => line.startsWith('admin request'))).toContain(
-    `"node":"${views[1]!.name}"`,
-  )
-})
