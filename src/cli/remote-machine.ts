@@ -1,6 +1,7 @@
 /** Finds the machines of a running cluster by their kind, and calls their commands and queries. */
 
 import { parseValue, stringifyValue } from '../common/codecs.ts'
+import type { Client } from './client.ts'
 import { connectionOptions, type Invocation, type OptionName } from './command.ts'
 import { connect } from './connect.ts'
 import { CommandError, usageError } from './errors.ts'
@@ -14,10 +15,8 @@ export interface RemoteMachine {
   command<Result>(method: string, ...args: unknown[]): Promise<Result>
 }
 
-/** Returns the cluster's machines of one kind, which may be none. */
-async function machinesOf(invocation: Invocation, kind: string): Promise<RemoteMachine[]> {
-  const { client, views } = await connect(invocation)
-  const [{ endpoint }] = views
+/** Returns a member's machines of one kind, which may be none. */
+export async function machinesAt(client: Client, endpoint: string, kind: string): Promise<RemoteMachine[]> {
   const machines = await client.call(endpoint, { type: 'listMachines' })
   return machines
     .filter((machine) => machine.kind === kind)
@@ -38,7 +37,8 @@ async function machinesOf(invocation: Invocation, kind: string): Promise<RemoteM
  */
 export async function findMachines(invocation: Invocation, kind: string): Promise<RemoteMachine[]> {
   const { machine } = invocation.values
-  const all = await machinesOf(invocation, kind)
+  const { client, views } = await connect(invocation)
+  const all = await machinesAt(client, views[0].endpoint, kind)
   const selected = all.filter(({ name }) => name === (machine ?? name))
   if (selected.length > 0) return selected
   throw new CommandError(

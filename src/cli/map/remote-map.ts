@@ -1,6 +1,6 @@
 /** Reaches one map of a running cluster, through the operations of machines/built-in/map/operations.ts. */
 
-import { parseValue, serialize, stringifyValue } from '../../common/codecs.ts'
+import { parseValue, serialize } from '../../common/codecs.ts'
 import { toBytes } from '../../common/encoded.ts'
 import { valueLimits } from '../../common/plain-data.ts'
 import type { KeyChange, MapOperations, ScannedKey } from '../../machines/built-in/map/operations.ts'
@@ -10,6 +10,7 @@ import type { Client, Reached } from '../client.ts'
 import type { Invocation } from '../command.ts'
 import { connect } from '../connect.ts'
 import { CommandError } from '../errors.ts'
+import { machinesAt, type RemoteMachine } from '../remote-machine.ts'
 import { printable } from '../terminal.ts'
 import type { FileEntry } from './export-format.ts'
 import { InputError } from './input.ts'
@@ -28,11 +29,13 @@ const maxBatchBytes = 2 ** 19
 
 export class RemoteMap {
   readonly name: string
+  readonly #machine: RemoteMachine
   readonly #client: Client
   #member: Reached
 
-  private constructor(name: string, client: Client, member: Reached) {
-    this.name = name
+  private constructor(machine: RemoteMachine, client: Client, member: Reached) {
+    this.name = machine.name
+    this.#machine = machine
     this.#client = client
     this.#member = member
   }
@@ -45,10 +48,10 @@ export class RemoteMap {
     const [name] = invocation.args
     const { client, views } = await connect(invocation)
     const [member] = views
-    const machines = await client.call(member.endpoint, { type: 'listMachines' })
-    const names = machines.filter(({ kind }) => kind === 'map').map((machine) => machine.name)
-    if (names.includes(name)) return new RemoteMap(name, client, member)
-    const known = names.map(printable).join(', ') || 'none'
+    const maps = await machinesAt(client, member.endpoint, 'map')
+    const machine = maps.find((map) => map.name === name)
+    if (machine !== undefined) return new RemoteMap(machine, client, member)
+    const known = maps.map((map) => printable(map.name)).join(', ') || 'none'
     throw new CommandError('ERR_REFUSED', `No map is named ${printable(name)}. The maps are ${known}`)
   }
 
@@ -62,9 +65,7 @@ export class RemoteMap {
   }
 
   async describe(key: string): Promise<KeyDescription<unknown> | undefined> {
-    const call = stringifyValue([this.name, 'describe', key])
-    const result = await this.#client.call(this.#member.endpoint, { type: 'queryMachine', call })
-    return unpackEntry(parseValue(result) as KeyDescription<unknown> | undefined)
+    return unpackEntry(await this.#machine.query<KeyDescription<unknown> | undefined>('describe', key))
   }
 
   /** Yields the items of an operation that only reads. */
