@@ -9,7 +9,7 @@ export type TimeInTerm = ClusterTime & { readonly term: number }
 export type TimerClock = 'elapsed' | 'elapsed-with-downtime'
 
 /** Release 1.0.0-rc.2 ignores the {@link Steps}, and drops them when it writes the row. */
-type Row = readonly [term: number, offsetMs: number, totalMs: number, ...steps: Steps]
+export type Row = readonly [term: number, offsetMs: number, totalMs: number, ...steps: Steps]
 /**
  * - `steppedMs` is the sum of the offset's changes that were no downtime. While it is negative, the clocks
  *   may be behind, and growth of the offset first counts as their correction.
@@ -19,6 +19,35 @@ type Row = readonly [term: number, offsetMs: number, totalMs: number, ...steps: 
  */
 type Steps = readonly [steppedMs?: number, doubtMs?: number]
 type Reading = { readonly elapsed: number; readonly writes: readonly Write[] }
+
+/** What a process knows when it compares its clocks with the {@link Row}. */
+export interface Observation {
+  readonly term: number
+  /** `timestamp - elapsed`. */
+  readonly offsetMs: number
+  /** The first term whose leader this process has known. */
+  readonly firstTerm: number
+  /** Whether the write may accompany a new timer. */
+  readonly setsTimer: boolean
+}
+
+/**
+ * The next {@link Row}, apart from its term and offset. The first case that applies decides:
+ *
+ * | Case        | Situation                                                | Adds downtime | Steps            |
+ * |-------------|----------------------------------------------------------|---------------|------------------|
+ * | `first`     | There is no row                                          | No            | None             |
+ * | `current`   | The row has this term and offset, and needs no new doubt | No            | Are not written  |
+ * | `behind`    | In sum, the clocks have stepped back                     | No            | Sum and doubt    |
+ * | `restarted` | The cluster may have stopped since the row               | Yes           | None             |
+ * | `ahead`     | In sum, the clocks have stepped forward while it ran     | No            | Sum              |
+ * | `level`     | The steps cancel out, or only the term has changed       | No            | None             |
+ */
+export interface Decision {
+  readonly case: 'first' | 'current' | 'behind' | 'restarted' | 'ahead' | 'level'
+  readonly totalMs: number
+  readonly steps: Steps
+}
 
 /** The offset varies a little with each comparison of the clocks. A smaller change is not recorded. */
 const toleranceMs = 100
@@ -67,25 +96,14 @@ export class ExpiryClock {
   read(store: Store, now: TimeInTerm, setsTimer = false): Reading {
     // In 1.0.0-rc.2, an application's machine could record downtime too. Its timers still include that.
     if (this.#clock === 'elapsed') return { elapsed: now.elapsed + recordedDowntime(store), writes: [] }
-    const row = readRow(store)
-    if (row === undefined) return record(now, 0, [])
 
-    const [recordedTerm, recordedOffsetMs, totalMs, steppedMs = 0, doubtMs = 0] = row
-    const changeMs = now.timestamp - now.elapsed - recordedOffsetMs
-    const isSameTerm = recordedTerm === now.term
-    const isCurrent = isSameTerm && Math.abs(changeMs) <= toleranceMs && !(setsTimer && doubtMs < -steppedMs)
-    if (isCurrent) return { elapsed: now.elapsed + totalMs, writes: [] }
-
-    // A step back that undoes a step forward of the same term is a correction. Any other may be an error.
-    const sumMs = (isSameTerm ? steppedMs : Math.min(0, steppedMs)) + changeMs
-    if (sumMs < -toleranceMs) return record(now, totalMs, [sumMs, Math.max(doubtMs, setsTimer ? -sumMs : 0)])
-
-    // This process knows the leader of the current term, even if `#firstTerm` does not reflect that yet.
-    const hasKeptRunning = Math.min(now.term, this.#firstTerm) <= recordedTerm
-    if (hasKeptRunning) return record(now, totalMs, sumMs > toleranceMs ? [sumMs] : [])
-    // A key may have been written at an offset up to the tolerance above the recorded one. The tolerance is
-    // subtracted, so that such a key does not expire early.
-    return record(now, totalMs + Math.max(0, sumMs - doubtMs - toleranceMs), [])
+    const { term } = now
+    const offsetMs = now.timestamp - now.elapsed
+    const decision = decideDowntime(readRow(store), { term, offsetMs, firstTerm: this.#firstTerm, setsTimer })
+    const elapsed = now.elapsed + decision.totalMs
+    if (decision.case === 'current') return { elapsed, writes: [] }
+    const row: Row = [term, offsetMs, decision.totalMs, ...decision.steps]
+    return { elapsed, writes: [['meta', 'downtime', JSON.stringify(row)]] }
   }
 
   /** Returns the time of a query, and the time up to which it regards timers as overdue. */
@@ -99,9 +117,31 @@ export class ExpiryClock {
   }
 }
 
-function record({ term, timestamp, elapsed }: TimeInTerm, totalMs: number, steps: Steps): Reading {
-  const row: Row = [term, timestamp - elapsed, totalMs, ...steps]
-  return { elapsed: elapsed + totalMs, writes: [['meta', 'downtime', JSON.stringify(row)]] }
+/** Divides the change of the offset since `row` into downtime and steps of the clocks. */
+export function decideDowntime(row: Row | undefined, now: Observation): Decision {
+  if (row === undefined) return { case: 'first', totalMs: 0, steps: [] }
+
+  const [recordedTerm, recordedOffsetMs, totalMs, steppedMs = 0, doubtMs = 0] = row
+  const changeMs = now.offsetMs - recordedOffsetMs
+  const isSameTerm = recordedTerm === now.term
+  const needsDoubt = now.setsTimer && doubtMs < -steppedMs
+  if (isSameTerm && Math.abs(changeMs) <= toleranceMs && !needsDoubt)
+    return { case: 'current', totalMs, steps: [] }
+
+  // A step back that undoes a step forward of the same term is a correction. Any other may be an error.
+  const sumMs = (isSameTerm ? steppedMs : Math.min(0, steppedMs)) + changeMs
+  if (sumMs < -toleranceMs)
+    return { case: 'behind', totalMs, steps: [sumMs, Math.max(doubtMs, now.setsTimer ? -sumMs : 0)] }
+
+  // This process knows the leader of the current term, even if `firstTerm` does not reflect that yet.
+  const mayHaveStopped = Math.min(now.term, now.firstTerm) > recordedTerm
+  // A key may have been written at an offset up to the tolerance above the recorded one. The tolerance is
+  // subtracted, so that such a key does not expire early.
+  if (mayHaveStopped)
+    return { case: 'restarted', totalMs: totalMs + Math.max(0, sumMs - doubtMs - toleranceMs), steps: [] }
+
+  if (sumMs > toleranceMs) return { case: 'ahead', totalMs, steps: [sumMs] }
+  return { case: 'level', totalMs, steps: [] }
 }
 
 function readRow(store: Store): Row | undefined {
