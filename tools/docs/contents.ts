@@ -21,7 +21,10 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
     Recipes: under('docs/recipes', 'nextjs nestjs processes'),
   },
   Reference: {
-    Reference: [...under('docs/reference', 'errors command compatibility formats'), 'docs/performance.md'],
+    Reference: [
+      ...under('docs/reference', 'errors command compatibility earlier-upgrades formats'),
+      'docs/performance.md',
+    ],
     Project: [
       ...under('docs/internals', 'architecture decisions'),
       ...under('docs', 'CONTRIBUTING SECURITY'),
