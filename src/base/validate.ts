@@ -49,7 +49,7 @@ function isUint8Array(value: unknown): value is Uint8Array {
 
 /** Detects a buffer that was transferred to another thread, which would otherwise pass for an empty one. */
 function isDetached(bytes: Uint8Array): boolean {
-  // ArrayBuffer.prototype.detached requires Node 21, but creating a view of a detached buffer always throws.
+  // `buffer.detached` would miss a view that lies beyond the end of a buffer that has shrunk.
   try {
     bytes.subarray()
     return false

@@ -1,6 +1,5 @@
 /** Connects to the members of a running cluster. */
 
-import { setMaxListeners } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { hidePassword } from '../base/errors.ts'
 import { timeoutHint } from '../common/errors.ts'
@@ -100,8 +99,6 @@ export class Client {
       }),
     )
     this.#signal = signal
-    // A survey adds a listener for each member, and Node.js warns above ten.
-    setMaxListeners(0, signal)
   }
 
   /**
@@ -150,20 +147,16 @@ export class Client {
     const expire = (): void =>
       limit.abort(connectionError(`${endpoint} has not responded within ${limitMs} ms, ${timeoutHint}`, ''))
     const timer = limitMs === undefined ? undefined : setTimeout(expire, limitMs)
-    // `AbortSignal.any` would leak memory: in Node.js 20, each call leaves an entry in its source signals,
-    // and `status --watch` may run for days.
-    const interrupt = (): void => limit.abort()
-    this.#signal.addEventListener('abort', interrupt)
+    const signal = AbortSignal.any([this.#signal, limit.signal])
     try {
       this.#signal.throwIfAborted()
-      const { value } = await this.stream(endpoint, { type: 'status' }, limit.signal).next()
+      const { value } = await this.stream(endpoint, { type: 'status' }, signal).next()
       return { endpoint, ...(value as MemberView) }
     } catch (error) {
       this.#signal.throwIfAborted()
       return toCommandError(error)
     } finally {
       clearTimeout(timer)
-      this.#signal.removeEventListener('abort', interrupt)
     }
   }
 
@@ -189,7 +182,7 @@ export class Client {
           if (view instanceof CommandError) return void errors.set(endpoint, view)
           // A member may respond at several addresses, and a copy of it at another.
           const key = `${view.clusterId} ${view.name} ${view.health === 'shut-out'}`
-          if (!views.has(key)) views.set(key, view)
+          views.getOrInsert(key, view)
           await visit(
             view.members.flatMap(({ name, address }) => (name === view.name ? [] : (address ?? []))),
           )

@@ -6,7 +6,7 @@ export function toJson(value: unknown): unknown {
     return String(value)
   if (!isObject(value)) return value ?? null
   if (value instanceof Date) return value.toJSON()
-  if (value instanceof Uint8Array) return Buffer.from(value).toString('base64')
+  if (value instanceof Uint8Array) return value.toBase64()
   if (Symbol.iterator in value) return Array.from(value as Iterable<unknown>, toJson)
   const properties =
     value instanceof Error ? [['message', value.message], ...Object.entries(value)] : Object.entries(value)

@@ -3,25 +3,18 @@
 import { OptionsError } from '../base/errors.ts'
 import type { Clock } from './clock.ts'
 
-export interface Deferred<T> {
-  readonly promise: Promise<T>
-  readonly resolve: (value: T) => void
-  readonly reject: (error: unknown) => void
-}
+export type Deferred<T> = Readonly<PromiseWithResolvers<T>>
 
-/** `Promise.withResolvers`, which Node 20 lacks. A rejection does not count as unhandled. */
+/** Like `Promise.withResolvers`, but a rejection does not count as unhandled. */
 export function deferred<T = void>(): Deferred<T> {
-  let settle!: Omit<Deferred<T>, 'promise'>
-  const promise = new Promise<T>((resolve, reject) => (settle = { resolve, reject }))
-  promise.catch(() => {})
-  return { promise, ...settle }
+  const resolvers = Promise.withResolvers<T>()
+  resolvers.promise.catch(() => {})
+  return resolvers
 }
 
-/** `Promise.try`, which Node 20 lacks. */
+/** Like `Promise.try`, which settles earlier on Bun and Deno, so that a seed could replay differently there. */
 export function promiseTry<T>(operation: () => T | PromiseLike<T>): Promise<T> {
-  return new Promise((resolve) => {
-    resolve(operation())
-  })
+  return new Promise((resolve) => resolve(operation()))
 }
 
 /**
@@ -79,15 +72,12 @@ const abortListeners = /* @__PURE__ */ new WeakMap<AbortSignal, Set<() => void>>
  * removes the listener, which must not throw.
  *
  * All listeners of a signal share one event listener, because an application may pass one signal to many
- * calls, and Node.js 20 warns of a leak above ten event listeners.
+ * calls, and `addEventListener` takes time in proportion to the number of listeners.
  */
 export function onAbort(signal: AbortSignal | null | undefined, listener: () => void): () => void {
   if (signal === undefined || signal === null || signal.aborted) return () => {}
-  const listeners = abortListeners.get(signal) ?? new Set()
-  if (listeners.size === 0) {
-    abortListeners.set(signal, listeners)
-    signal.addEventListener('abort', callAbortListeners)
-  }
+  const listeners = abortListeners.getOrInsertComputed(signal, () => new Set())
+  if (listeners.size === 0) signal.addEventListener('abort', callAbortListeners)
   // A caller may register one function twice.
   const entry = (): void => listener()
   listeners.add(entry)

@@ -47,7 +47,7 @@ export function toTypedJson(root: unknown, attachments: Uint8Array[] | null): un
     if (isAttached) attachments.push(value)
     return mark(
       prototype === Uint8Array.prototype ? 'Uint8Array' : 'Buffer',
-      isAttached ? null : toBase64(value),
+      isAttached ? null : value.toBase64(),
     )
   }
 
@@ -114,14 +114,7 @@ function replaceItems(container: object, convert: (item: unknown) => unknown): o
   return container
 }
 
-function toBase64(bytes: Uint8Array): string {
-  let text = ''
-  // The number of arguments of a call is limited.
-  for (let i = 0; i < bytes.length; i += 4096)
-    text += Reflect.apply(String.fromCharCode, null, bytes.subarray(i, i + 4096)) as string
-  return btoa(text)
-}
-
+/** `Uint8Array.fromBase64` is slower on Node.js for the short arrays that are written in base64. */
 function fromBase64(base64: string): Uint8Array {
   const text = atob(base64)
   return new Uint8Array(text.length).map((_, i) => text.charCodeAt(i))

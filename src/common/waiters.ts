@@ -61,10 +61,9 @@ const errorsByCancellation = new WeakMap<Cancellation, Map<string, Error>>()
  * One abort or stop may cancel a whole backlog, and creating an error per request would block for seconds.
  */
 function sharedError(cancellation: Cancellation, problem: string, create: () => Error): Error {
-  const errors = errorsByCancellation.get(cancellation) ?? new Map<string, Error>()
-  const error = errors.get(problem) ?? create()
-  errorsByCancellation.set(cancellation, errors.set(problem, error))
-  return error
+  return errorsByCancellation
+    .getOrInsertComputed(cancellation, () => new Map())
+    .getOrInsertComputed(problem, create)
 }
 
 export function abortCancellation(signal: AbortSignal): Cancellation {
@@ -158,8 +157,6 @@ export class Waiters {
   }
 
   #abort(waiter: Waiter, signal: AbortSignal): void {
-    const cancellation = this.#aborts.get(signal) ?? abortCancellation(signal)
-    this.#aborts.set(signal, cancellation)
-    waiter.cancel(cancellation)
+    waiter.cancel(this.#aborts.getOrInsertComputed(signal, abortCancellation))
   }
 }

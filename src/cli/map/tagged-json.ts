@@ -72,7 +72,7 @@ export function toTaggedJson(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(toTaggedJson)
   if (value instanceof Date) return { $Date: value.toJSON() }
   if (Buffer.isBuffer(value)) return { $Buffer: value.toString('base64') }
-  if (value instanceof Uint8Array) return { $Uint8Array: Buffer.from(value).toString('base64') }
+  if (value instanceof Uint8Array) return { $Uint8Array: value.toBase64() }
   if (value instanceof Set) return { $Set: Array.from(value, toTaggedJson) }
   if (value instanceof Map) return { $Map: Array.from(value, toTaggedJson) }
   const object = mapProperties(value, toTaggedJson)

@@ -265,8 +265,7 @@ export class Reads {
 
   #awaitIndex(read: Read, index: LogIndex): void {
     if (read.kind === 'query' && index <= this.#readableIndex) return moveTo(read, 'runnable', this.#runnable)
-    let group = this.#confirmed.get(index)
-    if (group === undefined) this.#confirmed.set(index, (group = new Set()))
+    const group = this.#confirmed.getOrInsertComputed(index, () => new Set())
     read.index = index
     moveTo(read, 'confirmed', group)
   }

@@ -47,6 +47,6 @@ export class Rejoins {
     const deadlines = this.#deadlines
     for (const id of deadlines.keys()) if (!rejoining.has(id)) deadlines.delete(id)
     for (const id of rejoining.keys())
-      if (!deadlines.has(id)) deadlines.set(id, clock.now() + rejoinTimeouts * electionTimeoutMs)
+      deadlines.getOrInsert(id, clock.now() + rejoinTimeouts * electionTimeoutMs)
   }
 }

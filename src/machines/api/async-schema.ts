@@ -18,8 +18,7 @@ const maxParts = 10_000
 const results = /* @__PURE__ */ new WeakMap<object, boolean>()
 
 export function hasAsyncFunction(schema: object): boolean {
-  if (!results.has(schema)) results.set(schema, search(schema))
-  return results.get(schema) === true
+  return results.getOrInsertComputed(schema, search)
 }
 
 function search(schema: SchemaPart): boolean {

@@ -53,8 +53,7 @@ export class DraftState {
 
   /** Applies the candidate's change to the draft, and returns its effect for the log. */
   apply(instance: Instance, { change, effect }: Candidate): Uint8Array {
-    let rows = this.#rows.get(instance)
-    if (rows === undefined) this.#rows.set(instance, (rows = cloneRows(instance.rows)))
+    const rows = this.#rows.getOrInsertComputed(instance, () => cloneRows(instance.rows))
     applyChange(rows, change)
     return effect
   }

@@ -288,9 +288,7 @@ export class TransportFixture {
   }
 
   #sentTo(id: NodeId): TransportMessage[] {
-    const sent = this.#sent.get(id) ?? []
-    this.#sent.set(id, sent)
-    return sent
+    return this.#sent.getOrInsert(id, [])
   }
 }
 

@@ -105,7 +105,7 @@ export class Reports {
     for (const id of this.#known.keys()) if (!isMember(confState, id)) this.#known.delete(id)
     for (const id of memberIds(confState)) {
       if (id === self) continue
-      if (!this.#known.has(id)) this.#known.set(id, { report: null, silentSince: now })
+      this.#known.getOrInsert(id, { report: null, silentSince: now })
       const isRecipient = core.leader === self || !confState.learners.includes(id)
       if (isRecipient && !this.#pending.has(id)) void this.#exchange(id)
     }

@@ -222,9 +222,7 @@ export function createLocksClient(machine: LockMachine, context: ClientContext):
   const longWaits = new LongWaits(machine, context)
 
   function orderOf(name: string): RequestOrder {
-    const order = orders.get(name) ?? new RequestOrder(parts, name, () => orders.delete(name))
-    orders.set(name, order)
-    return order
+    return orders.getOrInsertComputed(name, () => new RequestOrder(parts, name, () => orders.delete(name)))
   }
 
   /** Elections call this function directly, because their candidates are expected to wait for long. */

@@ -61,11 +61,10 @@ export function createRegister(
     const copy = copyIfSupported(value)
     if (context.isStopping()) throw stoppingError(context)
     // The renewals outlive this call, and must not keep its async context.
-    const lease =
-      leases.get(ttlMs) ?? detached(() => new SharedLease(calls, context, ttlMs, () => leases.delete(ttlMs)))
-    leases.set(ttlMs, lease)
-    const registered = keys.get(key) ?? new RegisteredKey(key, calls, context, keys)
-    keys.set(key, registered)
+    const lease = leases.getOrInsertComputed(ttlMs, () =>
+      detached(() => new SharedLease(calls, context, ttlMs, () => leases.delete(ttlMs))),
+    )
+    const registered = keys.getOrInsertComputed(key, () => new RegisteredKey(key, calls, context, keys))
     return registered.register(copy, lease, ttlMs)
   }
 }
