@@ -61,7 +61,7 @@ export const options: Readonly<Record<OptionName, Option>> = {
   backup: { value: 'FILE', help: 'Read this backup instead of a running cluster' },
   prefix: { value: 'TEXT', help: 'Select only the keys that start with this text' },
   after: { value: 'KEY', help: 'Print only the keys that follow this one' },
-  limit: { value: 'COUNT', help: 'The maximum number of rows, up to 10000 (100)' },
+  limit: { value: 'COUNT', help: 'The maximum number of rows' },
   name: { value: 'NAME', help: 'The `name` with which the member will start' },
   records: { help: 'Also print each record of the log' },
   file: { value: 'FILE', help: 'Read the value from a file, or from standard input with -' },
