@@ -42,8 +42,10 @@ export async function skipAhead(from: EntryId, clock: Clock): Promise<EntryId> {
  * cluster continues.
  *
  * If a number is ahead of the clock, a fixed distance would give every restore of the backup the same
- * position. The distance therefore grows with the backup's age. It grows at half the speed of the clock, so
- * that the clock catches up, and the position returns to the time without ever decreasing.
+ * position. The distance therefore grows with the backup's age. It grows at a sixteenth of the speed of the
+ * clock, so that the clock soon catches up, and the position returns to the time without ever decreasing.
+ * Until then, an older backup can get a higher position than a newer one. With a smaller fraction, two
+ * restores that are `pauseMs` apart could get the same term.
  *
  * @throws UsageError if the clock is too far in the future
  */
@@ -57,7 +59,7 @@ export async function skipRestored(
   const ageMs = now >= createdAt ? now - createdAt : dayMs + ((now - createdAt) % dayMs)
   const skip = (value: number, perMs: number): number => {
     const isAhead = value >= Math.min(now, createdAt) * perMs
-    return Math.max(now * perMs, isAhead ? value + Math.floor((fallbackMs + ageMs / 2) * perMs) : 0)
+    return Math.max(now * perMs, isAhead ? value + Math.floor((fallbackMs + ageMs / 16) * perMs) : 0)
   }
   state.index = skip(state.index, indexesPerMs)
   state.revision = Math.max(state.index, skip(state.revision, indexesPerMs))

@@ -90,6 +90,34 @@ clusterTest('revisions and terms increase across restores while the clock passes
   for (const hours of [8, 9.1, 10, 18, 19, 30]) await check(await rebuild(cluster, backup, hours * hour))
 })
 
+clusterTest(
+  'revisions and terms increase if an older backup is restored before a newer one',
+  async (cluster) => {
+    await cluster.bootstrap(1, { machine })
+    const check = increasing()
+    await check(await rebuild(cluster, null, 9 * hour))
+    const backupAt = (hours: number): Promise<Uint8Array> => {
+      cluster.host(1).clock.wallOffsetMs = hours * hour
+      return concatChunks(cluster.node(1).backup())
+    }
+    const [older, newer] = [await backupAt(1), await backupAt(10)]
+    await check(await rebuild(cluster, older, 12 * hour))
+    await check(await rebuild(cluster, newer, 12.1 * hour))
+  },
+)
+
+clusterTest('a second restore of a backup that is ahead starts above a busy first one', async (cluster) => {
+  await cluster.bootstrap(1, { machine })
+  const check = increasing()
+  await check(await rebuild(cluster, null, 9 * hour))
+  cluster.host(1).clock.wallOffsetMs = 0
+  const backup = await concatChunks(cluster.node(1).backup())
+  await fill(await rebuild(cluster, backup), 3000)
+  await cluster.sleep(1000)
+  for (let restart = 0; restart < 5; restart++) await check(await cluster.restart(1))
+  await check(await rebuild(cluster, backup))
+})
+
 clusterTest('the age of a backup does not count once the clock has passed its numbers', async (cluster) => {
   await cluster.bootstrap(1, { machine })
   const node = await rebuild(cluster, null, 9 * hour)
