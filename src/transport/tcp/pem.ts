@@ -26,6 +26,9 @@ const comment = /^[^\S\r\n]*(?:#|;|\/\/).*/gm
  */
 const remnant = /-----(?:BEGIN|END)\b|(?<![\p{L}\p{N}])[-–—](?:BEGIN|END)\b.{0,80}\s*[A-Za-z\d+/]{60}/u
 
+/** The start of a block whose line breaks were removed, or replaced with spaces as by `echo $PEM`. */
+const collapsedBlock = /-----BEGIN [^\r\n]{0,80}-----[^\S\r\n]*[A-Za-z\d+/]{60}/
+
 /** As in a JSON string, or in an environment variable whose escapes nothing has interpreted. */
 const escapedNewline = /-----BEGIN [^\\\r\n]{0,80}-----(?:\\+r)?\\+n[A-Za-z\d+/]{60}/
 
@@ -45,7 +48,12 @@ export function readPem(option: PemOption, contents: string | Buffer, paths: Pem
     refuse(`has a damaged block at line ${text.slice(0, offset).split(/\r\n?|\n/).length}: ${problem}`)
   const escaped = text.search(escapedNewline)
   if (escaped !== -1) refuseBlock(escaped, 'its newlines are written as `\\n`. Replace them with line breaks')
-  const leftover = text.replaceAll(block, blank).replaceAll(comment, blank).search(remnant)
+  const betweenBlocks = text.replaceAll(block, blank)
+  // A comment extends to the end of its line, so in a collapsed file it would hide the blocks after it.
+  const collapsed = betweenBlocks.search(collapsedBlock)
+  if (collapsed !== -1)
+    refuseBlock(collapsed, 'it is on one line with a comment, or is incomplete. Restore its line breaks')
+  const leftover = betweenBlocks.replaceAll(comment, blank).search(remnant)
   if (leftover !== -1) refuseBlock(leftover, 'a BEGIN or END line is missing or altered')
 
   const type = option === 'key' ? 'PRIVATE KEY' : 'CERTIFICATE'

@@ -58,6 +58,7 @@ const issue = async (name: string) => {
 }
 const tls = await issue('old')
 const next = await issue('next')
+const oneLine = (text: string) => text.replaceAll('\n', ' ')
 const parameters = '-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n'
 
 test.each([
@@ -74,9 +75,25 @@ test.each([
     `the label "${label}"`,
     tls.ca + parameters.replaceAll('EC PARAMETERS', label) + next.ca,
   ]),
+  ['spaces for line breaks', oneLine(`${tls.ca}${next.ca}# the end`)],
+  ['a comment after each collapsed block', `${oneLine(tls.ca)}# old\n${oneLine(next.ca)}# next\n`],
+  [
+    'a comment that quotes the boundaries',
+    `# From -----BEGIN CERTIFICATE----- to -----END CERTIFICATE-----\n${tls.ca}${next.ca}`,
+  ],
   ['blocks of other types', parameters + tls.ca + tls.key + next.ca],
 ])('passes on both certificates of a CA file with %s', (_, ca) => {
   expect(readTls({ ...tls, ca }).ca).toEqual([tls, next].flatMap((one) => readTls(one).ca))
+})
+
+test.each([
+  ['between the blocks', oneLine(`${tls.ca}# next\n${next.ca}`)],
+  ['before the first block', oneLine(`# old\n${tls.ca}${next.ca}`)],
+  ['before each block', oneLine(`; old\n${tls.ca}; next\n${next.ca}`)],
+  ['and no spaces', `${tls.ca}// next\n${next.ca}`.replaceAll('\n', '')],
+  ['after an intact file', `${tls.ca}\n${oneLine(`# next\n${next.ca}`)}`],
+])('refuses a collapsed CA file with a comment %s', (_, ca) => {
+  expect(() => readTls({ ...tls, ca })).toThrow('it is on one line with a comment')
 })
 
 test('reads the certificate and the key from one file', () => {
