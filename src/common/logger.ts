@@ -74,7 +74,8 @@ function isWinston(logger: object): logger is Record<keyof Logger, (entry: LogFi
 /** Formats the fields for the console. The contents of an object are omitted, like those of an error. */
 function formatFields(fields: LogFields): string {
   const pairs = Object.entries(fields).map(([name, value]) => {
-    if (typeof value === 'string') return ` ${name}=${JSON.stringify(value)}`
+    const isNames = Array.isArray(value) && value.every((item) => typeof item === 'string')
+    if (typeof value === 'string' || isNames) return ` ${name}=${JSON.stringify(value)}`
     return ` ${name}=${isObject(value) ? describeValue(value) : String(value)}`
   })
   return escapeControls(pairs.join(''))

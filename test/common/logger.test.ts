@@ -102,6 +102,15 @@ test('a console gets escaped text, and no property of an error', () => {
   for (const line of rest) expect(line).toMatch(/^ +at /)
 })
 
+test('a console gets a list of names, but not the contents of another array', () => {
+  const stream = new PassThrough({ encoding: 'utf8' })
+  const log = createLog('a', new VirtualTime().createClock(), new Console(stream))
+  log('info', 'changed', { voters: ['a', 'b\u202E'], learners: [], others: ['a', { password: 'hunter2' }] })
+  expect(stream.read()).toBe(
+    'quorate: node a: changed voters=["a","b\\u202e"] learners=[] others=an array of length 2\n',
+  )
+})
+
 test('a stack that differs from the message cannot forge a line', () => {
   const err = Object.assign(new Error('changed'), { stack: hostile })
   expect(printed('error', err)).toMatch(/^quorate: node a: failed(\n {2}[ -~]+)+$/)
