@@ -13,7 +13,7 @@ import { describeValue, invariant, UsageError } from '../../base/errors.ts'
 import { crc32 } from '../../codec/crc32.ts'
 import { isThenable, runSteps } from '../../common/async.ts'
 import type { Clock } from '../../common/clock.ts'
-import { callStateMachine } from '../../common/errors.ts'
+import { callStateMachine, StateMachineError } from '../../common/errors.ts'
 import {
   type AnyStateMachine,
   type ClusterTime,
@@ -55,6 +55,8 @@ interface StoredIdentity extends StoredVersion {
 }
 
 const maxChecksumLength = 256
+const ownDataAdvice =
+  "`snapshot()` was called to keep a copy of the database before its first restore, from the cluster's data or from a backup. It must therefore also work on a new database. Fix the cause, and restart the node"
 
 export class Applier {
   /** `null` if the state machine is in memory. */
@@ -425,12 +427,17 @@ export class Applier {
    * state until {@link Applier.restore} succeeds.
    * @throws StateMachineError if the state machine fails
    */
-  snapshotOwnData<T>(use: (chunks: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T> {
+  async snapshotOwnData<T>(use: (chunks: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T> {
     this.#mode = 'restoring'
     const endCapture = (): void => {}
-    return captureMachine(this.#machine, this.#context(), [], endCapture, (chunks) =>
-      use(this.#timeSliced(chunks)),
-    )
+    try {
+      return await captureMachine(this.#machine, this.#context(), [], endCapture, (chunks) =>
+        use(this.#timeSliced(chunks)),
+      )
+    } catch (error) {
+      if (!(error instanceof StateMachineError)) throw error
+      throw new StateMachineError('snapshot', error.cause, undefined, ownDataAdvice)
+    }
   }
 
   /**

@@ -2,9 +2,11 @@
 
 import { readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
 import { deserialize } from 'node:v8'
 import { MemNetwork, MemTransport } from 'quorate-raft'
-import { openNode } from 'quorate-raft/node'
+import { StateMachineError } from 'quorate-raft/cluster'
+import { openNode, restoreBackup } from 'quorate-raft/node'
 import { expect, onTestFinished, test } from 'vitest'
 import type { FileSystem } from '../../../src/storage/fs/file-system.ts'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
@@ -37,18 +39,24 @@ async function setUp() {
   }
   const [directoryOfA, diskOfA] = [temporaryDirectory(), diskOf('theirs')]
   await (await open('a', directoryOfA, new DiskMachine(diskOfA), {})).stop()
-  await open('a', directoryOfA, new DiskMachine(diskOfA), { join: ['b'], autopilot: false })
+  const a = await open('a', directoryOfA, new DiskMachine(diskOfA), { join: ['b'], autopilot: false })
 
   const directory = temporaryDirectory()
+  let peers: object = { join: ['a'] }
   const files = () => readdirSync(directory).filter((name) => name !== 'raft')
   return {
     directory,
     warnings,
     files,
     saved: () => files().map((name) => (deserialize(readFileSync(join(directory, name))) as Contents).items),
+    /** Makes `b` start from a backup of `a` instead of joining it. */
+    async restoreBackup(): Promise<void> {
+      await restoreBackup({ name: 'b', directory, backup: await buffer(a.backup()) })
+      peers = {}
+    },
     /** Resolves once `b` has the cluster's data, and has stopped again. */
     async run(machine: DiskMachine, fileSystem = unsyncedFileSystem): Promise<void> {
-      const node = await open('b', directory, machine, { join: ['a'], wal: { fileSystem } })
+      const node = await open('b', directory, machine, { ...peers, wal: { fileSystem } })
       await node.barrier().catch(() => node.stopped)
       expect(machine.items).toEqual(['theirs'])
       await node.stop()
@@ -143,6 +151,37 @@ test('the node stops with its data unchanged if the file cannot be written', asy
 
   await b.run(machine)
   expect(b.saved()).toEqual([['own']])
+})
+
+const noFile = new Error('no database file')
+const throwNoFile = (): never => {
+  throw noFile
+}
+
+test.each([
+  ['a join', false, throwNoFile],
+  ['the restore of a backup', true, throwNoFile],
+  [
+    'the restore of a backup, in a stream',
+    true,
+    () => ({ [Symbol.iterator]: () => ({ next: throwNoFile }) }),
+  ],
+])('a snapshot that fails before %s says why it was called', async (_, isFromBackup, snapshot) => {
+  const b = await setUp()
+  if (isFromBackup) await b.restoreBackup()
+  const failed = b.run(Object.assign(new DiskMachine(diskOf()), { snapshot }))
+  await expect(failed).rejects.toThrow(/no database file.*before its first restore.*work on a new database/)
+  await expect(failed).rejects.toBeInstanceOf(StateMachineError)
+  await expect(failed).rejects.toMatchObject({ cause: noFile })
+
+  await b.run(new DiskMachine(diskOf()))
+})
+
+test('a restore that fails does not blame the snapshot', async () => {
+  const b = await setUp()
+  await expect(b.run(failing(diskOf('own'), new Error('has data')))).rejects.toThrow(
+    'failed in restore: has data. Fix the cause',
+  )
 })
 
 test('a new database joins without a file if its snapshot is empty, and its view is released first', async () => {
