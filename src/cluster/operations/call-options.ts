@@ -24,7 +24,8 @@ export interface StopOptions {
    * 2. Remaining jobs and the holders of locks are aborted, and finish: 80%.
    * 3. Leader tasks are aborted, and finish: 85%.
    * 4. A leader transfers leadership: 95%.
-   * 5. Pending requests complete: 100%.
+   * 5. Pending requests complete: 100%. So does a snapshot, if the log at the start was already twice as long
+   *    as the {@link SnapshotPolicy} allows.
    *
    * 0 skips all phases. `writeTimeoutMs` applies afterwards.
    * @defaultValue 5,000 for running jobs, and 1,000 for each other phase

@@ -54,13 +54,27 @@ export class SnapshotPolicy {
 
   /** @param lastSize - the size of the last snapshot in bytes */
   isDue(lastSize: number): boolean {
+    return (this.#isRequested || this.#reaches(1, lastSize)) && this.#mayRetry()
+  }
+
+  /** Returns whether the replay cost is twice what makes a snapshot due, and no retry is being delayed. */
+  isOverdue(lastSize: number): boolean {
+    return this.#reaches(2, lastSize) && this.#mayRetry()
+  }
+
+  /** Returns whether the replay cost is at least `multiple` times what makes a snapshot due. */
+  #reaches(multiple: number, lastSize: number): boolean {
     const { everyEntries, everyBytes, everyApplyMs, minRatio } = this.#options.snapshots
     const { entries, bytes, durationMs } = this.#replay
     // An on-disk state machine only syncs, whatever the size of its state, so `minRatio` does not apply.
     const minBytes = this.#applier.database === null ? minRatio * lastSize : 0
-    const isLarge = (entries >= everyEntries || bytes >= everyBytes) && bytes >= minBytes
-    const isSlow = durationMs >= Math.max(everyApplyMs, minTimeSaved * this.#lastDurationMs)
-    return (isLarge || isSlow || this.#isRequested) && this.#options.clock.now() >= this.#retryAt
+    const isLong = entries >= multiple * everyEntries || bytes >= multiple * everyBytes
+    const isSlow = durationMs >= multiple * Math.max(everyApplyMs, minTimeSaved * this.#lastDurationMs)
+    return (isLong && bytes >= multiple * minBytes) || isSlow
+  }
+
+  #mayRetry(): boolean {
+    return this.#options.clock.now() >= this.#retryAt
   }
 
   /** Makes a snapshot due, whatever the replay cost. */

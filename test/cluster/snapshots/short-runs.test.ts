@@ -1,0 +1,97 @@
+/** A node that stops directly after its writes, as in a script. */
+
+import { expect } from 'vitest'
+import { DiskMachine } from '../../support/disk-machine.ts'
+import { clusterTest, ListMachine, type NodeCluster, type NodeOptions } from '../../support/node-cluster.ts'
+import { range } from '../helpers.ts'
+
+const snapshots = { everyEntries: 10, trailingEntries: 0, minRatio: 0 }
+
+/** Returns a state machine whose snapshot has a chunk every 50 ms, for `durationMs`. */
+function slowMachine(cluster: NodeCluster, durationMs: number): ListMachine {
+  const machine = new ListMachine()
+  async function* serialize(json: string): AsyncGenerator<Uint8Array> {
+    for (let ms = 0; ms < durationMs; ms += 50) yield await cluster.sleep(50).then(() => Buffer.from(' '))
+    yield Buffer.from(json)
+  }
+  machine.snapshot = () => {
+    const json = JSON.stringify(machine.items)
+    return { serialize: () => serialize(json) }
+  }
+  return machine
+}
+
+/** Starts node 1, proposes the commands, and stops it. Returns how long the stop took. */
+async function run(cluster: NodeCluster, options: NodeOptions, commands: unknown[], timeoutMs?: number) {
+  const node = await cluster.start(1, options)
+  for (const command of commands) await node.propose(command)
+  const startedAt = cluster.time.now
+  await node.stop({ timeoutMs })
+  const stopMs = cluster.time.now - startedAt
+  await cluster.stop(1)
+  return stopMs
+}
+
+/** Leaves node 1 stopped, with `count` commands in its log. */
+async function prepare(cluster: NodeCluster, count: number): Promise<void> {
+  const node = await cluster.bootstrap(1, { snapshots: false })
+  for (const i of range(count)) await node.propose(i)
+  await cluster.stop(1)
+}
+
+/** Returns the number of entries that a start would find. */
+async function logLength(cluster: NodeCluster): Promise<number> {
+  const storage = await cluster.openStorage(1)
+  await storage.close()
+  return storage.lastIndex() - storage.firstIndex() + 1
+}
+
+for (const [limit, policy] of Object.entries({
+  everyEntries: {},
+  everyBytes: { everyEntries: 1e6, everyBytes: 5000 },
+}))
+  clusterTest(`the log stays near twice ${limit}`, async (cluster) => {
+    await prepare(cluster, 0)
+    const options = { snapshots: { ...snapshots, ...policy }, machine: () => slowMachine(cluster, 300) }
+    const commands = range(30).map((i) => String(i).padEnd(1000))
+    for (const command of commands) {
+      await run(cluster, options, [command])
+      expect(await logLength(cluster)).toBeLessThan(25)
+    }
+    await cluster.start(1, options)
+    expect(await cluster.converged()).toEqual(commands)
+  })
+
+clusterTest('a stop compacts the log behind a sync that the last write has started', async (cluster) => {
+  const disk = { synced: { items: [], records: new Map() } }
+  const options = { snapshots: { ...snapshots, everyBytes: 1000 }, machine: () => new DiskMachine(disk) }
+  await cluster.bootstrap(1, options)
+  await cluster.stop(1)
+  cluster.host(1).diskLatencyMs = 20
+  for (const _ of range(5)) await run(cluster, options, ['x'.repeat(1000)])
+  expect(await logLength(cluster)).toBeLessThan(3)
+})
+
+clusterTest('a stop does not wait if the log has become long only since the start', async (cluster) => {
+  await prepare(cluster, 12)
+  const options = { snapshots, machine: () => slowMachine(cluster, 5000) }
+  expect(await run(cluster, options, range(30))).toBeLessThan(100)
+})
+
+clusterTest('a stop waits for an overdue snapshot only until its timeout', async (cluster) => {
+  await prepare(cluster, 30)
+  const options = { snapshots, machine: () => slowMachine(cluster, 3000) }
+  expect(await run(cluster, options, ['a'], 0)).toBeLessThan(100)
+  expect(await run(cluster, options, ['b'])).toBeLessThan(1100)
+  expect(await logLength(cluster)).toBeGreaterThan(30)
+
+  expect(await run(cluster, options, ['c'], 60_000)).toBeLessThan(6500)
+  expect(await logLength(cluster)).toBeLessThan(10)
+})
+
+clusterTest('a stop does not wait for a snapshot that fails, or if snapshots are off', async (cluster) => {
+  await prepare(cluster, 30)
+  const machine = () => Object.assign(new ListMachine(), { snapshot: () => Promise.reject(new Error('bug')) })
+  expect(await run(cluster, { snapshots, machine }, ['a'])).toBeLessThan(100)
+  expect(await run(cluster, { snapshots: false }, ['b'])).toBeLessThan(100)
+})
