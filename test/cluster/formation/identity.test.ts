@@ -246,14 +246,20 @@ describe('start', () => {
     await expect(cluster.start(2, { storage })).rejects.toThrow('1, as for the node that wrote this storage')
   })
 
-  clusterTest('rejects a log without an identity', async (cluster) => {
+  clusterTest('rejects the storage of a RawNode, and points to the guide', async (cluster) => {
     const storage = MemStorage.bootstrap({ voters: [1] })
-    await expect(cluster.start(1, { storage })).rejects.toThrow('a log without a cluster identity')
+    await expect(cluster.start(1, { storage })).rejects.toThrow(
+      /a log without a cluster identity.*raw-node.md#moving-to-raftnode/,
+    )
+    storage.saveMetadata(Buffer.from('["127.0.0.1:7201"]'))
+    await expect(cluster.start(1, { storage })).rejects.toThrow(
+      /not written by a RaftNode.*raw-node.md#moving-to-raftnode/,
+    )
   })
 
   clusterTest('rejects malformed metadata', async (cluster) => {
     const storage = new MemStorage()
-    storage.saveMetadata(Buffer.from('{"node":1}'))
+    storage.saveMetadata(Buffer.from('{"node":1,"storageId":1}'))
     expect(await outcomeOf(cluster.start(1, { storage }))).toBe('StorageError')
   })
 })

@@ -1,6 +1,7 @@
 import { MemStorage, type NodeId } from 'quorate-raft'
 import { expect, test } from 'vitest'
 import { inspectLog, recoverCluster } from '../../../src/cluster/operations/recover.ts'
+import { type Metadata, readMetadata } from '../../../src/cluster/peers/identity/metadata.ts'
 import { clusterTest, numericIdTest, type NodeCluster, type TestNode } from '../../support/node-cluster.ts'
 import { fill, outcomeOf, range, track } from '../helpers.ts'
 
@@ -130,4 +131,45 @@ test.each<[object, string]>([
   const storage = MemStorage.bootstrap({ voters: [1, 2] })
   await expect(recoverCluster(storage, options as never)).rejects.toThrow(problem)
   expect(storage.lastIndex()).toBe(1)
+})
+
+function withMetadata(metadata: string | Uint8Array): MemStorage {
+  const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
+  storage.saveMetadata(Buffer.from(metadata))
+  return storage
+}
+
+test.each(['["a:1"]', '{"node":2,"cluster":"c"}', 'null', 'storageId', '', Uint8Array.of(0xff, 0)])(
+  'with `id`, recovers a RawNode that has the metadata %j, and keeps that',
+  async (metadata) => {
+    const storage = withMetadata(metadata)
+    await expect(recoverCluster(storage, { acceptDataLoss: true })).rejects.toMatchObject({
+      code: 'ERR_STORAGE',
+      fix: expect.stringContaining('pass `id`') as string,
+    })
+    await recoverCluster(storage, { id: 1, acceptDataLoss: true })
+    expect(inspectLog(storage).confState).toMatchObject({ voters: [1], votersOutgoing: [] })
+    expect(Buffer.from(storage.metadata()!)).toEqual(Buffer.from(metadata))
+  },
+)
+
+clusterTest('with `id`, the metadata of a RaftNode is still checked and renewed', async (cluster) => {
+  const { id } = await cluster.bootstrap(3)
+  const stored = JSON.parse(Buffer.from(cluster.host(1).storage.metadata()!).toString()) as Metadata
+  const options = { id, acceptDataLoss: true, clock: cluster.time.createClock() }
+  for (const [change, code] of [
+    [{ node: id + 1 }, 'ERR_INVALID_OPTION'],
+    [{ storageId: null }, 'ERR_STORAGE'],
+    [{ cluster: undefined }, 'ERR_STORAGE'],
+    [{ cluster: { ...stored.cluster, initialMembers: [null] } }, 'ERR_STORAGE'],
+    [{ cluster: { ...stored.cluster, formatLevel: 1000 } }, 'ERR_UNSUPPORTED_FORMAT'],
+  ] as const) {
+    const storage = withMetadata(JSON.stringify({ ...stored, ...change }))
+    await expect(recoverCluster(storage, options)).rejects.toMatchObject({ code })
+    expect(storage.lastIndex()).toBe(1)
+  }
+
+  const storage = withMetadata(JSON.stringify(stored))
+  await recoverCluster(storage, options)
+  expect(readMetadata(storage, { id })?.cluster?.id).not.toBe(stored.cluster?.id)
 })

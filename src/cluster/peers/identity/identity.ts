@@ -20,6 +20,7 @@ import {
   creationTime,
   isEmpty,
   type Metadata,
+  rawNodeAdvice,
   readMetadata,
   type StoredIncarnations,
   writeMetadata,
@@ -66,7 +67,7 @@ export class Identity {
         'storage',
         'empty or part of a cluster',
         'a log without a cluster identity',
-        'Pass an empty storage and the `bootstrap` option',
+        rawNodeAdvice,
       )
     }
     if (metadata?.isFromBackup === true && isEmpty(storage)) {

@@ -4,6 +4,7 @@
  */
 
 import { OptionsError } from '../../../base/errors.ts'
+import { isObject } from '../../../base/validate.ts'
 import { decodeText, encodeText } from '../../../codec/bytes.ts'
 import type { Clock } from '../../../common/clock.ts'
 import { StorageError } from '../../../core/errors.ts'
@@ -54,6 +55,10 @@ export interface Metadata extends StoredIncarnations {
   readonly invitees?: readonly string[] | undefined
 }
 
+/** The advice for a storage that has a log or metadata, but no identity. */
+export const rawNodeAdvice =
+  'If a RawNode wrote this storage, see quorate-raft/docs/guide/raw-node.md#moving-to-raftnode. Otherwise check that it is the right storage, and that it keeps its metadata intact'
+
 /** Returns the `createdAt` of a cluster that is created now. */
 export function creationTime(clock: Clock): number {
   return Math.max(0, Math.floor(clock.wallTime()))
@@ -62,6 +67,7 @@ export function creationTime(clock: Clock): number {
 /**
  * Returns the metadata, or `null` if the storage has none.
  * @param owner - the id or the name that the storage must have. An omitted one is not checked
+ * @throws StorageError if the metadata is damaged, or is that of a `RawNode`
  * @throws OptionsError if the storage belongs to another node
  * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if the storage has a later format level. A start, a repair and
  * a recovery all read the metadata first, so none of them discards data that this release cannot read
@@ -72,14 +78,11 @@ export function readMetadata(
 ): Metadata | null {
   const bytes = storage.metadata()
   if (bytes === null) return null
-  let metadata: Metadata
-  try {
-    metadata = JSON.parse(decodeText(bytes)) as Metadata
-    if (!isId(metadata.storageId) || !(metadata.cluster === null || isCluster(metadata.cluster)))
-      throw new RangeError('unexpected contents')
-  } catch (cause) {
-    throw new StorageError('The metadata was not written by this version of RaftNode', bytes, cause)
-  }
+  const metadata = parseMetadata(bytes)
+  if (metadata === null)
+    throw new StorageError('The metadata was not written by a RaftNode', bytes, undefined, rawNodeAdvice)
+  if (!isId(metadata.storageId) || !(metadata.cluster === null || isCluster(metadata.cluster)))
+    throw new StorageError('The metadata was not written by this version of RaftNode', bytes)
   assertFormatLevel('The stored data', metadata.cluster?.formatLevel ?? 1)
   assertOwner('id', metadata.node, owner.id)
   assertOwner('name', metadata.name, owner.name)
@@ -92,12 +95,24 @@ function assertOwner(option: string, stored: NodeId | string | null, given?: Nod
   throw new OptionsError(option, expected, given, 'Use the storage that belongs to this node')
 }
 
-/** Reads `Metadata.isFromBackup` from any bytes, because a `RawNode` may store metadata in another format. */
+/** Returns whether the storage has metadata in another format, as that of a `RawNode` may have. */
+export function hasForeignMetadata(storage: Pick<AsyncStorage, 'metadata'>): boolean {
+  const bytes = storage.metadata()
+  return bytes !== null && parseMetadata(bytes) === null
+}
+
+/** Reads `Metadata.isFromBackup` from metadata in any format. */
 export function isFromBackup(bytes: Uint8Array): boolean {
+  return parseMetadata(bytes)?.isFromBackup === true
+}
+
+/** Returns `null` unless the bytes are a JSON object with a `storageId`. The fields are not validated. */
+function parseMetadata(bytes: Uint8Array): Metadata | null {
   try {
-    return (JSON.parse(decodeText(bytes)) as Metadata).isFromBackup === true
+    const value: unknown = JSON.parse(decodeText(bytes))
+    return isObject(value) && 'storageId' in value ? (value as Metadata) : null
   } catch {
-    return false
+    return null
   }
 }
 
