@@ -71,7 +71,7 @@ export function map<Value>(options: MapOptions = {}): Machine<MapClient<Value>> 
     // The keys of a live process must not expire at the quota, and those of a stopped one must not stay.
     exemptFromQuota: ['renew', 'revoke'],
     operations: new Map(Object.entries({ ...mapOperations })),
-    // The option `schemas` would also limit the number of objects in a value (see input-limits.ts).
+    // The option `schemas` would also limit the number of objects in a value (api/input-limits.ts).
     memberSchemas: mapSchemas(),
   }
   return defineBuiltIn(needs, {

@@ -14,7 +14,8 @@ export function mapSchemas(): ReadonlyMap<string, readonly StandardSchema[]> {
   const setOptions = schema<SetOptions>('options', checkSetOptions)
   // Other writes take `{ ttlMs }` as their last argument, which `update` must not ignore silently.
   const noOptions = schema('no options; set `ttlMs` in each update', (value) => typeof value !== 'object')
-  // A client of 1.0.0-rc.2 passes on the options that shared/writes.ts refuses or gives a command of their own.
+  // A client of 1.0.0-rc.2 passes on the options that shared/writes.ts refuses, or that have a command
+  // of their own.
   const noCondition = schema('no options; for a condition, call update()', (value) => !isOptions(value))
   const noTtl = schema('no options; `ttlMs` needs a client of 1.0.0-rc.3', (value) => !isOptions(value))
   const updates = { '~standard': { validate: validateUpdates } }

@@ -1,5 +1,6 @@
 /**
- * Restarts and ends a stream that reads a state and then watches its changes, for map/follow.ts and locks/observe.ts.
+ * Restarts and ends a stream that reads a state and then watches its changes, for map/follow.ts and
+ * locks/observe.ts.
  */
 
 import { onAbort } from '../../../common/async.ts'
