@@ -35,6 +35,11 @@ type Node = RaftNode<never, unknown, never, unknown>
 const requestOverhead = 4096
 /** A watch holds its connection for days, so some connections are left for `status` and for changes. */
 const maxOpenReads = maxAdminConnections - 4
+/**
+ * A person may read a list in a pager. There is a limit because the member keeps the state at which the list
+ * began.
+ */
+const maxReadPauseMs = 3_600_000
 
 type Handlers = {
   readonly [Type in AdminType]: {
@@ -167,7 +172,7 @@ export class AdminService {
   readonly #name: string
   readonly #access: boolean | 'read-only'
   readonly #log: Log
-  readonly #openReads = new Set<AdminCall>()
+  #openReads = 0
 
   /** @throws OptionsError if `access` is not a value of the `admin` option */
   constructor(name: string, access: unknown, log: Log) {
@@ -238,8 +243,7 @@ export class AdminService {
         )
       }
       await authorize(this.node, names, accessOf(handler.kind, args), { timeoutMs, signal })
-      if (type === 'readMachine' && this.#openReads.add(call).size > maxOpenReads)
-        throw overloadedError(`${this.#name} already serves ${maxOpenReads} watches, lists and exports`)
+      if (type === 'readMachine') this.#admitRead(call)
 
       // The default logger omits `info`.
       if (action !== null)
@@ -260,9 +264,17 @@ export class AdminService {
       const code = isRaftError(err) ? err.code : 'ERR_STATE_MACHINE'
       const reason = isRaftError(err) && 'reason' in err ? String(err.reason) : undefined
       return { error: { code, reason, message } }
-    } finally {
-      this.#openReads.delete(call)
     }
+  }
+
+  /** A read counts until its connection closes, because a paused reader holds that beyond the response. */
+  #admitRead({ signal, setReadTimeout }: AdminCall): void {
+    signal.throwIfAborted()
+    if (this.#openReads >= maxOpenReads)
+      throw overloadedError(`${this.#name} already serves ${maxOpenReads} watches, lists and exports`)
+    this.#openReads++
+    signal.addEventListener('abort', () => this.#openReads--)
+    setReadTimeout(maxReadPauseMs)
   }
 }
 

@@ -25,7 +25,7 @@ const maxResponseBytes = 64 * 2 ** 20
  * A dialer that reads nothing for this long is disconnected, so that it does not keep a staged backup
  * forever.
  */
-const readTimeoutMs = 60_000
+export const readTimeoutMs = 60_000
 
 /**
  * Serves an accepted connection.
@@ -49,24 +49,35 @@ export function serveAdminStream(
     if (isRevoked() && type !== FrameType.response) socket.destroy()
     return socket.write(Buffer.concat([encodeHeader(type, [payload]), payload]))
   }
+  let maxPauseMs = readTimeoutMs
+  const setReadTimeout = (ms: number): void => void (maxPauseMs = ms)
+  const closeStalled = (): void => {
+    socket.destroy()
+    const problem = `Closed the admin connection of ${caller}, which has not read the response for ${maxPauseMs / 1000} s`
+    context.report(connectionError(problem, 'The reader of its output may be slow or paused'), null)
+  }
   const send = async (data: Uint8Array): Promise<void> => {
     signal.throwIfAborted()
     const canWriteMore = write(FrameType.data, data)
     if (canWriteMore) return
-    const stalled = setTimeout(() => socket.destroy(), readTimeoutMs)
+    const stalled = setTimeout(closeStalled, maxPauseMs)
     await once(socket, 'drain', { signal }).finally(() => clearTimeout(stalled))
   }
 
-  // First the timeout for the request to arrive, then the interval of the pongs.
+  // First the timeout for the request to arrive, then the interval of the pongs, and last the timeout for
+  // the dialer to close.
   let timer = setTimeout(() => socket.destroy(), options.connectTimeoutMs)
   const respond = async (request: Uint8Array): Promise<void> => {
     clearTimeout(timer)
     if (isRevoked()) return void socket.destroy()
     timer = setInterval(() => write(FrameType.pong, Buffer.alloc(4)), options.pingIntervalMs)
-    const response = await handler.serve({ request, caller, names, signal, send })
+    const response = await handler.serve({ request, caller, names, signal, send, setReadTimeout })
     clearInterval(timer)
     write(FrameType.response, response)
-    socket.setTimeout(readTimeoutMs, () => socket.destroy()).destroySoon()
+    // The dialer closes the connection. If this end did, the kernel would discard the unread rest of a
+    // download after a few minutes.
+    socket.end()
+    if (!socket.destroyed) timer = setTimeout(closeStalled, maxPauseMs)
   }
 
   let hasRequest = false
