@@ -9,7 +9,7 @@ import { CallPacker, maxUpdates, unpackEntry, validateValue } from '../../machin
 import type { Client, Reached } from '../client.ts'
 import type { Invocation } from '../command.ts'
 import { connect } from '../connect.ts'
-import { CommandError } from '../errors.ts'
+import { CommandError, usageError } from '../errors.ts'
 import { machinesAt, type RemoteMachine } from '../remote-machine.ts'
 import { printable } from '../terminal.ts'
 import type { FileEntry } from './export-format.ts'
@@ -18,6 +18,8 @@ import { InputError } from './input.ts'
 type Name = keyof MapOperations
 type Arguments<N extends Name> = Parameters<MapOperations[N]['run']> extends [unknown, ...infer A] ? A : never
 type Item<N extends Name> = ReturnType<MapOperations[N]['run']> extends AsyncIterable<infer I> ? I : never
+
+type Members = readonly [Reached, ...Reached[]]
 
 /** A change of a key, with the size of its value. */
 export interface PendingChange extends KeyChange {
@@ -31,13 +33,14 @@ export class RemoteMap {
   readonly name: string
   readonly #machine: RemoteMachine
   readonly #client: Client
-  #member: Reached
+  /** The most reliable member, and then the others that can serve a read in its place. */
+  #members: Members
 
-  private constructor(machine: RemoteMachine, client: Client, member: Reached) {
+  private constructor(machine: RemoteMachine, client: Client, members: Members) {
     this.name = machine.name
     this.#machine = machine
     this.#client = client
-    this.#member = member
+    this.#members = members
   }
 
   /**
@@ -47,35 +50,62 @@ export class RemoteMap {
   static async open(invocation: Invocation): Promise<RemoteMap> {
     const [name] = invocation.args
     const { client, views } = await connect(invocation)
-    const [member] = views
+    const [member, ...others] = views
     const maps = await machinesAt(client, member.endpoint, 'map')
     const machine = maps.find((map) => map.name === name)
-    if (machine !== undefined) return new RemoteMap(machine, client, member)
+    if (machine !== undefined) return new RemoteMap(machine, client, [member, ...others.filter(isReady)])
     const known = maps.map((map) => printable(map.name)).join(', ') || 'none'
     throw new CommandError('ERR_REFUSED', `No map is named ${printable(name)}. The maps are ${known}`)
   }
 
-  /** Chooses a member of the same cluster again, after a failure of the previous one. */
-  async reconnect(): Promise<void> {
+  /**
+   * Chooses members of the same cluster again, after a failure of the previous one.
+   * @returns false if another cluster has taken its place, as after a restore
+   * @throws CommandError if no member is ready
+   */
+  async reconnect(): Promise<boolean> {
     const { views } = await this.#client.survey()
-    const { clusterId } = this.#member
-    const ready = views.find((view) => view.clusterId === clusterId && view.health === 'ready')
-    if (ready === undefined) throw new CommandError('ERR_REFUSED', 'No member is ready')
-    this.#member = ready
+    const own = views.filter(({ clusterId }) => clusterId === this.#members[0].clusterId)
+    const [ready, ...others] = own.filter(isReady)
+    if (ready !== undefined) {
+      this.#members = [ready, ...others]
+      return true
+    }
+    // While the cluster only elects a leader, the address of a former member may belong to another cluster.
+    const isSuccessor = (view: Reached): boolean =>
+      view.clusterId !== null && !own.includes(view) && (own.length === 0 || this.#client.isGiven(view))
+    if (views.some(isSuccessor)) return false
+    throw new CommandError('ERR_REFUSED', 'No member is ready')
   }
 
   async describe(key: string): Promise<KeyDescription<unknown> | undefined> {
     return unpackEntry(await this.#machine.query<KeyDescription<unknown> | undefined>('describe', key))
   }
 
-  /** Yields the items of an operation that only reads. */
-  read<N extends 'scan' | 'watch'>(operation: N, ...args: Arguments<N>): AsyncGenerator<Item<N>> {
-    return this.#run('readMachine', operation, args)
+  /**
+   * Yields the items of an operation that only reads, from the first member that has room for it and whose
+   * release has it.
+   */
+  async *read<N extends 'scan' | 'watch' | 'history'>(
+    operation: N,
+    ...args: Arguments<N>
+  ): AsyncGenerator<Item<N>> {
+    const refusals: CommandError[] = []
+    for (const member of this.#members) {
+      try {
+        return yield* this.#run(member, 'readMachine', operation, args)
+      } catch (error) {
+        if (!isRefusal(error)) throw error
+        refusals.push(error)
+      }
+    }
+    const problem = `No member that is ready runs a release of quorate with \`map ${operation}\``
+    throw refusals.find((error) => !lacksOperation(error)) ?? usageError(`${problem}. Upgrade the members`)
   }
 
   async change<N extends 'set' | 'delete' | 'import'>(operation: N, ...args: Arguments<N>): Promise<Item<N>> {
     let result: unknown
-    for await (result of this.#run('changeMachine', operation, args));
+    for await (result of this.#run(this.#members[0], 'changeMachine', operation, args));
     return result as Item<N>
   }
 
@@ -97,7 +127,7 @@ export class RemoteMap {
       throw new InputError(`is undefined, too large, or has more than ${valueLimits.row.depth} levels`)
     const options = ttlMs === undefined ? [] : [{ ttlMs }]
     const bytes = Buffer.byteLength(serialize([this.name, 'set', key, packed, ...options]))
-    const { maxCommandBytes } = this.#member
+    const [{ maxCommandBytes }] = this.#members
     if (bytes <= maxCommandBytes) return { key, value: packed, ttlMs, bytes }
     throw new InputError(
       `needs a command of ${bytes} bytes, and the members' \`maxCommandBytes\` is ${maxCommandBytes}`,
@@ -106,7 +136,7 @@ export class RemoteMap {
 
   /** Divides the changes into batches that each fit into one command. */
   *toBatches(changes: readonly PendingChange[]): Generator<PendingChange[]> {
-    const maxBytes = Math.min(maxBatchBytes, this.#member.maxCommandBytes / 2)
+    const maxBytes = Math.min(maxBatchBytes, this.#members[0].maxCommandBytes / 2)
     let batch: PendingChange[] = []
     let size = 0
     for (const change of changes) {
@@ -125,12 +155,32 @@ export class RemoteMap {
   }
 
   async *#run<N extends Name>(
+    { endpoint }: Reached,
     type: 'readMachine' | 'changeMachine',
     operation: N,
     args: readonly unknown[],
   ): AsyncGenerator<Item<N>> {
     const attachment = toBytes(serialize([this.name, operation, ...args]))
-    for await (const item of this.#client.stream(this.#member.endpoint, { type, attachment }))
+    for await (const item of this.#client.stream(endpoint, { type, attachment }))
       yield parseValue(item) as Item<N>
   }
+}
+
+function isReady({ health }: Reached): boolean {
+  return health === 'ready'
+}
+
+/**
+ * Returns whether a member has refused a read that another member may serve. Such an error precedes the first
+ * item. The argument is invalid if the member's release lacks the map or the operation.
+ */
+function isRefusal(error: unknown): error is CommandError {
+  return (
+    error instanceof CommandError && (error.reason === 'overloaded' || error.code === 'ERR_INVALID_ARGUMENT')
+  )
+}
+
+/** This error of `MachineAccess.operate` has no `reason`. */
+function lacksOperation({ message }: CommandError): boolean {
+  return message.startsWith('The release of this member cannot run')
 }

@@ -5,6 +5,16 @@
  */
 
 import type { Clock } from '../../common/clock.ts'
+import type { Encoded } from '../../common/encoded.ts'
+
+/** An event as the history stores it (watch/history.ts). */
+export interface RetainedEvent {
+  readonly key: string
+  readonly revision: number
+  readonly timestamp: number
+  readonly data: Encoded
+  readonly row?: Encoded | undefined
+}
 
 export interface OperationContext<Client, QueryContext> {
   /** The machine, as `node.machines` has it. */
@@ -18,6 +28,8 @@ export interface OperationContext<Client, QueryContext> {
   readonly pause: () => Promise<void>
   /** Returns the applied state at the present time. Later commands do not affect the result. */
   readonly capture: () => QueryContext
+  /** Returns the events that are retained for watchers, oldest first, and whether no other has existed. */
+  readonly retained: () => { readonly events: readonly RetainedEvent[]; readonly isComplete: boolean }
 }
 
 export interface Operation {

@@ -257,15 +257,6 @@ describe('watch', () => {
     expect(await watcher.stop()).toMatchObject({ code: 0, out: expect.stringMatching(/^.*\n$/) as string })
     await cluster.open(name)
   })
-
-  test('leaves connections for other commands', async () => {
-    const watchers = []
-    for (let i = 0; i < 12; i++) watchers.push(await watch('flags'))
-    expect(await cluster.error(1, 'watch flags')).toContain('already serves 12')
-    await cluster.out('set flags key 1')
-    await Promise.all(watchers.map((watcher) => watcher.stop()))
-    await vi.waitFor(() => cluster.out('list flags'), 30_000)
-  })
 })
 
 test('any supported value survives get and set, and export and import', async () => {

@@ -1,13 +1,13 @@
 /** The operations of a map, which `quorate-raft map` calls. Values in their arguments are packed. */
 
 import type { Encoded } from '../../../common/encoded.ts'
-import type { OperationContext } from '../../api/operation.ts'
+import type { OperationContext, RetainedEvent } from '../../api/operation.ts'
 import type { MapClient } from './client.ts'
 import { describeKey, type DescribeContext } from './table.ts'
 import type { KeyDescription, MapEvent } from './types.ts'
 import { matches, validateValue } from './values.ts'
 
-type Context = OperationContext<MapClient<unknown>, DescribeContext>
+type Context = OperationContext<MapClient<unknown>, DescribeContext & { readonly position: string }>
 
 /** The value is in its stored form, or is `undefined` if only the keys were selected. */
 export type ScannedKey = { readonly key: string } & KeyDescription<Encoded | undefined>
@@ -34,9 +34,22 @@ interface WatchStep {
   readonly change?: MapEvent<unknown>
 }
 
+type Selection = 'entries' | 'keys' | 'registered-keys'
+
+/** How far back the result of `history` reaches. */
+export interface HistoryReach {
+  /** Whether the member still retains the first change of the map. */
+  readonly isComplete: boolean
+  /** The oldest retained change of any key, or `null` if the map has never changed. */
+  readonly oldest: Pick<RetainedEvent, 'timestamp' | 'revision'> | null
+  /** The number of selected changes that precede the latest `limit`. */
+  readonly omitted: number
+}
+
 export interface MapOperations {
   readonly scan: { readonly isChange: false; readonly run: typeof scan }
   readonly watch: { readonly isChange: false; readonly run: typeof watch }
+  readonly history: { readonly isChange: false; readonly run: typeof history }
   readonly set: { readonly isChange: true; readonly run: typeof set }
   readonly delete: { readonly isChange: true; readonly run: typeof write }
   readonly import: { readonly isChange: true; readonly run: typeof write }
@@ -45,13 +58,14 @@ export interface MapOperations {
 export const mapOperations: MapOperations = {
   scan: { isChange: false, run: scan },
   watch: { isChange: false, run: watch },
+  history: { isChange: false, run: history },
   set: { isChange: true, run: set },
   delete: { isChange: true, run: write },
   import: { isChange: true, run: write },
 }
 
 /** These limits bound the time for which one page blocks the event loop. */
-const maxPageKeys = 1000
+const maxPageItems = 1000
 const maxPageBytes = 2 ** 18
 const positionIntervalMs = 1000
 
@@ -61,28 +75,65 @@ async function captureLatest({ call, capture }: Context): Promise<ReturnType<Con
   return capture()
 }
 
-/** Yields the keys of one state in pages. */
-async function* scan(
-  context: Context,
-  prefix: string,
-  selection: 'entries' | 'keys' | 'registered-keys',
-): AsyncGenerator<ScannedKey[]> {
-  const captured = await captureLatest(context)
-  const { values, owners } = captured.state
-  let page: ScannedKey[] = []
+function* toPages<Item>(items: Iterable<Item>, sizeOf: (item: Item) => number): Generator<Item[]> {
+  let page: Item[] = []
   let bytes = 0
-  for (const key of (selection === 'registered-keys' ? owners : values).keys({ prefix })) {
-    const entry = describeKey(captured, key)
-    if (entry === undefined) continue
-    const value = selection === 'entries' ? entry.value : undefined
-    page.push({ key, ...entry, value })
-    bytes += key.length + (value?.length ?? 0)
-    if (page.length < maxPageKeys && bytes < maxPageBytes) continue
+  for (const item of items) {
+    page.push(item)
+    bytes += sizeOf(item)
+    if (page.length < maxPageItems && bytes < maxPageBytes) continue
     yield page
     page = []
     bytes = 0
   }
   if (page.length > 0) yield page
+}
+
+/** Yields the keys of the latest state in pages. */
+async function* scan(context: Context, prefix: string, selection: Selection): AsyncGenerator<ScannedKey[]> {
+  yield* scanState(await captureLatest(context), prefix, selection)
+}
+
+/** Yields the keys of a state in pages. The state may also be that of a backup. */
+export function scanState(
+  captured: DescribeContext,
+  prefix: string,
+  selection: Selection,
+): Generator<ScannedKey[]> {
+  const { values, owners } = captured.state
+  function* entries(): Generator<ScannedKey> {
+    for (const key of (selection === 'registered-keys' ? owners : values).keys({ prefix })) {
+      const entry = describeKey(captured, key)
+      if (entry !== undefined)
+        yield { key, ...entry, value: selection === 'entries' ? entry.value : undefined }
+    }
+  }
+  return toPages(entries(), ({ key, value }) => key.length + (value?.length ?? 0))
+}
+
+/**
+ * Yields the reach of the history, and then the selected changes in pages, oldest first. They keep their
+ * stored form, so that the member decodes no value.
+ * @param limit - selects only this many of the latest changes
+ */
+async function* history(
+  context: Context,
+  text: string,
+  selects: 'key' | 'prefix',
+  limit: number | undefined,
+): AsyncGenerator<HistoryReach | RetainedEvent[]> {
+  await captureLatest(context)
+  const { events, isComplete } = context.retained()
+  const selected: RetainedEvent[] = []
+  for (const [i, event] of events.entries()) {
+    if (selects === 'key' ? event.key === text : event.key.startsWith(text)) selected.push(event)
+    if (i % maxPageItems === 0) await context.pause()
+  }
+  const [first] = events
+  const oldest = first === undefined ? null : { timestamp: first.timestamp, revision: first.revision }
+  const omitted = Math.max(0, selected.length - (limit ?? Infinity))
+  yield { isComplete, oldest, omitted }
+  yield* toPages(selected.slice(omitted), ({ key, data, row = '' }) => key.length + data.length + row.length)
 }
 
 /** Also yields the position at intervals, so that a watch of a quiet key can continue on another member. */

@@ -29,7 +29,7 @@ type MapContext<Value> = BuiltInContext<MapState<Value>, MapChange<Value>>
 /** The context of a command or a query. */
 type ReadContext = Overdue & { readonly state: { readonly values: ReadonlyTable<unknown> } }
 
-export interface DescribeContext extends Omit<BuiltInQueryContext<unknown>, 'state'> {
+export interface DescribeContext extends Pick<BuiltInQueryContext<unknown>, 'isOverdue' | 'remainingMs'> {
   readonly state: Readonly<Record<'values' | 'owners', ReadonlyTable<unknown>>>
 }
 

@@ -1,0 +1,40 @@
+/** Prints what a command reads from a map. */
+
+import { escapeControls } from '../../common/text.ts'
+import { readTimeoutMs } from '../../transport/tcp/admin-stream.ts'
+import { CommandError, toCommandError } from '../errors.ts'
+import { formatDuration, type Terminal } from '../terminal.ts'
+
+export type Pages<Item> = AsyncIterable<Item[]> | Iterable<Item[]>
+
+export function jsonText(value: unknown): string {
+  return escapeControls(JSON.stringify(value))
+}
+
+/** Prints the pages no faster than the output is read, and returns the number of their items. */
+export async function printPages<Item>(
+  pages: Pages<Item>,
+  terminal: Terminal,
+  toLines: (page: Item[], isFirst: boolean) => string[],
+): Promise<number> {
+  let count = 0
+  let waitedMs = 0
+  try {
+    for await (const page of pages) {
+      const lines = toLines(page, count === 0)
+      count += page.length
+      const start = performance.now()
+      terminal.print(lines)
+      await terminal.drained()
+      waitedMs += performance.now() - start
+    }
+    return count
+  } catch (error) {
+    // A member cannot send its reason over a connection that is full. None waits less than `readTimeoutMs`,
+    // but its timer may start a little before this one.
+    const { code, message } = toCommandError(error)
+    if (code !== 'ERR_TRANSPORT_REQUEST_FAILED' || waitedMs < 0.9 * readTimeoutMs) throw error
+    const cause = `The command has waited ${formatDuration(waitedMs)} for the reader of its output, and a member disconnects a reader that is too slow`
+    throw new CommandError(code, `${message}. ${cause}. Write the output to a file first`)
+  }
+}
