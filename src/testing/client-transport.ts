@@ -2,37 +2,46 @@
 
 import type { ClientTransport } from '../client/member-connection.ts'
 import type { Channel, ChannelListener } from '../client/protocol.ts'
+import type { Permissions } from '../node/clients/permissions.ts'
 import { ClientConnection, type ServingMember } from '../node/clients/service.ts'
 import type { MemNetwork } from '../transport/mem-transport.ts'
 
+export interface TestMember extends ServingMember {
+  /** Are called when the node stops. */
+  readonly stopListeners: Set<() => void>
+  readonly permissions: Permissions | null
+}
+
 export interface Members {
   names(): readonly string[]
-  /**
-   * Returns the latest node of that name, which may have stopped. Its `stopListeners` are called when it
-   * stops.
-   */
-  find(name: string): (ServingMember & { readonly stopListeners: Set<() => void> }) | undefined
+  /** Returns the latest node of that name, which may have stopped. */
+  find(name: string): TestMember | undefined
 }
+
+type End = 'client' | 'member'
 
 /** Like TCP, a connection delivers messages in order, and loses one only by closing. */
 export function clientTransport(name: string, network: MemNetwork, members: Members): ClientTransport {
   function dial(address: string, client: ChannelListener): Channel {
     const member = members.find(address)
-    const openEnds = new Map([[name, client]])
+    const openEnds = new Map<End, ChannelListener>([['client', client]])
+    const addresses = { client: name, member: address }
 
-    function disconnect(): void {
+    function disconnect(error = new Error(`${name} has no connection to ${address}`)): void {
       const listeners = [...openEnds.values()]
       openEnds.clear()
       member?.stopListeners.delete(disconnect)
-      for (const listener of listeners) listener.onClose(new Error(`${name} has no connection to ${address}`))
+      for (const listener of listeners) listener.onClose(error)
     }
 
-    function channel(from: string, to: string): Channel {
+    function channel(from: End, to: End): Channel {
       // The network may reorder its callbacks, so each of them runs the oldest delivery.
       const deliveries: (() => void)[] = []
       const enqueue = (deliver: () => void): void => {
         deliveries.push(deliver)
-        network.schedule(() => (network.isCut(from, to) ? disconnect() : deliveries.shift()?.()))
+        network.schedule(() =>
+          network.isCut(addresses[from], addresses[to]) ? disconnect() : deliveries.shift()?.(),
+        )
       }
       return {
         queuedBytes: 0,
@@ -44,12 +53,21 @@ export function clientTransport(name: string, network: MemNetwork, members: Memb
       }
     }
 
-    if (member === undefined || member.node.health() === 'stopped') network.schedule(disconnect)
-    else {
-      openEnds.set(address, new ClientConnection(member, channel(address, name), { name, authorize() {} }))
+    const checkRequest = member?.permissions?.admit([name], member.machines)
+    if (member === undefined || member.node.health() === 'stopped') network.schedule(() => disconnect())
+    else if (checkRequest instanceof Error) {
+      const { log } = member.config
+      network.schedule(() => {
+        if (network.isCut(name, address) || network.isCut(address, name)) return disconnect()
+        log('warn', checkRequest.message, { err: checkRequest })
+        disconnect(checkRequest)
+      })
+    } else {
+      const caller = { name, checkRequest, authorize() {} }
+      openEnds.set('member', new ClientConnection(member, channel('member', 'client'), caller))
       member.stopListeners.add(disconnect)
     }
-    return channel(name, address)
+    return channel('client', 'member')
   }
 
   return { dial, resolve: () => Promise.resolve(members.names()) }

@@ -24,6 +24,7 @@ export {
   type TestCluster,
   type TestClusterOptions,
 } from './test-cluster.ts'
+export type { ClientPermissions } from '../node/clients/permission-table.ts'
 export { storageSuite, type StorageSuiteOptions } from './storage-suite/storage-suite.ts'
 export type { StorageHooks } from './storage-suite/fixture.ts'
 export { transportSuite, type TransportSuiteOptions } from './transport-suite/transport-suite.ts'

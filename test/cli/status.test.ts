@@ -243,3 +243,22 @@ test('a member of another release is not blamed on the credentials', () => {
   const { message } = toCommandError(handshakeError('It rejected the handshake', sameReleaseFix))
   expect(message).toBe(`It rejected the handshake. ${sameReleaseFix}`)
 })
+
+test('mentions members whose permissions differ, and keeps the verdict', () => {
+  const members = Array.from('abcd', (name, i) => ({ ...voter, id: i + 1, name }))
+  // The view of an earlier member lacks the field.
+  const viewOf = (permissions: object | undefined, i: number): Reached => ({
+    ...leader,
+    ...(permissions && { permissions }),
+    members,
+    name: members[i]!.name,
+  })
+  const statusOf = (...tables: (object | undefined)[]): string =>
+    format({ views: tables.map(viewOf) as [Reached], failures: [] })
+  const table = { gateway: { flags: 'read' } }
+  expect(statusOf(undefined, undefined)).not.toContain('permissions')
+  expect(statusOf(table, structuredClone(table))).not.toContain('permissions')
+  expect(statusOf(table, undefined, {}, table)).toMatch(
+    /HEALTHY.*different `permissions`: table 1 on a, d; none on b; table 2 on c\./,
+  )
+})

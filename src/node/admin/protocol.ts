@@ -40,6 +40,8 @@ export interface LocalFacts {
   /** The member's quota, or `null` if it is infinite. */
   readonly maxDataBytes: number | null
   readonly maxCommandBytes: number
+  /** The member's option of this name, in sorted order. Absent if the member restricts no client. */
+  readonly permissions?: object | undefined
   /** Risks that do not affect the member's health. */
   readonly warnings: readonly string[]
 }

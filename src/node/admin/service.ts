@@ -169,6 +169,7 @@ export class AdminService {
   /** The internal parts of `member`. They are set before `member`, once the transport has started. */
   node: StartedNode | null = null
   readonly warnings: string[] = []
+  permissions: LocalFacts['permissions']
   readonly #name: string
   readonly #access: boolean | 'read-only'
   readonly #log: Log
@@ -213,6 +214,7 @@ export class AdminService {
       failingLinks: listFailingLinks(this.node as StartedNode),
       maxDataBytes: config.maxDataBytes === Infinity ? null : config.maxDataBytes,
       maxCommandBytes: config.maxCommandBytes,
+      permissions: this.permissions,
       warnings: this.warnings,
     }
   }

@@ -3,20 +3,25 @@
 import { accessMachines } from '../../machines/machine-set.ts'
 import { formatAddress } from '../../transport/tcp/address.ts'
 import type { ClientHandler } from '../../transport/tcp/client-handler.ts'
-import { revokedError } from '../../transport/tcp/errors.ts'
+import { revokedError, TransportError } from '../../transport/tcp/errors.ts'
 import type { TcpTransport } from '../../transport/tcp/tcp-transport.ts'
 import type { AdminService } from '../admin/service.ts'
+import type { Permissions } from './permissions.ts'
 import { ClientConnection, type ServingMember } from './service.ts'
 
 export function serveClients(
   admin: Pick<AdminService, 'member' | 'node'>,
   transport: TcpTransport,
+  permissions: Permissions | null,
 ): ClientHandler {
-  return () => {
+  return ({ caller, names, isMember }) => {
     const { member, node } = admin
     if (member === null || node === null) return 'starting'
     const machines = accessMachines(member, node.config.stateMachine)
     if (machines.instances.size === 0) return 'unsupported'
+    // The holder of a member's certificate could get around any restriction by joining the cluster.
+    const checkRequest = isMember ? undefined : permissions?.admit(names, machines)
+    if (checkRequest instanceof TransportError) return checkRequest
     const sources: ServingMember['sources'] = () =>
       transport.observedSources().flatMap(({ id, instanceId, ...source }) => {
         const recorded = node.applier.membership.addresses.get(id)
@@ -24,9 +29,10 @@ export function serveClients(
         return recorded === undefined ? [] : { address: formatAddress(source), recorded, expected }
       })
     const serving = { machines, node: member, config: node.config, clients: node.monitor.clients, sources }
-    return (channel, name, names) =>
+    return (channel) =>
       new ClientConnection(serving, channel, {
-        name,
+        name: caller,
+        checkRequest,
         authorize() {
           const revoked = names.find((one) => node.revocations.has(one))
           if (revoked !== undefined) throw revokedError(revoked)

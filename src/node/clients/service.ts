@@ -28,6 +28,7 @@ import type { WatchOptions } from '../../machines/api/watch.ts'
 import { parseCall } from '../../machines/parse-call.ts'
 import { findMigration } from '../../machines/replica/status.ts'
 import { EventPublisher } from './event-publisher.ts'
+import type { RequestCheck } from './permissions.ts'
 
 export interface ServingMember {
   readonly machines: MachineAccess
@@ -46,6 +47,8 @@ export interface Caller {
   readonly name: string
   /** Throws if the member has applied a revocation of the client. */
   readonly authorize: () => void
+  /** Present if the member's `permissions` restrict the client. */
+  readonly checkRequest?: RequestCheck | undefined
 }
 
 /** A longer list could overflow the stack when it is spread, on some members but not on others. */
@@ -137,7 +140,7 @@ export class ClientConnection implements ChannelListener {
 
   #watch(id: number, request: Request, value: Encoded): void {
     try {
-      const call = this.#parse(value) as readonly unknown[]
+      const call = this.#accept(request, value) as readonly unknown[]
       const { version } = this.#checkCall(request, call)
       const feed = this.#member.machines.find(call[0])
       this.#events.add(id, feed, version, call[1] as WatchOptions, request.since)
@@ -202,7 +205,7 @@ export class ClientConnection implements ChannelListener {
     const { type, timeoutMs, consistency, priority, idempotencyKey, requestId } = request
     if (type === 'open' && this.#state === 'new') return this.#open(signal)
 
-    const argument = this.#parse(value)
+    const argument = this.#accept(request, value)
     const call = argument as readonly unknown[]
     switch (type) {
       case 'openSession':
@@ -238,7 +241,16 @@ export class ClientConnection implements ChannelListener {
     }
   }
 
-  /** Returns the value of a request. */
+  /**
+   * Returns the value of a request. Every request after `open` passes through this method.
+   * @throws unless the value is valid, and the client may send the request
+   */
+  #accept(request: Request, text: Encoded): unknown {
+    const argument = this.#parse(text)
+    this.#caller.checkRequest?.(request, argument)
+    return argument
+  }
+
   #parse(text: Encoded): unknown {
     if (this.#state !== 'open') throw argumentError('Cannot serve a request before `open`', '', undefined)
     try {

@@ -17,6 +17,7 @@ import {
 } from '../../transport/tcp/address.ts'
 import type { TcpOptions } from '../../transport/tcp/options.ts'
 import type { TlsFiles } from '../../transport/tcp/tls-files.ts'
+import type { ClientPermissions } from '../clients/permission-table.ts'
 
 /**
  * How a member reaches its peers. Addresses have the form `host:port`, such as `app-0.app:7100` or
@@ -69,6 +70,17 @@ export interface NetworkOptions {
   /** The files for mutual TLS, as an alternative to `secret`. The files are reloaded when they change. */
   readonly tls?: TlsFiles | undefined
   /**
+   * Limits each client to reading or writing certain machines, by the name in its certificate. A client that
+   * is not listed cannot connect to this member, and any other access fails with `ERR_PERMISSION_DENIED`.
+   * Unless a client may write every machine, its idempotency keys must start with its name and a colon.
+   * Members and operators are not affected.
+   *
+   * The option requires `tls`. It may name only the machines of this member, and no client whose name has a
+   * colon. Each member enforces its own option, so nothing is protected until all members have it.
+   * @defaultValue every client may read and write every machine
+   */
+  readonly permissions?: ClientPermissions | undefined
+  /**
    * Allows plaintext on non-loopback addresses. Any host that can reach the port can then read and write the
    * log.
    * @defaultValue false
@@ -101,7 +113,16 @@ export interface NetworkOptions {
 }
 
 /** The options that only the TCP transport uses. */
-export const tcpOptionNames = ['listen', 'advertise', 'secret', 'tls', 'insecure', 'admin', 'tcp'] as const
+export const tcpOptionNames = [
+  'listen',
+  'advertise',
+  'secret',
+  'tls',
+  'permissions',
+  'insecure',
+  'admin',
+  'tcp',
+] as const
 
 /** An address, with the option that it came from. */
 interface Setting extends PeerAddress {

@@ -14,6 +14,7 @@ import { RaftNode } from '../../cluster/raft-node.ts'
 import { systemClock } from '../../common/clock.ts'
 import { createLog, type Log } from '../../common/logger.ts'
 import { isDurable } from '../../common/state-machine.ts'
+import { machineNamesOf } from '../../machines/machine-set.ts'
 import { nodeFileSystem } from '../../storage/fs/node-fs.ts'
 import { runAsync } from '../../storage/fs/steps.ts'
 import { MemStorage } from '../../storage/mem-storage.ts'
@@ -24,6 +25,8 @@ import { TcpTransport } from '../../transport/tcp/tcp-transport.ts'
 import { TlsLoader } from '../../transport/tcp/tls-files.ts'
 import { reportFailingLinks } from '../admin/failing-links.ts'
 import { AdminService } from '../admin/service.ts'
+import { PermissionTable } from '../clients/permission-table.ts'
+import { Permissions } from '../clients/permissions.ts'
 import { serveClients } from '../clients/serve-clients.ts'
 import {
   type DirectoryOptions,
@@ -61,8 +64,11 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
   const { name, directory, cluster, wal, members, logger, clock = systemClock, onStopped } = options
   const walOptions = toWalOptions({ name, directory, cluster, wal })
   const log = createLog(name, clock, logger)
+  const table = toPermissionTable(options)
+  const permissions = table === null ? null : new Permissions(table, name, clock, log)
   const admin = new AdminService(name, options.admin ?? true, log)
-  const network = await createNetwork(options, walOptions, log, admin)
+  admin.permissions = table?.toJSON()
+  const network = await createNetwork(options, walOptions, log, admin, permissions)
   const { transport } = network
 
   // Invalid options must not leave a directory behind, so they are checked before the log is opened.
@@ -222,6 +228,17 @@ function checkOptionNames(options: MemberOptions): void {
     if (!optionNames.includes(option)) throw unknownOptionError(option, optionNames, redacted)
 }
 
+/** @throws OptionsError if the option `permissions` is invalid, or would protect nothing */
+function toPermissionTable({ permissions, tls, stateMachine }: MemberOptions): PermissionTable | null {
+  if (permissions === undefined) return null
+  if (tls === undefined) {
+    const fix =
+      'Only a certificate proves the name of a client. See quorate-raft/docs/guide/client.md#permissions'
+    throw new OptionsError('permissions', 'passed together with `tls`', permissions, fix)
+  }
+  return new PermissionTable(permissions, machineNamesOf(stateMachine))
+}
+
 /** Returns the options that are passed on to `RaftNode`, and throws if one of them is invalid. */
 function toStartOptions(options: MemberOptions, transport: ClusterTransport): Omit<NodeOptions, 'storage'> {
   const shared = Object.entries(options).filter(([option]) => nodeOptionNames().includes(option))
@@ -289,6 +306,7 @@ async function createNetwork(
   { cluster, directory, fileSystem = nodeFileSystem }: WalOptions,
   log: Log,
   admin: AdminService,
+  permissions: Permissions | null,
 ): Promise<Network> {
   const { name, members, listen, advertise, secret, tls, insecure, tcp = {}, transport: custom } = options
   const isReplaced = custom !== undefined && typeof custom !== 'function'
@@ -336,7 +354,7 @@ async function createNetwork(
     throw new OptionsError(option, 'omitted on a node without any address', redacted, fix)
   }
   transport.setAdminHandler(admin.handler)
-  transport.setClientHandler(serveClients(admin, transport))
+  transport.setClientHandler(serveClients(admin, transport, permissions))
 
   const isRemote = [addresses?.listen, addresses?.advertise].some(isRemoteAddress)
   if (isReplaced)

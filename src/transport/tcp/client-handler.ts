@@ -18,12 +18,21 @@ export interface Listener {
   onClose(error: TransportError): void
 }
 
-/**
- * Serves one connection.
- * @param caller - Names the client in the log.
- * @param names - The names in the client's certificate. Empty unless certificates are in use.
- */
-export type Serve = (channel: Channel, caller: string, names: readonly string[]) => Listener
+/** The process that has connected as a client. */
+interface Dialer {
+  /** Names the client in the log. */
+  readonly caller: string
+  /** The client names and the member names in the certificate. Empty unless certificates are in use. */
+  readonly names: readonly string[]
+  /** Whether the certificate has the URI of a member. A name cannot tell, because a client may have any. */
+  readonly isMember: boolean
+}
 
-/** Called for each connection. Returns a string if the member cannot serve clients, now or ever. */
-export type ClientHandler = () => Serve | 'starting' | 'unsupported'
+/** Serves one connection. */
+export type Serve = (channel: Channel) => Listener
+
+/**
+ * Called for each connection. Returns a string if the member cannot serve clients, now or ever, and an error
+ * if it does not admit this client.
+ */
+export type ClientHandler = (dialer: Dialer) => Serve | TransportError | 'starting' | 'unsupported'

@@ -72,8 +72,8 @@ export class ClientConnections {
     return maxTotalBytesToHold - this.#totalBytes
   }
 
-  add(socket: Socket, head: Buffer, caller: string, names: readonly string[], serve: Serve): void {
-    const channel = new ClientChannel(this.#context, this, { socket, head, caller, names }, serve)
+  add(socket: Socket, head: Buffer, caller: string, serve: Serve): void {
+    const channel = new ClientChannel(this.#context, this, { socket, head, caller }, serve)
     this.#usage.set(channel.connection, { bytes: 0, measure: () => channel.usedBytes })
   }
 
@@ -117,7 +117,6 @@ export class ClientConnections {
 
 interface AcceptedClient extends Pick<DialResult, 'socket' | 'head'> {
   readonly caller: string
-  readonly names: readonly string[]
 }
 
 /** The member's end of one client's connection. */
@@ -131,7 +130,7 @@ class ClientChannel implements Channel {
   constructor(
     context: TransportContext,
     clients: ClientConnections,
-    { socket, head, caller, names }: AcceptedClient,
+    { socket, head, caller }: AcceptedClient,
     serve: Serve,
   ) {
     const { frameTimeoutMs } = context.options
@@ -164,7 +163,7 @@ class ClientChannel implements Channel {
     socket.on('data', ({ length }: Buffer) => this.#onData(socket, length))
 
     // This comes last, because `serve` may use the channel at once.
-    this.#listener = serve(this, caller, names)
+    this.#listener = serve(this)
   }
 
   get queuedBytes(): number {

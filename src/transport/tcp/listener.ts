@@ -26,6 +26,7 @@ import {
 import type { InboundConnections } from './inbound-connections.ts'
 import {
   callerNames,
+  certificateNames,
   certificateOptions,
   type Credentials,
   listenerOptions,
@@ -342,7 +343,12 @@ export class Listener {
 
   #serveClient(socket: Socket, head: Buffer, reply: Buffer, altNames: string | null): void {
     const { clientHandler, name, options } = this.#context
-    const serve = clientHandler?.() ?? 'unsupported'
+    const names = callerNames(altNames ?? '', options.cluster, 'client')
+    const isMember = certificateNames(altNames ?? '', options.cluster).length > 0
+    const caller = describeCaller(socket, names)
+    const serve = clientHandler?.({ caller, names, isMember }) ?? 'unsupported'
+    // With the status `revoked`, the client would give up instead of trying the other members.
+    if (serve instanceof TransportError) return this.#reject(socket, { status: 'identity', error: serve })
     if (serve === 'unsupported') {
       return this.#reject(
         socket,
@@ -361,8 +367,7 @@ export class Listener {
       })
     }
     socket.write(reply)
-    const names = callerNames(altNames ?? '', options.cluster, 'client')
-    this.#clients.add(socket, head, describeCaller(socket, names), names, serve)
+    this.#clients.add(socket, head, caller, serve)
   }
 
   #reject(socket: Socket, { status, error }: Rejection): void {

@@ -1,0 +1,81 @@
+/** The `permissions` option. permissions.ts enforces it. */
+
+import { OptionsError, redacted } from '../../base/errors.ts'
+import { isObject } from '../../base/validate.ts'
+import { isPlainObject } from '../../common/plain-data.ts'
+
+/**
+ * The access of each client to each machine, as in `{ gateway: { flags: 'read', limits: 'write' } }`. `read`
+ * allows the queries and watchers of a machine, and `write` also its commands. The key `'*'` stands for the
+ * machines that a client's entry does not name.
+ */
+export type ClientPermissions = Readonly<Record<string, Readonly<Record<string, 'read' | 'write'>>>>
+
+export type Access = ClientPermissions[string][string]
+
+export class PermissionTable {
+  /** Maps, so that a name such as `constructor` is an ordinary name. Both levels are sorted. */
+  readonly #clients = new Map<string, ReadonlyMap<string, Access>>()
+  readonly #machines: readonly string[]
+
+  /**
+   * @param machines - the names of the member's machines
+   * @throws OptionsError if the option is invalid
+   */
+  constructor(option: unknown, machines: readonly string[]) {
+    this.#machines = machines
+    for (const [client, entry] of entriesOf('permissions', option)) {
+      // The idempotency keys of the client `a:b` would also be those of the client `a`.
+      if (client.includes(':')) {
+        const fix =
+          'Use only the NAME of the URI quorate-client://CLUSTER/NAME, and choose one without a colon'
+        throw new OptionsError('permissions', 'keyed by client names without a colon', client, fix)
+      }
+      const grants = entriesOf(`permissions.${client}`, entry)
+      for (const [machine, access] of grants) {
+        if (machine !== '*' && !machines.includes(machine)) {
+          const fix = `The machines of this member are ${machines.join(', ') || 'none'}`
+          throw new OptionsError(
+            `permissions.${client}`,
+            'keyed by the names of machines or "*"',
+            machine,
+            fix,
+          )
+        }
+        if (access !== 'read' && access !== 'write')
+          throw new OptionsError(`permissions.${client}.${machine}`, '"read" or "write"', access)
+      }
+      this.#clients.set(client, new Map(grants as [string, Access][]))
+    }
+  }
+
+  lists(client: string): boolean {
+    return this.#clients.has(client)
+  }
+
+  allows(client: string, machine: string, access: Access): boolean {
+    const grants = this.#clients.get(client)
+    const granted = grants?.get(machine) ?? grants?.get('*')
+    return granted === 'write' || granted === access
+  }
+
+  allowsAllWrites(client: string): boolean {
+    return this.#machines.every((machine) => this.allows(client, machine, 'write'))
+  }
+
+  /** Options that differ only in their order give the same JSON. */
+  toJSON(): ClientPermissions {
+    return Object.fromEntries(
+      Array.from(this.#clients, ([name, grants]) => [name, Object.fromEntries(grants)]),
+    )
+  }
+}
+
+/** Requires a plain object, because `'*'` would apply to a machine that only a getter or a prototype names. */
+function entriesOf(option: string, value: unknown): [string, unknown][] {
+  if (!isObject(value) || !isPlainObject(value)) {
+    const fix = "Use a form like `permissions: { gateway: { flags: 'read' } }`"
+    throw new OptionsError(option, 'a plain object', isObject(value) ? redacted : value, fix)
+  }
+  return Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))
+}

@@ -1,0 +1,125 @@
+/**
+ * Enforces the `permissions` of one member. service.ts passes each request of a restricted client to this
+ * file before it serves the request. Such a client may be hostile, so no field has its declared type for sure.
+ */
+
+import { RaftError } from '../../base/errors.ts'
+import type { Request } from '../../client/protocol.ts'
+import type { Clock } from '../../common/clock.ts'
+import { RefusedError } from '../../common/errors.ts'
+import type { Log } from '../../common/logger.ts'
+import type { MachineAccess } from '../../machines/access.ts'
+import { decodeFence } from '../../machines/api/fence.ts'
+import { handshakeError, type TransportError } from '../../transport/tcp/errors.ts'
+import type { Access, PermissionTable } from './permission-table.ts'
+
+/**
+ * @param argument - the decoded value of the request
+ * @throws RaftError (`ERR_PERMISSION_DENIED`), or RefusedError if the member lacks the machine
+ */
+export type RequestCheck = (request: Request, argument: unknown) => void
+
+/** A session needs no permission. Only its client knows its random id. */
+const neededAccess: Readonly<Record<Request['type'], Access | null>> = {
+  open: null,
+  openSession: null,
+  closeSession: null,
+  position: 'read',
+  watch: 'read',
+  query: 'read',
+  command: 'write',
+}
+
+const logIntervalMs = 60_000
+const grantFix = 'If the client should have that access, grant it in the `permissions` of all members'
+
+export class Permissions {
+  readonly #table: PermissionTable
+  readonly #member: string
+  readonly #clock: Clock
+  readonly #log: Log
+  /**
+   * When each refusal was last logged. A client could make the log forget its repetitions, by causing more
+   * distinct messages than the log remembers. A refusal names only listed clients and defined machines, which
+   * bounds this map.
+   */
+  readonly #loggedAt = new Map<string, number>()
+
+  constructor(table: PermissionTable, member: string, clock: Clock, log: Log) {
+    this.#table = table
+    this.#member = member
+    this.#clock = clock
+    this.#log = log
+  }
+
+  /**
+   * Returns the check for the requests of a client, or an error if the client may not connect.
+   * @param names - the names in the client's certificate, each of which must allow a request
+   */
+  admit(names: readonly string[], machines: MachineAccess): RequestCheck | TransportError {
+    const unlisted = names.length === 0 ? 'without a name' : names.find((name) => !this.#table.lists(name))
+    if (unlisted !== undefined) {
+      const problem = `The \`permissions\` of node ${this.#member} do not list the client ${unlisted}`
+      return handshakeError(problem, 'If that client should have access, list it on all members')
+    }
+    const keyOwners = [...new Set(names)].filter((name) => !this.#table.allowsAllWrites(name))
+
+    const assertAccess = (machine: unknown, access: Access, purpose = ''): void => {
+      // The client may run a later release, and must then wait for the rollout like any other client.
+      machines.assertDefined(this.#member, machine, undefined)
+      const client = names.find((name) => !this.#table.allows(name, machine as string, access))
+      if (client !== undefined)
+        throw this.#refuse(client, `${access} access to the machine ${machine as string}${purpose}`, grantFix)
+    }
+
+    return ({ type, condition, idempotencyKey }, argument) => {
+      // service.ts refuses a request of an unknown type.
+      const access = Object.hasOwn(neededAccess, type) ? neededAccess[type] : null
+      if (access === null) return
+      const machine: unknown = Array.isArray(argument) ? argument[0] : undefined
+      assertAccess(machine, access)
+      if (type !== 'command') return
+      // The outcome of a fenced command shows who holds a lock.
+      if (condition !== undefined) assertAccess(grantorOf(condition), 'read', ', which a fence needs')
+      if (idempotencyKey !== undefined) this.#assertOwnKey(keyOwners, idempotencyKey, machine as string)
+    }
+  }
+
+  /**
+   * All machines and callers share the idempotency keys, and a command with a known key and a matching CRC-32
+   * gets the stored result. With the key of another caller, a client could read that caller's result, or make
+   * that caller's command pass for a retry. The member must not add the prefix itself: a retry through a
+   * member with other permissions would have another key, and would be applied again.
+   */
+  #assertOwnKey(owners: readonly string[], key: unknown, machine: string): void {
+    const client = owners.find((name) => typeof key !== 'string' || !key.startsWith(`${name}:`))
+    if (client === undefined) return
+    const need = `write access to every machine, which a command of ${machine} needs if its idempotency key does not start with "${client}:"`
+    const fix =
+      owners.length === 1
+        ? 'Give new keys that prefix, but never change the key of a retry'
+        : 'No key can start with several names, so use a certificate with one name'
+    throw this.#refuse(client, need, fix)
+  }
+
+  /**
+   * Logs a refusal, and returns its error. That is no `RefusedError`, which locks, jobs and `follow` would
+   * retry forever, and no `CommandRejectedError`, which would also settle the outcome of an earlier attempt.
+   */
+  #refuse(client: string, need: string, fix: string): RaftError {
+    const problem = `Node ${this.#member} does not grant the client ${client} ${need}`
+    const now = this.#clock.now()
+    if (now - (this.#loggedAt.get(problem) ?? -Infinity) >= logIntervalMs) {
+      this.#loggedAt.set(problem, now)
+      this.#log('warn', `refused a request of the client ${client}, which lacks ${need}`, { client })
+    }
+    return new RaftError('ERR_PERMISSION_DENIED', problem, fix)
+  }
+}
+
+/** Returns the machine that has granted a fence. The leader must not get a fence that this member cannot read. */
+function grantorOf(condition: unknown): string {
+  const fence = typeof condition === 'string' ? decodeFence(condition) : null
+  if (fence === null) throw new RefusedError('undecodable-command', 'The fence of the command is malformed')
+  return fence[0]
+}
