@@ -1,0 +1,63 @@
+/** Announces, makes and reports the changes of the commands that write to a map. */
+
+import type { ScannedKey, WriteResult } from '../../machines/built-in/map/operations.ts'
+import type { Invocation } from '../command.ts'
+import { CommandError, toCommandError } from '../errors.ts'
+import { plural, printable, wrapQuoting } from '../terminal.ts'
+import type { PendingChange, RemoteMap } from './remote-map.ts'
+
+const maxShownKeys = 10
+
+export function describeTakeover(count: number): string {
+  return `This takes over ${plural(count, 'registered key')}. The process that has registered a key will neither delete nor restore it.`
+}
+
+export function confirmTakeover(count: number, { values, terminal }: Invocation): Promise<void> {
+  return terminal.confirm(describeTakeover(count), values.yes === true)
+}
+
+export type Target = Pick<ScannedKey, 'key' | 'isRegistered'>
+
+export function toDeletion({ key, isRegistered }: Target): PendingChange {
+  return { key, takesOver: isRegistered, bytes: Buffer.byteLength(key) }
+}
+
+/**
+ * Makes the changes in batches, each of which is atomic.
+ * @param mayReplace - whether a key that exists with another value is changed
+ */
+export function write(
+  map: RemoteMap,
+  operation: 'delete' | 'import',
+  changes: readonly PendingChange[],
+  mayReplace: boolean,
+  { terminal }: Invocation,
+): Promise<WriteResult> {
+  const bytesOf = (some: readonly PendingChange[]): number => some.reduce((sum, one) => sum + one.bytes, 0)
+  return terminal.showProgress(operation === 'delete' ? 'Deleting' : 'Importing', async (progress) => {
+    const total = { changed: 0, unchanged: 0, kept: [] as string[] }
+    progress.total = bytesOf(changes)
+    for (const batch of map.toBatches(changes)) {
+      const result = await map.change(operation, batch, mayReplace).catch((error: unknown) => {
+        if (progress.done === 0) throw error
+        const { code, message } = toCommandError(error)
+        throw new CommandError(
+          code,
+          `${message}. A part of the work is done, and the same command finishes it`,
+        )
+      })
+      total.changed += result.changed
+      total.unchanged += result.unchanged
+      total.kept.push(...result.kept)
+      progress.done += bytesOf(batch)
+    }
+    return total
+  })
+}
+
+export function describeKept(keys: readonly string[], reason: string): string[] {
+  if (keys.length === 0) return []
+  const shown = keys.slice(0, maxShownKeys).map(printable).join(', ')
+  const rest = keys.length > maxShownKeys ? ', and more. --json lists them all' : ''
+  return wrapQuoting(`Kept ${plural(keys.length, 'key')} ${reason}: ${shown}${rest}`)
+}
