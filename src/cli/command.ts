@@ -10,10 +10,6 @@ interface Option {
 
 export type OptionName =
   | ConnectionOptionName
-  | 'json'
-  | 'yes'
-  | 'watch'
-  | 'local'
   | 'machine'
   | 'token'
   | 'backup'
@@ -21,16 +17,25 @@ export type OptionName =
   | 'after'
   | 'limit'
   | 'name'
-  | 'records'
   | 'file'
   | 'as'
   | 'ttl-ms'
   | 'expected-revision'
-  | 'all'
-  | 'overwrite'
+  | FlagName
 
 export type ConnectionOptionName = 'endpoints' | 'cluster' | 'secret-file' | 'ca' | 'cert' | 'key' | 'timeout'
-type FlagName = 'json' | 'yes' | 'watch' | 'local' | 'records' | 'all' | 'overwrite'
+type FlagName =
+  | 'json'
+  | 'yes'
+  | 'watch'
+  | 'local'
+  | 'records'
+  | 'all'
+  | 'overwrite'
+  | 'prune'
+  | 'dry-run'
+  | 'keep-ttl'
+  | 'no-ttl'
 
 export type Values = { readonly [Name in OptionName]?: Name extends FlagName ? boolean : string }
 
@@ -67,9 +72,13 @@ export const options: Readonly<Record<OptionName, Option>> = {
   file: { value: 'FILE', help: 'Read the value from a file, or from standard input with -' },
   as: { value: 'json|text|bytes', help: 'What the input of a value is' },
   'ttl-ms': { value: 'MS', help: 'Delete the key after this many milliseconds' },
+  'keep-ttl': { help: 'Keep the remaining time to live of an existing key' },
+  'no-ttl': { help: 'Remove any time to live without asking' },
   'expected-revision': { value: 'REV', help: 'Require this revision, or a missing key with 0' },
   all: { help: 'Allow an empty prefix, which selects all keys' },
   overwrite: { help: 'Also change the keys that exist with another value' },
+  prune: { help: "Also delete the keys under the export's prefix that the file lacks" },
+  'dry-run': { help: 'List the keys that would be added, changed, deleted and kept, and change nothing' },
 }
 
 export interface Invocation {

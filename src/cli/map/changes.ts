@@ -3,7 +3,7 @@
 import type { ScannedKey, WriteResult } from '../../machines/built-in/map/operations.ts'
 import type { Invocation } from '../command.ts'
 import { CommandError, toCommandError } from '../errors.ts'
-import { plural, printable, wrapQuoting } from '../terminal.ts'
+import { plural, printable, type Terminal, wrapQuoting } from '../terminal.ts'
 import type { PendingChange, RemoteMap } from './remote-map.ts'
 
 const maxShownKeys = 10
@@ -25,13 +25,14 @@ export function toDeletion({ key, isRegistered }: Target): PendingChange {
 /**
  * Makes the changes in batches, each of which is atomic.
  * @param mayReplace - whether a key that exists with another value is changed
+ * @param hasBegun - whether the command has made other changes before these
  */
 export function write(
   map: RemoteMap,
   operation: 'delete' | 'import',
   changes: readonly PendingChange[],
-  mayReplace: boolean,
-  { terminal }: Invocation,
+  { mayReplace, hasBegun = false }: { readonly mayReplace: boolean; readonly hasBegun?: boolean },
+  terminal: Terminal,
 ): Promise<WriteResult> {
   const bytesOf = (some: readonly PendingChange[]): number => some.reduce((sum, one) => sum + one.bytes, 0)
   return terminal.showProgress(operation === 'delete' ? 'Deleting' : 'Importing', async (progress) => {
@@ -39,7 +40,7 @@ export function write(
     progress.total = bytesOf(changes)
     for (const batch of map.toBatches(changes)) {
       const result = await map.change(operation, batch, mayReplace).catch((error: unknown) => {
-        if (progress.done === 0) throw error
+        if (progress.done === 0 && !hasBegun) throw error
         const { code, message } = toCommandError(error)
         throw new CommandError(
           code,

@@ -29,11 +29,18 @@ export function isDump(bytes: Buffer): boolean {
   return /^\s*(\[|\{\s*"(header|kvs|count|more)")/.test(bytes.toString('utf8', 0, 1024))
 }
 
-/**
- * @param name - names the file in errors
- * @throws CommandError that names the line and the entry
- */
-export function readDump(bytes: Buffer, name: string, type: ValueType, add: AddEntry): Omissions {
+interface DumpOptions {
+  /** Names the file in errors. */
+  readonly name: string
+  /** It is required at the first value, when the file is known to be a dump. */
+  readonly type: ValueType | undefined
+  readonly add: AddEntry
+  /** Is called before the first entry, if the dump has keys and none has a value. */
+  readonly onEmptyValues: (finding: string) => void
+}
+
+/** @throws CommandError that names the line and the entry */
+export function readDump(bytes: Buffer, { name, type, add, onEmptyValues }: DumpOptions): Omissions {
   const subject = (): string => `The dump in ${name}`
   if (bytes.length > constants.MAX_STRING_LENGTH)
     throw usageError(`${subject()} exceeds ${formatBytes(constants.MAX_STRING_LENGTH)}. Dump it by prefix`)
@@ -41,6 +48,13 @@ export function readDump(bytes: Buffer, name: string, type: ValueType, add: AddE
   const dump = reading(subject, () => parseDump(text))
   const isConsul = Array.isArray(dump)
   const entries: unknown[] = isConsul ? dump : reading(subject, () => etcdEntries(dump as object))
+  if (isConsul)
+    reading(
+      () => `The array in ${name}`,
+      () => checkConsulEntries(entries.filter(isRecord)),
+    )
+  if (entries.length > 0 && entries.every(isKeyWithoutValue))
+    onEmptyValues(`All values in ${name} are empty${isConsul ? '' : ', as after `etcdctl get --keys-only`'}`)
 
   const omissions = { leased: 0, folders: 0, droppedFlags: 0 }
   for (const [i, entry] of entries.entries()) {
@@ -49,11 +63,6 @@ export function readDump(bytes: Buffer, name: string, type: ValueType, add: AddE
       `Entry ${i + 1}${key === undefined ? '' : ` (${printable(key)})`} on line ${lineOfEntry(text, i)} of ${name}`
     reading(describeEntry, () => {
       if (!isRecord(entry) || typeof entry['key'] !== 'string') throw new InputError('has no string as `key`')
-      if (isConsul && Object.keys(entry).some((property) => !consulProperties.has(property))) {
-        throw new InputError(
-          'has a property that Consul does not export. Pass the whole output of `map export`, `etcdctl get -w json` or `consul kv export`',
-        )
-      }
       if (Number(entry['lease'] ?? 0) !== 0) return void omissions.leased++
       key = isConsul ? entry['key'] : toText(toBytes(entry['key'], 'key'), 'key')
       const value = toBytes(entry['value'] ?? '', 'value')
@@ -72,10 +81,34 @@ function parseDump(text: string): unknown {
     return JSON.parse(text)
   } catch (error) {
     // The message may quote the input, so only its position is used.
-    const position = /at position (\d+)/.exec((error as Error).message)?.[1]
+    const { message } = error as Error
+    const position = /at position (\d+)/.exec(message)?.[1]
     const place = position === undefined ? '' : ` on line ${lineAt(text, Number(position))}`
-    throw new InputError(`is not valid JSON${place}. It may have been cut short`)
+    if (message.includes('after JSON') && isDump(Buffer.from(text.slice(Number(position)))))
+      throw new InputError(`is followed by another one${place}. Import each dump by itself`)
+    const isAtEnd = message.startsWith('Unexpected end') || Number(position) >= text.trimEnd().length
+    throw new InputError(`is not valid JSON${place}${isAtEnd ? '. It may have been cut short' : ''}`)
   }
+}
+
+function checkConsulEntries(entries: readonly Record<string, unknown>[]): void {
+  if (entries.some((entry) => 'isRegistered' in entry))
+    throw new InputError('is the output of `map list`, which cannot be imported. Use `map export`')
+  if (entries.some((entry) => Object.keys(entry).some((property) => !consulProperties.has(property)))) {
+    throw new InputError(
+      'has a property that Consul does not export. Pass the whole output of `map export`, `etcdctl get -w json` or `consul kv export`',
+    )
+  }
+  for (const scope of ['namespace', 'partition']) {
+    if (new Set(entries.map((entry) => entry[scope] ?? 'default')).size <= 1) continue
+    throw new InputError(
+      `has several ${scope}s, whose keys a map would mix. Export each one with \`consul kv export -${scope}=NAME\``,
+    )
+  }
+}
+
+function isKeyWithoutValue(entry: unknown): boolean {
+  return isRecord(entry) && 'key' in entry && (entry['value'] ?? '') === ''
 }
 
 function etcdEntries({
@@ -107,7 +140,9 @@ function toText(bytes: Uint8Array, part: string, fix = ''): string {
 }
 
 /** The JSON of another system has no tags. */
-function toValue(bytes: Uint8Array, type: ValueType): unknown {
+function toValue(bytes: Uint8Array, type: ValueType | undefined): unknown {
+  if (type === undefined)
+    throw usageError('The values of etcd and Consul are bytes. Pass --as text, --as json or --as bytes')
   if (type === 'bytes') return bytes
   const text = toText(bytes, 'value', '. To keep the values as bytes, pass --as bytes')
   if (type === 'text') return text

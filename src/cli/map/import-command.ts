@@ -1,74 +1,126 @@
 /** The command that imports a file into a map. */
 
-import { type Commands, connectionOptions, type Invocation } from '../command.ts'
+import type { Encoded } from '../../common/encoded.ts'
+import { chooseAction, type ScannedKey } from '../../machines/built-in/map/operations.ts'
+import type { KeyDescription } from '../../machines/built-in/map/types.ts'
+import { type Commands, connectionOptions, type Invocation, type Outcome } from '../command.ts'
 import { usageError } from '../errors.ts'
-import { plural } from '../terminal.ts'
-import { confirmTakeover, describeKept, write } from './changes.ts'
-import { isDump, type Omissions, readDump } from './dump-formats.ts'
-import { type AddEntry, readExport } from './export-format.ts'
-import { describeFile, InputError, readInput } from './input.ts'
-import { valueTypeOption } from './options.ts'
-import { type PendingChange, RemoteMap } from './remote-map.ts'
-
-const maxImportBytes = 2 ** 31
+import { plural, printable } from '../terminal.ts'
+import { describeKept, describeTakeover, toDeletion, write } from './changes.ts'
+import type { Omissions } from './dump-formats.ts'
+import { type ImportFile, readImportFile } from './import-file.ts'
+import { RemoteMap } from './remote-map.ts'
 
 export const mapImportCommand: Commands = {
   'map import': {
     args: ['NAME', 'FILE'],
-    options: ['overwrite', 'as', 'yes', ...connectionOptions],
+    options: ['overwrite', 'prune', 'dry-run', 'as', 'yes', ...connectionOptions],
     summary: 'Add the keys of an export, of etcd or of Consul to a map',
     details:
-      'FILE has the output of `map export`, `etcdctl get "" --prefix -w json` or `consul kv export`, and - is standard input. For etcd and Consul, pass --as. The whole file is checked before the first write. A key that exists with another value is kept, and the command then exits with 1. After an interruption, repeat the command.',
-    example: 'map import flags flags.jsonl',
+      'FILE has the output of `map export`, `etcdctl get "" --prefix -w json` or `consul kv export`, and - is standard input. For etcd and Consul, pass --as. The whole file is checked before the first write. A key that exists with another value is kept, and the command then exits with 1. --prune needs --overwrite and one complete export. It lists the keys to delete and asks, and deletes no registered key. The import is not atomic. After an interruption, repeat the command.',
+    example: 'map import flags flags.jsonl --overwrite --prune --dry-run',
     async run(invocation) {
-      const mayReplace = invocation.values.overwrite === true
+      const { values } = invocation
+      if (values.prune === true && values.overwrite !== true) throw usageError('--prune needs --overwrite')
       const map = await RemoteMap.open(invocation)
-      const changes = new Map<string, PendingChange>()
-      const omissions = await readEntries(invocation, (entry) => {
-        if (changes.has(entry.key)) throw new InputError('repeats an earlier key')
-        changes.set(entry.key, map.prepare(entry))
-      })
-
-      const registered = mayReplace ? await map.keys('', 'registered-keys') : []
-      const takenOver = registered.flatMap(({ key }) => changes.get(key) ?? [])
-      if (takenOver.length > 0) await confirmTakeover(takenOver.length, invocation)
-      for (const change of takenOver) changes.set(change.key, { ...change, takesOver: true })
-
-      const { changed, unchanged, kept } = await write(
-        map,
-        'import',
-        [...changes.values()],
-        mayReplace,
-        invocation,
-      )
-      const reason = mayReplace ? 'that became registered meanwhile' : 'with another value (see --overwrite)'
-      return {
-        json: { imported: changed, unchanged, kept, ...omissions },
-        lines: [
-          `Imported ${plural(changed, 'key')}. ${plural(unchanged, 'key')} already had the same value.`,
-          ...describeOmissions(omissions),
-          ...describeKept(kept, reason),
-        ],
-        isFailure: kept.length > 0,
-      }
+      const file = await readImportFile(map, invocation)
+      return (values['dry-run'] === true ? preview : importFile)(map, file, invocation)
     },
   },
 }
 
-async function readEntries({ args, values, terminal }: Invocation, add: AddEntry): Promise<Omissions> {
-  const type = valueTypeOption(values)
-  const name = describeFile(args[1])
-  const bytes = await readInput(args[1], maxImportBytes, terminal)
-  if (isDump(bytes)) {
-    if (type !== undefined) return readDump(bytes, name, type, add)
-    throw usageError('The values of etcd and Consul are bytes. Pass --as text, --as json or --as bytes')
+function isPruned({ key, isRegistered }: ScannedKey, { changes, origin }: ImportFile): boolean {
+  return origin !== undefined && !isRegistered && !changes.has(key)
+}
+
+async function importFile(map: RemoteMap, file: ImportFile, invocation: Invocation): Promise<Outcome> {
+  const { values, terminal } = invocation
+  const { origin, omissions } = file
+  const mayReplace = values.overwrite === true
+  const selection = origin === undefined ? 'registered-keys' : 'keys'
+  const existing = mayReplace ? await map.keys(origin?.prefix ?? '', selection) : []
+  const deletions = existing.filter((entry) => isPruned(entry, file)).map(toDeletion)
+  const takenOver = new Set(
+    existing.filter(({ key, isRegistered }) => isRegistered && file.changes.has(key)).map(({ key }) => key),
+  )
+
+  for (const { key } of deletions) terminal.note(`delete ${printable(key)}`)
+  const consequences = [
+    ...(deletions.length === 0
+      ? []
+      : [`${plural(deletions.length, 'key')} of ${printable(map.name)} will be deleted.`]),
+    ...describeRisks(map, file, takenOver.size),
+  ]
+  if (consequences.length > 0) await terminal.confirm(consequences.join(' '), values.yes === true)
+
+  const changes = Array.from(file.changes.values(), (change) =>
+    takenOver.has(change.key) ? { ...change, takesOver: true } : change,
+  )
+  const imported = await write(map, 'import', changes, { mayReplace }, terminal)
+  const pruned = await write(map, 'delete', deletions, { mayReplace, hasBegun: true }, terminal)
+  const { changed, unchanged } = imported
+  const kept = [...imported.kept, ...pruned.kept]
+  const reason = mayReplace ? 'that became registered meanwhile' : 'with another value (see --overwrite)'
+  return {
+    json: { imported: changed, unchanged, deleted: pruned.changed, kept, ...omissions },
+    lines: [
+      `Imported ${plural(changed, 'key')}. ${plural(unchanged, 'key')} already had the same value.`,
+      ...(origin === undefined ? [] : [`Deleted ${plural(pruned.changed, 'key')}.`]),
+      ...describeOmissions(omissions),
+      ...describeKept(kept, reason),
+    ],
+    isFailure: kept.length > 0,
   }
-  readExport(bytes, name, add)
-  if (type !== undefined)
-    throw usageError(
-      `The values in ${name} have their types. Pass --as only for the output of etcd or Consul`,
-    )
-  return { leased: 0, folders: 0, droppedFlags: 0 }
+}
+
+/** Compares the file with one state of the map. It sends only a scan, which no member can take for a change. */
+async function preview(map: RemoteMap, file: ImportFile, { values }: Invocation): Promise<Outcome> {
+  const { changes, origin, omissions } = file
+  const missing = new Set(changes.keys())
+  const changed: string[] = []
+  const deleted: string[] = []
+  const kept: string[] = []
+  const takenOver: string[] = []
+  let unchanged = 0
+  for await (const page of map.read('scan', origin?.prefix ?? '', 'entries')) {
+    for (const entry of page) {
+      const { key, isRegistered } = entry
+      if (isPruned(entry, file)) deleted.push(key)
+      const change = changes.get(key)
+      if (change === undefined) continue
+      missing.delete(key)
+      // The preview assumes that the operator agrees to a takeover.
+      const current = entry as KeyDescription<Encoded>
+      const action = chooseAction({ ...change, takesOver: true }, current, values.overwrite === true)
+      if (action === 'none') unchanged++
+      else if (action === 'keep') kept.push(key)
+      else changed.push(key)
+      if (action === 'write' && isRegistered) takenOver.push(key)
+    }
+  }
+
+  const added = [...missing]
+  const lists = Object.entries({ add: added, change: changed, delete: deleted, keep: kept })
+  const counts = lists.map(([verb, keys]) => `${verb} ${plural(keys.length, 'key')}`)
+  return {
+    json: { added, changed, deleted, kept, takenOver, unchanged, ...omissions },
+    lines: [
+      ...lists.flatMap(([verb, keys]) => keys.map((key) => `${verb} ${printable(key)}`)),
+      `The import would ${new Intl.ListFormat('en').format(counts)}.`,
+      `${plural(unchanged, 'key')} already had the same value. Nothing has changed.`,
+      ...describeRisks(map, file, takenOver.length),
+      ...describeOmissions(omissions),
+    ],
+  }
+}
+
+function describeRisks({ name }: RemoteMap, { origin }: ImportFile, takeovers: number): string[] {
+  return [
+    ...(origin === undefined || origin.map === name
+      ? []
+      : [`The file is an export of the map ${printable(origin.map)}, not of ${printable(name)}.`]),
+    ...(takeovers === 0 ? [] : [describeTakeover(takeovers)]),
+  ]
 }
 
 function describeOmissions({ leased, folders, droppedFlags }: Omissions): string[] {

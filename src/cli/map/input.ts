@@ -44,13 +44,17 @@ export async function readInput(file: string, maxBytes: number, { io, signal }: 
 
 const fileDecoder = new TextDecoder('utf-8', { fatal: true })
 
-/** Decodes a file or one of its lines, without a byte order mark. */
-export function decodeFile(bytes: Uint8Array): string {
+/**
+ * Decodes a file or one of its lines, without a byte order mark.
+ * @param fix - follows the message for bytes that are neither UTF-8 nor marked as UTF-16
+ */
+export function decodeFile(bytes: Uint8Array, fix = 'Save the file as UTF-8'): string {
   try {
     return fileDecoder.decode(bytes)
   } catch {
+    if (bytes[0] !== 0xff || bytes[1] !== 0xfe) throw new InputError(`is not UTF-8. ${fix}`)
     throw new InputError(
-      'is not UTF-8. Save the file as UTF-8. In Windows PowerShell, `>` writes UTF-16, so redirect the output in cmd.exe',
+      'is UTF-16, not UTF-8. Save the file as UTF-8. In Windows PowerShell, `>` writes UTF-16, so redirect the output in cmd.exe',
     )
   }
 }

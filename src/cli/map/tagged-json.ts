@@ -20,7 +20,10 @@ const isPairs = (json: unknown): json is [unknown, unknown][] =>
   Array.isArray(json) && json.every((pair) => Array.isArray(pair) && pair.length === 2)
 
 const tags: Readonly<Record<string, Tag>> = {
-  $Date: { expected: 'a time in UTC, as in "2030-01-31T09:00:00Z"', read: readDate },
+  $Date: {
+    expected: 'a time in UTC and in whole milliseconds, as in "2030-01-31T09:00:00Z"',
+    read: readDate,
+  },
   $BigInt: {
     expected: 'an integer in a string',
     read: (text) =>
@@ -114,6 +117,8 @@ function mapProperties(object: object, convert: (item: unknown) => unknown): obj
 /** `new Date` alone would accept February 30, and a local time, which depends on the host. */
 function readDate(text: unknown): Date | null {
   if (typeof text !== 'string') return null
-  const date = new Date(text)
-  return [text, text.replace(/Z$/, '.000Z')].includes(date.toJSON()) ? date : null
+  const toSuffix = (_: string, fraction = ''): string => `.${fraction.padEnd(3, '0')}Z`
+  const canonical = text.replace(/(?:\.(\d{1,3})0*)?(?:Z|\+00:00)$/, toSuffix)
+  const date = new Date(canonical)
+  return date.toJSON() === canonical ? date : null
 }

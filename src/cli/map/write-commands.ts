@@ -2,9 +2,9 @@
 
 import { type Commands, connectionOptions, type Invocation } from '../command.ts'
 import { CommandError, usageError } from '../errors.ts'
-import { plural, printable } from '../terminal.ts'
+import { formatDuration, plural, printable, type Terminal } from '../terminal.ts'
 import { confirmTakeover, describeKept, describeTakeover, type Target, toDeletion, write } from './changes.ts'
-import { decodeFile, reading, readInput } from './input.ts'
+import { decodeFile, describeFile, reading, readInput } from './input.ts'
 import { integerOption, valueTypeOption } from './options.ts'
 import { parseJson } from './parse-json.ts'
 import { missingKeyError } from './read-commands.ts'
@@ -12,28 +12,39 @@ import { RemoteMap } from './remote-map.ts'
 import { fromTaggedJson } from './tagged-json.ts'
 
 const maxValueFileBytes = 2 ** 28
+const ttlOptionNames = ['ttl-ms', 'keep-ttl', 'no-ttl'] as const
 
 export const mapWriteCommands: Commands = {
   'map set': {
     args: ['NAME', 'KEY', '[VALUE]'],
-    options: ['file', 'as', 'ttl-ms', 'expected-revision', 'yes', ...connectionOptions],
+    options: ['file', 'as', 'ttl-ms', 'keep-ttl', 'no-ttl', 'expected-revision', 'yes', ...connectionOptions],
     summary: 'Set a key of a map',
     details:
-      'The value is JSON, with the tags that `map get` prints, unless --as is given. Other users of the host can read the arguments of a process, so pass a secret with --file. Without --ttl-ms, the key loses its time to live. Asks before it takes over a registered key.',
+      'The value is JSON, with the tags that `map get` prints, unless --as is given. Other users of the host can read the arguments of a process, so pass a secret with --file. Empty input from --file is refused. Without --ttl-ms, --keep-ttl or --no-ttl, asks before the key loses its time to live. Also asks before it takes over a registered key.',
     example: `map set flags theme '"dark"' --ttl-ms 60000`,
     async run(invocation) {
-      const { args, values } = invocation
+      const { args, values, terminal } = invocation
       const [name, key] = args
-      const ttlMs = integerOption(values, 'ttl-ms', 1)
+      const ttlOptions = ttlOptionNames.filter((option) => values[option] !== undefined)
+      if (ttlOptions.length > 1) throw usageError('Pass only one of --ttl-ms, --keep-ttl and --no-ttl')
+      const newTtlMs = integerOption(values, 'ttl-ms', 1)
       const expectedRevision = integerOption(values, 'expected-revision', 0)
       const value = await readValue(invocation)
       const map = await RemoteMap.open(invocation)
+      const current = await map.describe(key)
+      if (values['keep-ttl'] === true && current === undefined) throw missingKeyError(name, key)
+      const { expiresInMs = null, isRegistered = false, revision } = current ?? {}
+      // A key whose time has just ended is still part of the state, and a time to live must be positive.
+      const ttlMs = values['keep-ttl'] === true && expiresInMs !== null ? Math.max(1, expiresInMs) : newTtlMs
       const change = reading(
         () => 'The value',
         () => map.prepare({ key, value, ttlMs }),
       )
-      const isRegistered = (await map.describe(key))?.isRegistered === true
       if (isRegistered) await confirmTakeover(1, invocation)
+      // With another revision, the command fails below and the key loses nothing.
+      const isExpected = expectedRevision === undefined || expectedRevision === revision
+      if (expiresInMs !== null && ttlOptions.length === 0 && isExpected)
+        await terminal.confirm(describeTtlLoss(key, expiresInMs), values.yes === true)
 
       const takesOver = isRegistered || values.yes === true
       if (await map.change('set', [{ ...change, takesOver }], expectedRevision))
@@ -70,7 +81,7 @@ export const mapWriteCommands: Commands = {
         ? confirmPrefix(map, invocation)
         : confirmKey(map, key, invocation))
       const changes = keys.map(toDeletion)
-      const { changed, kept } = await write(map, 'delete', changes, true, invocation)
+      const { changed, kept } = await write(map, 'delete', changes, { mayReplace: true }, invocation.terminal)
       return {
         json: { deleted: changed, kept },
         lines: [
@@ -91,18 +102,34 @@ async function readValue({ args, values, terminal }: Invocation): Promise<unknow
   // Node.js replaces bytes of an argument that are not UTF-8. JSON may have U+FFFD, because `get` prints it.
   if (type !== 'json' && argument?.includes('\uFFFD') === true)
     throw usageError('The value is not UTF-8, or has the character U+FFFD. Pass it with --file')
-  const input = argument ?? (await readInput(values.file as string, maxValueFileBytes, terminal))
+  const input = argument ?? (await readValueFile(values.file as string, terminal))
   if (type === 'bytes') return new Uint8Array(Buffer.from(input))
   return reading(
     () => 'The value',
     () => {
-      const text = typeof input === 'string' ? input : decodeFile(input)
+      const text =
+        typeof input === 'string' ? input : decodeFile(input, 'Save it as UTF-8, or pass --as bytes')
       if (type === 'text') return text
-      return fromTaggedJson(
-        parseJson(text, `. Write a text in double quotes, as in '"dark"', or pass --as text`),
-      )
+      // A value that starts like JSON has a mistake, which the advice would store as a text.
+      const fix = /^\s*["[{]/.test(text)
+        ? ''
+        : `. Write a text in double quotes, as in '"dark"', or pass --as text`
+      return fromTaggedJson(parseJson(text, fix))
     },
   )
+}
+
+/** A program that fails usually prints nothing, and a pipeline does not pass its failure on. */
+async function readValueFile(file: string, terminal: Terminal): Promise<Buffer> {
+  const bytes = await readInput(file, maxValueFileBytes, terminal)
+  if (bytes.length > 0) return bytes
+  throw usageError(
+    `Cannot set the key, because ${describeFile(file)} is empty. To set an empty value, pass "" as VALUE, with --as text or --as bytes`,
+  )
+}
+
+function describeTtlLoss(key: string, expiresInMs: number): string {
+  return `The key ${printable(key)} expires in ${formatDuration(expiresInMs)}, and will lose its time to live. --keep-ttl keeps it, and --no-ttl removes it without this question.`
 }
 
 async function confirmKey(map: RemoteMap, key: string, invocation: Invocation): Promise<Target[]> {

@@ -204,7 +204,8 @@ async function* write(
   }
 }
 
-function chooseAction(
+/** The rule of an import and a deletion. `map import --dry-run` applies it to the result of a scan. */
+export function chooseAction(
   { value, ttlMs, takesOver = false }: KeyChange,
   current: KeyDescription<Encoded> | undefined,
   mayReplace: boolean,

@@ -1,0 +1,60 @@
+/** Reads and checks the whole file of an import, in any of its formats. */
+
+import type { Invocation } from '../command.ts'
+import { usageError } from '../errors.ts'
+import { printable } from '../terminal.ts'
+import { isDump, type Omissions, readDump } from './dump-formats.ts'
+import { type AddEntry, type Origin, readExport } from './export-format.ts'
+import { describeFile, InputError, readInput } from './input.ts'
+import { valueTypeOption } from './options.ts'
+import type { PendingChange, RemoteMap } from './remote-map.ts'
+
+export interface ImportFile {
+  readonly changes: ReadonlyMap<string, PendingChange>
+  readonly omissions: Omissions
+  /** Present only for `--prune`. The file then has all keys that the map is to have under this prefix. */
+  readonly origin: Origin | undefined
+}
+
+const maxImportBytes = 2 ** 31
+
+/** @throws CommandError if the file is invalid, or does not fit the options */
+export async function readImportFile(map: RemoteMap, invocation: Invocation): Promise<ImportFile> {
+  const { args, values, terminal } = invocation
+  const type = valueTypeOption(values)
+  const name = describeFile(args[1])
+  const bytes = await readInput(args[1], maxImportBytes, terminal)
+  const changes = new Map<string, PendingChange>()
+  const add: AddEntry = (entry) => {
+    if (changes.has(entry.key)) throw new InputError('repeats an earlier key')
+    changes.set(entry.key, map.prepare(entry))
+  }
+
+  if (isDump(bytes)) {
+    if (values.prune === true) refusePruning(name, 'it is not the output of `map export`')
+    const onEmptyValues = (finding: string): void => {
+      if (values.overwrite !== true) return terminal.note(`${finding}.`)
+      throw usageError(`${finding}. With --overwrite, the import would erase the values of the map`)
+    }
+    return { changes, omissions: readDump(bytes, { name, type, add, onEmptyValues }), origin: undefined }
+  }
+
+  const origin = readExport(bytes, name, add)
+  if (type !== undefined)
+    throw usageError(
+      `The values in ${name} have their types. Pass --as only for the output of etcd or Consul`,
+    )
+  const omissions = { leased: 0, folders: 0, droppedFlags: 0 }
+  if (values.prune !== true) return { changes, omissions, origin: undefined }
+
+  if (origin === undefined) refusePruning(name, 'it is not exactly one complete output of `map export`')
+  if (changes.size === 0) refusePruning(name, 'it has no keys. To delete all keys, use `map delete`')
+  const outside = changes.keys().find((key) => !key.startsWith(origin.prefix))
+  if (outside !== undefined)
+    refusePruning(name, `its key ${printable(outside)} lacks its prefix ${printable(origin.prefix)}`)
+  return { changes, omissions, origin }
+}
+
+function refusePruning(name: string, reason: string): never {
+  throw usageError(`Cannot use --prune with ${name}, because ${reason}`)
+}
