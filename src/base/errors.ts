@@ -15,6 +15,7 @@ export type RaftErrorCode =
   | 'ERR_SHUT_OUT'
   | 'ERR_STORAGE'
   | 'ERR_UNSUPPORTED_FORMAT'
+  | 'ERR_UNSUPPORTED_RUNTIME'
   | 'ERR_CODEC'
   | 'ERR_INVARIANT'
   | 'ERR_REFUSED'

@@ -4,9 +4,6 @@
  * to its items by their indexes in the array. Only the replay of that release's log still writes this form.
  */
 
-// The declarations of devalue refer to Float16Array.
-/// <reference lib="esnext.float16" />
-
 import { stringify, unflatten } from 'devalue'
 import { isBytes, isObject } from '../base/validate.ts'
 import { refuse } from './encoded.ts'

@@ -35,8 +35,7 @@ const kinds = ['value', 'codecFailure', 'rejection', 'summary'] as const
  * version minus 1.
  */
 const kindBits = 2
-const rejectionCodec =
-  /* @__PURE__ */ jsonCodec<readonly [reason: string, message: string, details?: unknown]>()
+const rejectionCodec = jsonCodec<readonly [reason: string, message: string, details?: unknown]>
 
 /**
  * Encodes the value that a command returned. A codec failure is not fatal: the state is correct, and a node
@@ -63,16 +62,16 @@ export function fromEffect({ text, version }: EffectResult): EncodedResult {
 
 export function encodeRejection({ reason, message, details }: CommandRejectedError): EncodedResult {
   try {
-    return { kind: 'rejection', bytes: rejectionCodec.encode([reason, message, details]) }
+    return { kind: 'rejection', bytes: rejectionCodec().encode([reason, message, details]) }
   } catch (error) {
     const explained = `${message} (the details were dropped: ${describeCause(error)})`
-    return { kind: 'rejection', bytes: rejectionCodec.encode([reason, explained]) }
+    return { kind: 'rejection', bytes: rejectionCodec().encode([reason, explained]) }
   }
 }
 
 function decodeRejection(bytes: Uint8Array): CommandRejectedError {
   try {
-    const [reason, message, details] = rejectionCodec.decode(bytes)
+    const [reason, message, details] = rejectionCodec().decode(bytes)
     return new CommandRejectedError(reason, { message, details })
   } catch (error) {
     const message = `The command was rejected, but the reason cannot be decoded: ${describeCause(error)}`
