@@ -1,5 +1,6 @@
 /** Derives the default of `maxDataBytes` from the heap limit. */
 
+import { totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
 import { resourceLimits } from 'node:worker_threads'
 
@@ -17,12 +18,16 @@ export function defaultMaxDataBytes(maxHistoryBytes: number): number {
 /**
  * Only the old generation holds lasting data, and V8 reports only the sum of both generations. By default,
  * the young one has less than a tenth. It does not shrink with `--max-old-space-size`, however: with 64 MiB,
- * Node.js 24 reports up to 256 MiB.
+ * V8 reports up to 160 MiB.
  */
 function oldGenerationBytes(): number {
   const total = getHeapStatistics().heap_size_limit
   const flags = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ')
-  const flag = [...flags.matchAll(/--max[-_]old[-_]space[-_]size="?([1-9]\d*)/g)].at(-1)
-  const mebibytes = flag === undefined ? resourceLimits.maxOldGenerationSizeMb : Number(flag[1])
+  const size = [...flags.matchAll(/--max[-_]old[-_]space[-_]size="?([1-9]\d*)/g)].at(-1)
+  const percent = [...flags.matchAll(/--max[-_]old[-_]space[-_]size[-_]percentage[= ]"?([\d.]+)/g)].at(-1)
+  let mebibytes = size === undefined ? resourceLimits.maxOldGenerationSizeMb : Number(size[1])
+  // Node.js prefers the percentage to the size, whichever comes first.
+  const memory = Math.min(totalmem(), process.constrainedMemory() || Infinity) / 2 ** 20
+  if (percent !== undefined) mebibytes = Math.floor((memory * Number(percent[1])) / 100)
   return mebibytes === undefined ? 0.9 * total : Math.min(total, mebibytes * 2 ** 20)
 }

@@ -1,5 +1,6 @@
 /** The default of `maxDataBytes`, in a process whose data would outgrow its heap. */
 
+import { totalmem } from 'node:os'
 import { expect, onTestFinished, test } from 'vitest'
 import { TestProcess } from '../../../tools/support/processes.ts'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
@@ -7,8 +8,12 @@ import { bundleProgram } from '../../support/bundle.ts'
 
 const program = bundleProgram(new URL('heap-process.ts', import.meta.url))
 
+/** Node.js rounds this down to 64 MiB. */
+const percent = (100 * 64.5 * 2 ** 20) / Math.min(totalmem(), process.constrainedMemory() || Infinity)
+
 test.each([
   ['a flag', ['--max-old-space-size=64'], '--max-old-space-size=4096'],
+  ['a percentage', ['--max-old-space-size=4096'], `--max-old-space-size-percentage=${percent}`],
   ['NODE_OPTIONS', [], '--max_old_space_size=64'],
 ])(
   'a member warns and refuses writes before it fills a heap that is limited by %s',
