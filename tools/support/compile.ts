@@ -37,13 +37,13 @@ export interface BuildSpec {
 
 export const goToolchain: Pick<BuildSpec, 'probe' | 'needs' | 'fetch'> = {
   probe: ['go', 'version'],
-  needs: 'Go 1.26 or newer on the PATH (https://go.dev)',
+  needs: 'Go 1.27 or newer on the PATH (https://go.dev)',
   fetch: ['go', 'mod', 'download'],
 }
 
 export const rustToolchain: typeof goToolchain = {
   probe: ['cargo', '--version'],
-  needs: 'Rust with cargo on the PATH (https://rustup.rs; tested with 1.95)',
+  needs: 'Rust 1.100 or newer with cargo on the PATH (https://rustup.rs)',
   fetch: ['cargo', 'fetch', '--locked', '--color=never'],
 }
 

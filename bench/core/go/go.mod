@@ -1,7 +1,7 @@
 // The etcd-io/raft worker for `npm run bench -- core`.
 module quorate/bench/core/go
 
-go 1.26
+go 1.27
 
 require go.etcd.io/raft/v3 v3.7.0
 

@@ -1,7 +1,7 @@
 // The dragonboat and hashicorp/raft workers for `npm run bench -- node`.
 module quorate/bench/node/go
 
-go 1.26
+go 1.27
 
 require (
 	github.com/hashicorp/raft v1.7.2

@@ -1,7 +1,7 @@
 // The etcd server for `npm run bench -- services`.
 module quorate/bench/services/etcd
 
-go 1.26.0
+go 1.27
 
 require go.etcd.io/etcd/server/v3 v3.7.4
 

@@ -50,6 +50,6 @@ it('exits with 2 when Go is not installed', () => {
     env: { ...process.env, PATH: dir, Path: dir },
   })
   expect(stdout).toBe('')
-  expect(stderr).toBe('error: go not found: the build needs Go 1.26 or newer on the PATH (https://go.dev)\n')
+  expect(stderr).toBe('error: go not found: the build needs Go 1.27 or newer on the PATH (https://go.dev)\n')
   expect(status).toBe(2)
 })

@@ -1,12 +1,12 @@
 // The etcd/raft harness of the differential tool. It is not part of the library.
 module quorate/tools/etcd/differential/reference
 
-go 1.26
+go 1.27
 
 require (
-	github.com/cockroachdb/datadriven v1.0.2
+	github.com/cockroachdb/datadriven v1.0.3
 	go.etcd.io/raft/v3 v3.7.0
-	google.golang.org/protobuf v1.36.11
+	google.golang.org/protobuf v1.36.12
 )
 
 require (
