@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        node: ['20.19', '22', '24', '26']
+        node: ['26.12.1', '26']
     steps:
       - uses: actions/checkout@v6
         with:
@@ -28,6 +28,7 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: ${{ matrix.node }}
+          check-latest: true
           cache: npm
       # .ci/run can install a missing program only as root.
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends strace

@@ -18,7 +18,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: '24'
+          node-version: '^26.12.1'
           cache: npm
       - uses: helm/kind-action@v1
         with:

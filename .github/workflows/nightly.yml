@@ -33,22 +33,19 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: '24'
+          node-version: '^26.12.1'
           cache: npm
       - if: matrix.script == 'conformance' || startsWith(matrix.script, 'differential')
         uses: actions/setup-go@v6
         with:
           go-version-file: tools/etcd/differential/reference/go.mod
           cache-dependency-path: tools/etcd/differential/reference/go.sum
-      # The step `latest` installs a current Node.js from conda-forge.
-      - if: startsWith(matrix.script, 'check:package')
-        uses: mamba-org/setup-micromamba@v2
       - name: Choose seeds that no earlier run has used
         run: echo "SEED=$((10000000 + GITHUB_RUN_NUMBER * 1000))" >>"$GITHUB_ENV"
       - run: npm ci
       - run: npm run ${{ matrix.script }}
       - if: failure()
-        uses: actions/upload-artifact@v6
+        uses: actions/upload-artifact@v7
         with:
           name: traces-${{ strategy.job-index }}
           path: .sim

@@ -25,7 +25,7 @@ jobs:
           path: quorate (1)
       - uses: actions/setup-node@v6
         with:
-          node-version: '24'
+          node-version: '^26.12.1'
       # `npm run test:all` needs Linux tools, such as strace.
       - run: npm ci && npm run demo -- --data .data/demo && npm test && npm run docs
         shell: bash

@@ -19,7 +19,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: '24'
+          node-version: '^26.12.1'
       - name: Check that the tag matches the package version
         run: test "$GITHUB_REF_NAME" = "v$(jq -r .version package.json)"
       # Provenance requires package.json to name this repository, in the same letter case.
@@ -40,7 +40,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: '24'
+          node-version: '^26.12.1'
       - run: npm ci
       # With the seed of `.ci/run`, so that a release does not depend on chance.
       - run: QUORATE_SEED=1 npm run test:runtimes
@@ -55,12 +55,12 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: '24'
-      # The check installs each supported version of Node.js from conda-forge.
+          node-version: '^26.12.1'
+      # The check installs Node.js 24 from conda-forge, to see that it is refused.
       - uses: mamba-org/setup-micromamba@v2
       - run: npm ci
       - run: npm run check:package -- --all --keep-tarball "$RUNNER_TEMP/package.tgz"
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         with:
           name: tarball
           path: ${{ runner.temp }}/package.tgz
@@ -76,13 +76,13 @@ jobs:
       contents: read
       id-token: write
     steps:
-      - uses: actions/download-artifact@v7
+      - uses: actions/download-artifact@v8
         with:
           name: tarball
       # Trusted publishing needs npm 11.5.1 or later.
       - uses: actions/setup-node@v6
         with:
-          node-version: '24'
+          node-version: '^26.12.1'
       # Without `./`, npm can read a path as the name of a GitHub repository.
       - name: Publish, under the tag `next` for a prerelease
         run: |

@@ -44,9 +44,9 @@ jobs:
           fi
       - uses: actions/setup-node@v6
         with:
-          node-version: '24'
+          node-version: '^26.12.1'
       - id: pages
-        uses: actions/configure-pages@v5
+        uses: actions/configure-pages@v6
       - run: npm ci
       - run: npm run docs -- --base "$BASE_PATH/"
         env:
@@ -68,4 +68,4 @@ jobs:
       id-token: write
     steps:
       - id: deployment
-        uses: actions/deploy-pages@v4
+        uses: actions/deploy-pages@v5

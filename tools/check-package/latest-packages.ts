@@ -14,13 +14,11 @@ const serviceTest = 'raw-service/simulation/service.test.ts'
 /** An empty project, in which a reader follows one page. */
 class ReaderProject {
   readonly #packed: Project
-  readonly #node: string
   readonly #page: string
   readonly #cwd: string
 
-  constructor(packed: Project, node: string, page: string) {
+  constructor(packed: Project, page: string) {
     this.#packed = packed
-    this.#node = node
     this.#page = page
     // Inside `packed.folder`, an import could find a package that the page has not installed.
     this.#cwd = join(dirname(packed.folder), 'latest', page.toLowerCase())
@@ -39,8 +37,7 @@ class ReaderProject {
   }
 
   sh(line: string): Promise<string> {
-    const variables = `PATH="${dirname(this.#node)}:$PATH" npm_config_audit=false NO_COLOR=1`
-    return run('sh', ['-c', `export ${variables}; ${line}`], this.#cwd)
+    return run('sh', ['-c', `export npm_config_audit=false NO_COLOR=1; ${line}`], this.#cwd)
   }
 
   /** Returns the first code block that contains `text`. */
@@ -135,15 +132,14 @@ const checks: Record<string, (project: ReaderProject) => unknown> = {
   },
 }
 
-/** @param node - the path of a current Node.js, for which npm chooses the latest versions */
-export async function checkLatestPackages(packed: Project, node: string): Promise<void> {
+export async function checkLatestPackages(packed: Project): Promise<void> {
   const pages = packed.files
     .filter((file) => file.endsWith('.md'))
     .filter((page) => installCommands(packed, page).length > 0)
   assert.deepEqual(pages.sort(), Object.keys(checks).sort())
 
   for (const [page, check] of Object.entries(checks)) {
-    const project = new ReaderProject(packed, node, page)
+    const project = new ReaderProject(packed, page)
     try {
       await project.install()
       await check(project)

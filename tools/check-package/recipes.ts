@@ -220,7 +220,7 @@ export async function checkPm2(project: string): Promise<void> {
   const start = /^pm2 start .*/m.exec(recipe.text)?.[0]
   assert.ok(start !== undefined, 'the recipe has no pm2 start command')
 
-  await recipe.sh(`rm -rf data && ${install} pm2@7.0.4`)
+  await recipe.sh(`rm -rf data && ${install} pm2@7.1.5`)
   try {
     await recipe.sh(start)
     await responds(0, enabled, 'POST')

@@ -1,7 +1,7 @@
 # Bundles examples/apps/kv and the `quorate-raft` command into one file each, on a plain Node.js image.
 # Build it from the root of the repository: docker build -f examples/apps/kv/deploy/Dockerfile -t quorate-kv .
 
-FROM node:24-slim AS build
+FROM node:26-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json .npmrc tsconfig.json ./
 COPY examples/package.json examples/
@@ -12,7 +12,7 @@ COPY tools/support/arguments.ts tools/support/
 RUN npx esbuild examples/apps/kv/main.ts --bundle --platform=node --format=cjs --outfile=kv.cjs
 RUN npx esbuild src/cli/main.ts --bundle --platform=node --format=esm --outfile=quorate.mjs
 
-FROM node:24-slim
+FROM node:26-slim
 WORKDIR /app
 # `quorate-raft --version` reads package.json.
 COPY --from=build /build/kv.cjs /build/quorate.mjs /build/package.json ./
