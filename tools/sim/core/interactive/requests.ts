@@ -2,6 +2,7 @@
 
 import type { Status } from '../../../../src/core/status.ts'
 import type { DropReason } from '../../../../src/core/trace.ts'
+import type { Term } from '../../../../src/core/types.ts'
 import type { ClientResult } from '../env/applier.ts'
 import type { SimNode } from '../env/node.ts'
 import { encodeCommand, readCommand } from '../env/state-machine.ts'
@@ -11,9 +12,25 @@ import type { EventReporter } from './event-reporter.ts'
 
 type Request = Extract<Action, { kind: 'submit' | 'read' }>
 
+interface Outcome {
+  readonly status: ClientResult['status']
+  readonly reason?: string
+  readonly value?: string | null
+}
+
+/** A request that its node has accepted. */
+interface Pending {
+  readonly node: SimNode
+  readonly isWrite: boolean
+  hasEnded(): boolean
+  /** Reports the outcome, unless the request has ended already. */
+  end(outcome: Outcome): void
+}
+
 /** Client ids, keys and values start here, above those of the simulated clients. */
 const firstNumber = 1_000_000
 const commandLength = 24
+const replaced = 'a new leader has replaced its entry'
 
 export class Requests {
   readonly #sim: Simulation
@@ -50,23 +67,57 @@ export class Requests {
     const arrival = scheduler.now + delay
     this.#reporter.emit({ type: 'requested', id, node: node.id, key: request.key, value: written, arrival })
     let isAccepted = false
-    let hasResponded = false
+    let hasEnded = false
+    const end = (outcome: Outcome): void => {
+      if (hasEnded) return
+      hasEnded = true
+      this.#reporter.emit({ type: 'responded', id, node: node.id, value: null, ...outcome })
+    }
     const reply = (result: ClientResult): void => {
-      if (hasResponded) return
-      hasResponded = true
-      const number = request.kind === 'read' && result.status === 'done' ? Number(result.value) : 0
-      const value = this.#texts[number - firstNumber] ?? null
       const { status } = result
-      const reason = status === 'done' ? {} : { reason: explainFailure(node, status, data, isAccepted) }
-      this.#reporter.emit({ type: 'responded', id, node: node.id, status, value, ...reason })
+      if (status !== 'done') return end({ status, reason: explainFailure(node, status, data, isAccepted) })
+      const number = data === null ? Number(result.value) : 0
+      end({ status, value: this.#texts[number - firstNumber] ?? null })
     }
     scheduler.after(delay, () => {
       const result = data === null ? node.read(id, key, reply) : node.command(id, 1, data, reply)
-      if (result === 'rejected') reply({ status: 'lost' })
-      else isAccepted = true
+      isAccepted = result === 'accepted'
+      if (isAccepted) this.#watch({ node, isWrite: data !== null, hasEnded: () => hasEnded, end })
+      else reply({ status: 'lost' })
       this.#reporter.markDirty(node.id)
     })
     return null
+  }
+
+  /**
+   * Ends a request to which its node will not respond. A leader learns the outcome of its own requests even
+   * after a long partition, so those have no timeout. Any other node may have lost the request, or forwarded it
+   * in a message that was lost.
+   */
+  #watch(request: Pending): void {
+    const { node } = request
+    const { scheduler, config } = this.#sim
+    const status = node.isPaused ? undefined : node.raw?.status()
+    if (status?.role === 'leader') return this.#watchLeader(request, status.term)
+
+    const reason = `n${node.id} has not responded within ${config.timeoutMs / 1000} s`
+    scheduler.after(config.timeoutMs * 1000, () => giveUp(request, reason))
+  }
+
+  /** Checks a request that its node has accepted as the leader of `term`, once per tick until it ends. */
+  #watchLeader(request: Pending, term: Term): void {
+    const { node, isWrite } = request
+    if (request.hasEnded()) return
+    // Terms never decrease along a log, so no entry of `term` can follow a committed one of a later term.
+    if (isWrite && (node.machine?.term ?? 0) > term) return request.end({ status: 'lost', reason: replaced })
+
+    const members = this.#sim.leader()?.raw?.status().progress
+    const isRemoved = members?.every(({ id }) => id !== node.id) === true
+    if (isRemoved && node.raw?.status().role !== 'leader')
+      return giveUp(request, `n${node.id} is no longer a member`)
+
+    const { scheduler, config } = this.#sim
+    scheduler.after(config.tickMs * 1000, () => this.#watchLeader(request, term))
   }
 
   /** The text follows the command as UTF-16, where the state machine takes it for padding. */
@@ -84,6 +135,11 @@ export class Requests {
   }
 }
 
+/** A write may still take effect after its client has stopped waiting. A read has no effect. */
+function giveUp(request: Pending, reason: string): void {
+  request.end({ status: request.isWrite ? 'unknown' : 'lost', reason })
+}
+
 function explainFailure(
   node: SimNode,
   status: 'lost' | 'unknown',
@@ -94,7 +150,7 @@ function explainFailure(
   if (!node.isUp) return `${name} is down`
   if (!wasAccepted) return node.isLeaderless ? `${name} knows no leader` : `${name} has dropped the request`
   if (command === null) return 'the leader has changed before it could confirm the read'
-  return status === 'lost' ? 'a new leader has replaced its entry' : 'a snapshot has replaced its entry'
+  return status === 'lost' ? replaced : 'a snapshot has replaced its entry'
 }
 
 /**

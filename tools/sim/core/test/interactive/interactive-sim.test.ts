@@ -7,6 +7,7 @@ import {
   InteractiveSim,
   simulateRawNode,
   randomConfig,
+  type Target,
 } from '../../index.ts'
 
 const second = 1_000_000
@@ -91,6 +92,57 @@ describe('InteractiveSim', () => {
       expect(sim.act(submit)).toBe(reason)
       expect(ofType(events, 'requested')).toEqual([])
       expect(sim.act({ kind: 'read', node: 'leader', key: 'x' })).toBeNull()
+    })
+  })
+
+  describe('ends a request that its node never answers', () => {
+    const write = (node: Target): Action => ({ kind: 'submit', node, key: 'x', value: '1' })
+    const cutOff = (...nodes: number[]): Action => ({ kind: 'partition', nodes })
+    const remove = (nodeId: number): Action => ({
+      kind: 'change',
+      transition: 'auto',
+      changes: [{ type: 'RemoveNode', nodeId }],
+    })
+    const replaced = 'lost: a new leader has replaced its entry'
+
+    // The leader is n4. A number is a pause in milliseconds.
+    test.each<[string, (Action | number)[], string[]]>([
+      [
+        'a write and a read that a follower has forwarded into a partition',
+        [cutOff(1), write(1), { kind: 'read', node: 1, key: 'x' }, 100, cutOff()],
+        ['unknown: n1 has not responded within 2 s', 'lost: n1 has not responded within 2 s'],
+      ],
+      [
+        'a write that a paused node loses in a crash',
+        [{ kind: 'pause', node: 4 }, write(4), 100, { kind: 'crash', node: 4 }],
+        ['unknown: n4 has not responded within 2 s'],
+      ],
+      [
+        'a write to a leader that is removed behind a partition',
+        [cutOff(4), write(4), 3000, remove(4), 500, cutOff()],
+        ['unknown: n4 is no longer a member'],
+      ],
+      [
+        'the writes of an old leader that lie beyond the end of the new log',
+        [cutOff(4), write(4), write(4), write(4), write(4), 5000, write('leader'), 500, cutOff()],
+        ['done', replaced, replaced, replaced, replaced],
+      ],
+      [
+        'but not a write that a follower has forwarded to a slow leader',
+        [{ kind: 'delay', delay: 200_000 }, write(1)],
+        ['done'],
+      ],
+    ])('%s', (_, steps, expected) => {
+      const { sim, events } = start({})
+      for (const step of [2000, ...steps, 5000]) {
+        if (typeof step === 'number') sim.run(sim.now + 1000 * step)
+        else expect(sim.act(step)).toBeNull()
+      }
+
+      const outcomes = ofType(events, 'responded').map(({ status, reason }) =>
+        reason === undefined ? status : `${status}: ${reason}`,
+      )
+      expect(outcomes).toEqual(expected)
     })
   })
 
