@@ -13,10 +13,12 @@ import { showNotice } from './notice.ts'
 export interface Position {
   readonly t: number
   readonly isPlaying: boolean
+  /** Whether the run comes from a lesson, and the user has not changed it. */
+  readonly isLessonRun: boolean
 }
 
 /** What the history entry holds. */
-interface Saved extends Position {
+interface Saved extends Omit<Position, 'isLessonRun'> {
   readonly source: Frame['source']
   readonly actionCount: number
 }
@@ -30,6 +32,7 @@ export class Address implements Panel {
   #saved: Saved | null = null
   #savedAtMs = 0
   #hash = ''
+  #isLessonRun = false
 
   constructor(app: App) {
     this.#app = app
@@ -39,14 +42,15 @@ export class Address implements Panel {
   follow(): void {
     this.#saved = this.#current()
     this.#hash = location.hash
+    this.#isLessonRun = (history.state as Position | null)?.isLessonRun === true
   }
 
-  /** Stops following the run, and keeps it as the one to which the link to free play returns. */
+  /** Stops following the run. If it is the user's own, the link to free play returns to it. */
   async leave(): Promise<void> {
     const { source, player } = this.#app
     const wasFollowing = this.#saved !== null
     this.#saved = null
-    if (!wasFollowing || source.kind === 'live') return
+    if (!wasFollowing || this.#isLessonRun || source.kind === 'live') return
     try {
       saveLastRun(await runLink(source.recording, player.t))
     } catch (error) {
@@ -65,6 +69,7 @@ export class Address implements Panel {
       hasMoved && !source.recording.checkRecovery && performance.now() - this.#savedAtMs >= intervalMs
     if (!hasNewRun && !isDue) return
 
+    if (hasNewRun) this.#isLessonRun = false
     this.#saved = current
     this.#savedAtMs = performance.now()
     if (hasNewRun || !current.isPlaying) void this.#saveRun(source, current)
@@ -89,10 +94,10 @@ export class Address implements Panel {
     }
   }
 
-  #write(hash: string, { t, isPlaying }: Position): void {
+  #write(hash: string, { t, isPlaying }: Saved): void {
     // The address changes some time before the `hashchange` event.
     if (location.hash !== this.#hash) return
-    history.replaceState({ t, isPlaying } satisfies Position, '', hash)
+    history.replaceState({ t, isPlaying, isLessonRun: this.#isLessonRun } satisfies Position, '', hash)
     this.#hash = hash
   }
 }

@@ -65,8 +65,10 @@ export class Inspector {
       actions.map(([label, title, action]) =>
         actionButton(label, { key: keyOf(id, label), title }, (button) => {
           const isAccepted = this.#app.act(action, button)
+          if (!isAccepted) return
           // Without a selection, the inspector would move on to the next leader.
-          if (isAccepted) this.#app.selected = id
+          this.#app.selected = id
+          if (label === 'Cut off' && leaderOf(this.#app.view)?.id === id) this.#stepDown.reveal()
         }),
       ),
     )

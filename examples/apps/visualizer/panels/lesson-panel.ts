@@ -8,6 +8,7 @@ import { defaultSlowdown } from '../player.ts'
 import { lastRunLink } from '../session/last-run.ts'
 import { lessonLink } from '../session/link.ts'
 import { fullScope } from '../stage/scope.ts'
+import type { Position } from './address.ts'
 import { byId, h, render, setAttr, setText } from './dom.ts'
 import { ruleSwitch, safetyBadge } from './safety.ts'
 
@@ -197,8 +198,10 @@ export class LessonPanel {
   async #openInFreePlay(): Promise<void> {
     const { source, player } = this.#app
     if (source.kind === 'live') return
-    const script = source.recording.script.filter(({ at }) => at <= player.t)
-    location.hash = await runLink({ ...source.recording, script }, player.t)
+    const { t } = player
+    const script = source.recording.script.filter(({ at }) => at <= t)
+    location.hash = await runLink({ ...source.recording, script }, t)
+    history.replaceState({ t, isPlaying: false, isLessonRun: true } satisfies Position, '')
   }
 }
 

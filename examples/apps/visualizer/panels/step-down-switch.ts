@@ -7,12 +7,24 @@ import { labeledSwitch } from './safety.ts'
 export class StepDownSwitch implements Panel {
   readonly #app: App
   readonly element = h('div', { id: 'step-down' })
+  #mustReveal = false
 
   constructor(app: App) {
     this.#app = app
   }
 
-  draw({ source, view }: Frame): void {
+  /** Scrolls to the switch when it is next drawn. On a phone, it appears behind the footer. */
+  reveal(): void {
+    this.#mustReveal = true
+  }
+
+  draw(frame: Frame): void {
+    this.#render(frame)
+    if (this.#mustReveal) this.element.querySelector('label')?.scrollIntoView({ block: 'nearest' })
+    this.#mustReveal = false
+  }
+
+  #render({ source, view }: Frame): void {
     // Leases require `checkQuorum`.
     const raft = source.kind === 'live' ? null : source.recording.config.raft
     const isShown = raft?.readOnly === 'safe' && (view.separated.length > 0 || !raft.checkQuorum)

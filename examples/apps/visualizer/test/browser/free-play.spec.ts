@@ -11,6 +11,7 @@ import { toFragment } from '../../../../../tools/sim/run-link.ts'
 import {
   advance,
   elected,
+  isUncovered,
   linkTo,
   navigate,
   pressEnterTwice,
@@ -122,6 +123,21 @@ test('keeps an old leader that accepts a command, once it need not step down', a
   await click('Heal')
   await advance(page, 1000)
   expect(await readRefusal(button('Submit'))).toBe('Rejected: a new leader has replaced its entry')
+})
+
+test('ends the requests that a follower has forwarded into a partition, and says why', async () => {
+  await actOn(1, 'Cut off')
+  await page.getByLabel('Send to').selectOption('to n1')
+  await click('Read')
+  await advance(page, 0)
+  await submit('x=1')
+  await click('Heal')
+  await advance(page, 2000)
+
+  expect(await texts('#client li')).toEqual(['read x failed', 'set x=1 unknown'])
+  expect(await readRefusal(button('Submit'))).toBe(
+    'The write may still take effect: n1 has not responded within 2 s',
+  )
 })
 
 test('lists every key of a node', async () => {
@@ -368,6 +384,12 @@ test('on a phone, a node’s actions leave the logs in view, and a tab opens abo
     const last = (await phone.locator('#panel-0 .actions button').last().boundingBox())!
     expect(last.y + last.height).toBeLessThanOrEqual((await phone.locator('#controls').boundingBox())!.y)
   }
+
+  // The switch that appears when the leader is cut off has no room unless the page scrolls.
+  await phone.locator('.node[data-node="4"] .body').tap({ force: true })
+  await phone.locator('#side h2', { hasText: 'n4' }).waitFor()
+  await phone.getByRole('button', { name: 'Cut off' }).tap()
+  await expect.poll(() => isUncovered(phone.locator('#step-down label'))).toBe(true)
   await phone.context().close()
 })
 
@@ -416,6 +438,24 @@ test('keeps the run through a reload, a lesson and a reset', async () => {
   expect(new URL(page.url()).hash).toBe('#seed=7')
   await page.goBack()
   await expect.poll(readRun).toEqual(run)
+})
+
+test('returns to the user’s run after an experiment with a lesson, unless the user has acted in it', async () => {
+  async function visitExperiment(act: () => Promise<void>): Promise<string> {
+    await navigate(page, '#lesson=replication&step=2')
+    await click('Experiment')
+    await page.locator('#side').waitFor()
+    await act()
+    await page.goBack()
+    await page.getByRole('link', { name: 'Free play' }).click()
+    await page.locator('#side').waitFor()
+    await advance(page, 0)
+    return (await readLogs(page)).join()
+  }
+
+  await submit('mine=1')
+  expect(await visitExperiment(() => advance(page, 100))).toContain('mine=1')
+  expect(await visitExperiment(() => submit('newer=1'))).toContain('newer=1')
 })
 
 test('opens a rewound run with its future, which an action discards', async () => {

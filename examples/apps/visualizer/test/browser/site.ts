@@ -141,6 +141,14 @@ export async function readRefusal(control: Locator): Promise<string> {
   return refusal.innerText()
 }
 
+/** Returns whether the top and the bottom of an element are on the screen, with nothing in front of them. */
+export function isUncovered(target: Locator): Promise<boolean> {
+  return target.evaluate((element) => {
+    const { left, top, bottom } = element.getBoundingClientRect()
+    return [top + 2, bottom - 2].every((y) => element.contains(document.elementFromPoint(left + 12, y)))
+  })
+}
+
 const axe = new URL('../../../../../node_modules/axe-core/axe.min.js', import.meta.url)
 
 /** Returns the serious and critical accessibility violations that axe-core finds inside `selector`. */
