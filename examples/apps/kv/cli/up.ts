@@ -80,21 +80,22 @@ async function up(options: UpOptions, command: Command): Promise<void> {
   const processes = nodeIds(nodes).map((id) => startNode({ ...options, directory }, id, output))
   const exited = Promise.all(processes.map(waitForExit)).finally(requestShutdown)
 
+  // Repeat all arguments, because options such as `--nodes` must stay the same.
+  const args = [...process.argv.slice(2), ...(options.data === undefined ? ['--data', directory] : [])]
+  const resumeCommand = `npm run kv -- ${args.map(quoteArgument).join(' ')}`
+
   const isReady = await waitUntilReady(processes, output)
   if (isReady) {
     const { tokenFile } = command.optsWithGlobals<{ tokenFile?: string }>()
     console.log(`The cluster is ready. Its HTTP API is at http://${endpoints[0]}/.`)
     console.log('Try these commands in another terminal:')
     for (const line of clientCommands(options, tokenFile)) console.log(`  ${line}`)
-
-    // Repeat all arguments, because options such as `--nodes` must stay the same.
-    const args = [...process.argv.slice(2), ...(options.data === undefined ? ['--data', directory] : [])]
-    console.log('To resume the cluster with its data after Ctrl-C, run:')
-    console.log(`  npm run kv -- ${args.map(quoteArgument).join(' ')}`)
+    console.log(`To resume the cluster with its data after Ctrl-C, run:\n  ${resumeCommand}`)
     console.log(await dashboard)
   }
 
   const exitCodes = await exited
+  if (isReady) console.log(`To resume the cluster with its data, run:\n  ${resumeCommand}`)
   if (occupied !== null && !isReady) {
     console.error(
       `${formatAddress(occupied)} is in use. The HTTP ports start at ${port}, and the Raft ports at ${raftAddress(port, 1).port}. To move both, pass another first HTTP port in --port.`,

@@ -194,6 +194,10 @@ describe('up', () => {
     const [put = '', get = '', resume = ''] = first.stdout.match(/^ {2}npm run .+/gm)!
     expect(await runInShell(put).exited).toBe(0)
     await first.kill('SIGINT')
+    expect(first.stdout.trimEnd().split('\n').slice(-2)).toEqual([
+      expect.stringContaining('To resume'),
+      resume,
+    ])
 
     const second = runInShell(resume)
     await prints(second, resume)
