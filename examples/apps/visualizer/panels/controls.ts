@@ -2,9 +2,8 @@
 
 import type { App, Frame, Panel } from '../app.ts'
 import { formatSpeed, maxSlowdown, minSlowdown } from '../player.ts'
-import { parseCommand, trimCommand } from '../session/command.ts'
+import { longerKeysOf, parseCommand, trimCommand } from '../session/command.ts'
 import { faultsHint } from '../source/live.ts'
-import type { ClusterView } from '../trace/view.ts'
 import { byId, h, render, setAttr, setText } from './dom.ts'
 import { iconButton, icon } from './icons.ts'
 import { Recipient } from './recipient.ts'
@@ -14,6 +13,7 @@ const advice = {
   read: 'Enter a key, as in x',
   submit: 'Enter a key and a value, as in x=1',
   ambiguous: 'This could mean two keys. Put the key in quotes, as in "a=b"=1',
+  lines: 'A command has one line. To write several lines, open the key in the inspector',
 }
 
 /** A labeled range input. */
@@ -65,9 +65,10 @@ export class Controls implements Panel {
     spellcheck: 'false',
     autocomplete: 'off',
     autocapitalize: 'off',
+    onbeforeinput: (event: InputEvent) => this.#refuseLineBreaks(event),
   }) as HTMLInputElement
   readonly #submit = h('button', { class: 'main' }, 'Submit')
-  readonly #read = h('button', { id: 'read', type: 'button', onclick: () => this.#send('read') }, 'Read')
+  readonly #read = h('button', { id: 'read', type: 'button', onclick: () => void this.#send('read') }, 'Read')
   readonly #pauseCluster = h('button', {
     title: 'Stop the clock of every node, and hold the messages in flight',
   })
@@ -95,7 +96,7 @@ export class Controls implements Panel {
     })
     const onsubmit = (event: SubmitEvent): void => {
       event.preventDefault()
-      this.#send('submit')
+      void this.#send('submit')
     }
 
     byId('controls').append(
@@ -147,15 +148,28 @@ export class Controls implements Panel {
     this.#app.skip(this.#skip)
   }
 
-  #send(kind: 'submit' | 'read'): void {
-    const { source, view, recipient } = this.#app
+  /** The field would turn a pasted line break into a space, which would then reach a real store. */
+  #refuseLineBreaks(event: InputEvent): void {
+    if (this.#app.source.kind !== 'live' || !/[\r\n]/.test(event.data?.trimEnd() ?? '')) return
+    event.preventDefault()
+    this.#app.refuse({ control: this.#command, text: advice.lines })
+  }
+
+  async #send(kind: 'submit' | 'read'): Promise<void> {
+    const { source, recipient } = this.#app
     const isLive = source.kind === 'live'
     const text = isLive ? this.#command.value : trimCommand(this.#command.value)
     const action = parseCommand(kind, text, recipient)
-    const isValid = action !== null && !isAmbiguous(text, view)
-    setAttr(this.#command, 'aria-invalid', String(!isValid))
-    if (!isValid)
-      return this.#app.refuse({ control: this.#command, text: advice[action === null ? kind : 'ambiguous'] })
+    const longerKeys = action === null ? [] : longerKeysOf(text)
+    const isAmbiguous = isLive && longerKeys.length > 0 ? await source.hasAny(longerKeys) : false
+    // The user may have opened another cluster in the meantime.
+    if (this.#app.source !== source) return
+
+    setAttr(this.#command, 'aria-invalid', String(action === null || isAmbiguous === true))
+    if (action === null) return this.#app.refuse({ control: this.#command, text: advice[kind] })
+    if (isAmbiguous === true) return this.#app.refuse({ control: this.#command, text: advice.ambiguous })
+    if (isAmbiguous !== false)
+      return this.#app.refuse({ control: this.#submit, text: `Refused: ${isAmbiguous}`, action })
 
     const isAccepted = this.#app.act(action, kind === 'read' ? this.#read : this.#submit)
     if (!isAccepted) return
@@ -166,12 +180,4 @@ export class Controls implements Panel {
     if (!isLive && kind === 'submit' && text === `x=${this.#suggested}`)
       this.#command.value = `x=${++this.#suggested}`
   }
-}
-
-/** Returns whether the command starts with a listed key that contains `=`, but would write a shorter key. */
-function isAmbiguous(command: string, { nodes }: ClusterView): boolean {
-  const listed = nodes.flatMap(({ store }) => store?.items ?? [])
-  return (
-    !command.startsWith('"') && listed.some(({ key }) => key.includes('=') && command.startsWith(`${key}=`))
-  )
 }

@@ -88,6 +88,7 @@ function linkDialog(url: string): void {
   dialog('Share this run', h('p', {}, text), h('div', { class: 'copy' }, input, copy))
 }
 
+/** Opens a dialog. A click beside it closes it, unless it has the attribute `data-unsaved`. */
 export function dialog(title: string, ...content: HTMLElement[]): HTMLDialogElement {
   const element = h('dialog', { 'aria-label': title }) as HTMLDialogElement
   const close = h('button', { class: 'plain', 'aria-label': 'Close', onclick: () => element.close() }, '✕')
@@ -100,7 +101,8 @@ export function dialog(title: string, ...content: HTMLElement[]): HTMLDialogElem
   })
   element.addEventListener('click', ({ target }) => {
     const isLink = target instanceof Element && target.closest('a') !== null
-    if (isLink || (target === element && isOnBackdrop)) element.close()
+    const isDismissed = target === element && isOnBackdrop && !element.hasAttribute('data-unsaved')
+    if (isLink || isDismissed) element.close()
   })
   element.addEventListener('close', () => element.remove())
   document.body.append(element)

@@ -10,7 +10,7 @@ import { byId, h, s, setAttr, setText } from './dom.ts'
 import { iconButton } from './icons.ts'
 import { switchTheme } from './theme.ts'
 
-const pausedBadge: Badge = { text: 'picture paused, not live', state: 'stale' }
+const pausedBadge: Badge = { text: 'picture paused, not live', state: 'warning' }
 
 export class Header implements Panel {
   readonly #app: App

@@ -3,10 +3,10 @@
 import { maxKeyBytes } from '../../kv/api.ts'
 import type { App, Frame } from '../app.ts'
 import type { StoredItem, StoreQuery, StoreView } from '../trace/store.ts'
-import { formatCount, formatKey, shorten } from '../trace/text.ts'
+import { formatCount, formatKey, shortenAll } from '../trace/text.ts'
 import type { NodeView } from '../trace/view.ts'
 import { actionButton, h, render, setText } from './dom.ts'
-import { keyDialog } from './key-dialog.ts'
+import { KeyDialog } from './key-dialog.ts'
 
 /** The width to which a key is shortened. */
 const maxKeyWidth = 40
@@ -37,6 +37,7 @@ export class StoreBrowser {
     this.#first,
   )
   #lastKey = ''
+  #isAwaitingResults = false
 
   constructor(app: App) {
     this.#app = app
@@ -56,6 +57,12 @@ export class StoreBrowser {
     this.#lastKey = store?.items.at(-1)?.key ?? ''
     this.#next.hidden = store?.more !== true
     this.#first.hidden = source.query.after === ''
+
+    // On a phone, the results would be behind the footer.
+    if (this.#isAwaitingResults && store?.query === source.query) {
+      this.#isAwaitingResults = false
+      this.element.scrollIntoView({ block: 'nearest' })
+    }
   }
 
   #open(node: number, key: string): void {
@@ -63,13 +70,14 @@ export class StoreBrowser {
     if (source.kind !== 'live') return
     // The dialog shows the present value.
     player.isPlaying = true
-    void keyDialog(source, node, key)
+    void new KeyDialog(source, key).load(node)
   }
 
   #show(after: StoreQuery['after']): void {
     const { source, player } = this.#app
     if (source.kind !== 'live') return
     source.search({ prefix: this.#search.value, after })
+    this.#isAwaitingResults = true
     // The nodes respond only in the present.
     player.isPlaying = true
   }
@@ -77,17 +85,24 @@ export class StoreBrowser {
 
 function renderItems(store: StoreView | null, onOpen: (key: string) => void): HTMLElement {
   if (store === null) return h('p', {}, 'This node has not reported its store.')
-  if (store.items.length > 0) return h('table', {}, ...store.items.map((item) => renderItem(item, onOpen)))
+  const { items } = store
+  if (items.length > 0) {
+    const keys = items.map(({ key }) => formatKey(key))
+    const labels = shortenAll(keys, maxKeyWidth)
+    return h('table', {}, ...items.map((item, index) => renderItem(item, labels[index] as string, onOpen)))
+  }
   const { prefix, after } = store.query
   if (after !== '') return h('p', {}, 'There are no further keys.')
   return h('p', {}, prefix === '' ? 'The store is empty.' : 'No key has this prefix.')
 }
 
-function renderItem({ key, value, fullLength }: StoredItem, onOpen: (key: string) => void): HTMLElement {
+function renderItem(
+  { key, value, fullLength }: StoredItem,
+  label: string,
+  onOpen: (key: string) => void,
+): HTMLElement {
   const note =
     fullLength === null ? null : h('small', {}, `shortened from ${formatCount(fullLength, 'byte')}`)
-  const name = actionButton(shorten(formatKey(key), maxKeyWidth), { key, title: 'Open this key' }, () =>
-    onOpen(key),
-  )
+  const name = actionButton(label, { key, title: 'Open this key' }, () => onOpen(key))
   return h('tr', {}, h('th', { scope: 'row' }, name), h('td', {}, value, note))
 }

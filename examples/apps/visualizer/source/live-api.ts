@@ -7,6 +7,11 @@ import { isOverview } from './validate-line.ts'
 
 const readTimeoutMs = 5000
 
+export interface VersionedValue {
+  readonly bytes: Uint8Array
+  readonly version: number
+}
+
 type WriteOutcome =
   | { readonly status: 'done' }
   | { readonly status: 'lost' | 'unknown'; readonly reason: string }
@@ -39,20 +44,40 @@ export class LiveApi {
   }
 
   /** Returns the node's own copy of a value, or `null` if it lacks the key. Throws if it cannot tell now. */
-  async read(key: string): Promise<Uint8Array | null> {
-    // Unlike a path, a query can hold every key. A key is the first of those that have it as their prefix.
-    const query = new URLSearchParams({ prefix: key, limit: '1', consistency: 'local' })
-    const signal = AbortSignal.timeout(readTimeoutMs)
-    const [item] = (await this.#request<KeyPage>(`/kv?${query.toString()}`, { signal }))?.items ?? []
-    return item?.key === key ? fromBase64(item.base64 ?? '') : null
+  async read(key: string): Promise<VersionedValue | null> {
+    const item = await this.#firstItem({ prefix: key })
+    return item?.key === key ? { bytes: fromBase64(item.base64 ?? ''), version: item.version } : null
   }
 
-  /** Writes a key, or deletes it if `value` is `null`. Returns the outcome, with the reason for a failure. */
-  async write(key: string, value: string | null): Promise<WriteOutcome> {
+  /**
+   * Returns whether the node has one of `keys`, of which each is a prefix of the next. Throws if it cannot
+   * tell now.
+   */
+  async hasAny(keys: readonly string[]): Promise<boolean> {
+    for (const key of keys) {
+      const item = await this.#firstItem({ prefix: key, keysOnly: '1' })
+      if (item === undefined) return false
+      if (item.key === key) return true
+    }
+    return false
+  }
+
+  /**
+   * Writes a key, or deletes it if `value` is `null`. Returns the outcome, with the reason for a failure.
+   * @param version - If set, the write is rejected unless the key still has this version.
+   */
+  async write(key: string, value: string | null, version?: number): Promise<WriteOutcome> {
     try {
       const url = `${this.#origin}/kv/${encodeURIComponent(key)}`
-      const response = await fetch(url, { method: value === null ? 'DELETE' : 'PUT', body: value })
+      const condition = version === undefined ? {} : { headers: { 'if-match': `"${version}"` } }
+      const response = await fetch(url, {
+        method: value === null ? 'DELETE' : 'PUT',
+        body: value,
+        ...condition,
+      })
       if (response.ok) return { status: 'done' }
+      if (response.status === 412)
+        return { status: 'lost', reason: 'This key has been changed or deleted since you opened it' }
       const { error, applied } = (await response.json()) as { error: string; applied?: string }
       return { status: response.status < 500 || applied === 'no' ? 'lost' : 'unknown', reason: error }
     } catch {
@@ -70,6 +95,13 @@ export class LiveApi {
     const result = this.#lastFaultRequest.then(() => this.#request<Faults>('/faults', init))
     this.#lastFaultRequest = result.catch(() => {})
     return result
+  }
+
+  /** Unlike a path, a query can hold every key. A key is the first of those that have it as their prefix. */
+  async #firstItem(range: { prefix: string; keysOnly?: '1' }): Promise<KeyPage['items'][number] | undefined> {
+    const query = new URLSearchParams({ ...range, limit: '1', consistency: 'local' })
+    const signal = AbortSignal.timeout(readTimeoutMs)
+    return (await this.#request<KeyPage>(`/kv?${query.toString()}`, { signal }))?.items[0]
   }
 
   /** Returns the JSON body, or `null` for 404. Throws on other errors. */

@@ -7,11 +7,12 @@ import type { Faults } from '../../kv/api.ts'
 import { type FeedLine, parseFeedLine } from '../../kv/feed/format.ts'
 import { formatFailure } from '../trace/client.ts'
 import { nodeName } from '../trace/names.ts'
+import { formatCounts, sidesOf } from '../trace/partition.ts'
 import type { StoreQuery } from '../trace/store.ts'
 import { formatCount } from '../trace/text.ts'
 import { Trace } from '../trace/trace.ts'
 import { leaderOf } from '../trace/view.ts'
-import { findKeyProblem } from './live-api.ts'
+import { findKeyProblem, type LiveApi, type VersionedValue } from './live-api.ts'
 import { type Feed, LiveFeeds } from './live-feeds.ts'
 import { LiveNode, type LiveSink, type Untimed } from './live-node.ts'
 import { toStoreView } from './live-store.ts'
@@ -141,23 +142,33 @@ export class LiveSource implements Source {
   /**
    * Writes a key through the leader, or deletes it if `value` is `null`. Returns the reason if that is
    * impossible. Otherwise, resolves with the message for a failure, or with `null`.
+   * @param version - If set, the write fails unless the key still has this version.
    */
-  write(key: string, value: string | null): string | Promise<string | null> {
+  write(key: string, value: string | null, version?: number): string | Promise<string | null> {
     const leader = findKeyProblem(key, value === null) ?? this.#resolve('leader')
-    return typeof leader === 'string' ? leader : this.#send(leader.feed, leader.id, key, value)
+    return typeof leader === 'string' ? leader : this.#send(leader.feed, leader.id, key, value, version)
+  }
+
+  /**
+   * Resolves with whether the leader has one of `keys`, or with the reason why that is not known. Each key must
+   * be a prefix of the next.
+   */
+  hasAny(keys: readonly string[]): Promise<boolean | string> {
+    return this.#ask('leader', (api) => api.hasAny(keys))
   }
 
   /** Resolves with a node's whole value of a key, or with the reason why it is not available. */
-  async read(node: number, key: string): Promise<Uint8Array | string> {
+  async read(node: number, key: string): Promise<VersionedValue | string> {
+    return (await this.#ask(node, (api) => api.read(key))) ?? `${nodeName(node)} no longer has this key`
+  }
+
+  /** Resolves with the result of a read from a node's store, or with the reason why there is none. */
+  async #ask<Result>(node: Target, read: (api: LiveApi) => Promise<Result>): Promise<Result | string> {
     const target = this.#resolve(node)
     if (typeof target === 'string') return target
-    const name = nodeName(node)
+    const name = nodeName(target.id)
     if (target.feed.faults?.paused) return `${name} is paused`
-    try {
-      return (await target.feed.api.read(key)) ?? `${name} no longer has this key`
-    } catch {
-      return `${name} has not returned it`
-    }
+    return read(target.feed.api).catch(() => `${name} has not responded`)
   }
 
   /** Returns a connected node, or else the reason why there is none. */
@@ -183,12 +194,19 @@ export class LiveSource implements Source {
       const at = this.#silentSince(feed)
       return at === null ? [] : [{ ...feed, at }]
     })
-    if (silent.length === 0) return { text: `live, ${formatCount(feeds.length, 'node')}`, state: 'live' }
     const silentSeconds = Math.round((this.endTime - Math.max(...silent.map(({ at }) => at))) / 1_000_000)
-    if (silent.length === feeds.length)
-      return { text: `stale for ${silentSeconds} s, reconnecting`, state: 'stale' }
+    if (silent.length > 0 && silent.length === feeds.length)
+      return { text: `stale for ${silentSeconds} s, reconnecting`, state: 'warning' }
+
+    const view = this.trace.view(this.endTime)
+    const [side] = sidesOf(view)
+    // A node that this page cannot reach may still be running. In that case the cluster keeps its leader.
+    if (side?.hasMajority === false && (silent.length === 0 || leaderOf(view) === null))
+      return { text: `no quorum, ${formatCounts(side)}`, state: 'warning' }
+
+    if (silent.length === 0) return { text: `live, ${formatCount(feeds.length, 'node')}`, state: 'live' }
     const names = silent.map(({ node, host }) => (node === null ? host : nodeName(node.id))).join(', ')
-    return { text: `live, ${names} silent for ${silentSeconds} s`, state: 'stale' }
+    return { text: `live, ${names} silent for ${silentSeconds} s`, state: 'warning' }
   }
 
   /**
@@ -225,11 +243,17 @@ export class LiveSource implements Source {
     return feed.faults?.paused ? 'paused' : 'observed'
   }
 
-  async #send({ api }: Feed, node: number, key: string, value: string | null): Promise<string | null> {
+  async #send(
+    { api }: Feed,
+    node: number,
+    key: string,
+    value: string | null,
+    version?: number,
+  ): Promise<string | null> {
     const id = ++this.#lastRequestId
     // The node can append the entry within a millisecond, so the request is drawn at the node at once.
     this.#emit({ type: 'requested', id, node, key, value, isDeletion: value === null, arrival: 0 })
-    const outcome = await api.write(key, value)
+    const outcome = await api.write(key, value, version)
     this.#emit({ type: 'responded', id, node, value: null, ...outcome })
     return outcome.status === 'done' ? null : formatFailure(outcome)
   }

@@ -14,8 +14,8 @@ export interface Source {
   badge(): Badge
 }
 
-/** `stale` means that the page may not show the present state of a live cluster. */
+/** `warning` means that a live cluster has no quorum, or that the page may not show its present state. */
 export interface Badge {
   readonly text: string
-  readonly state: 'simulated' | 'live' | 'stale'
+  readonly state: 'simulated' | 'live' | 'warning'
 }

@@ -18,6 +18,15 @@ export function shorten(text: string, maxWidth: number): string {
   return `${start}…`
 }
 
+/** Shortens each text, except those that would then look the same. */
+export function shortenAll(texts: readonly string[], maxWidth: number): string[] {
+  const shortened = texts.map((text) => shorten(text, maxWidth))
+  return texts.map((text) => {
+    const short = shorten(text, maxWidth)
+    return shortened.indexOf(short) === shortened.lastIndexOf(short) ? short : text
+  })
+}
+
 /**
  * The characters that are invisible, look like a space, or reorder the text around them. Emoji and some
  * scripts need joiners and variation selectors, so those count only after an ASCII character.

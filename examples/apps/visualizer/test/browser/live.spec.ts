@@ -5,7 +5,7 @@ import { rmSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Page } from 'playwright-core'
-import { expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { WebSocketServer } from 'ws'
 import { Rng } from '../../../../../tools/sim/common/env/rng.ts'
 import { freeBasePort } from '../../../../../tools/support/ports.ts'
@@ -13,7 +13,8 @@ import { TestProcess } from '../../../../../tools/support/processes.ts'
 import { temporaryDirectory } from '../../../../../tools/support/temporary.ts'
 import type { KeyPage } from '../../../kv/api.ts'
 import { bundle, eventually, TestCluster } from '../../../kv/test/support/cluster.ts'
-import { pressEnterTwice, readHeader, readLogs, violations, waitForLeader } from './site.ts'
+import { LiveApi } from '../../source/live-api.ts'
+import { isUncovered, pressEnterTwice, readHeader, readLogs, violations, waitForLeader } from './site.ts'
 import { findClippedLabels } from './stage-faults.ts'
 import { useSite } from './use-site.ts'
 
@@ -183,6 +184,7 @@ async function injectFaults(page: Page, port: number): Promise<void> {
 
   await button(page, 'Pause cluster').click()
   await expect.poll(() => page.locator('.node[data-state="paused"]').count(), pollOptions).toBe(3)
+  await textOf(page, '.source').toBe('no quorum, 0 of 3 voters')
   await button(page, 'Submit').click()
   await textOf(page, '#refusal').toBe('Rejected: This node is paused by fault injection')
   // A paused node still reports its store.
@@ -210,6 +212,13 @@ test('opens at the last address of `kv up`, injects faults, outlives a node and 
   const page = await openLive('')
   await page.goto(address)
   await injectFaults(page, port)
+
+  const failTwo = (failed: boolean): Promise<unknown> =>
+    Promise.all([0, 1].map((offset) => new LiveApi(`127.0.0.1:${port + offset}`).faults({ failed })))
+  await failTwo(true)
+  await textOf(page, '.source[data-state="warning"]').toBe('no quorum, 1 of 3 voters')
+  await failTwo(false)
+  await textOf(page, '.source[data-state="live"]').toBe('live, 3 nodes')
 
   const { pid } = (await (await fetch(`http://127.0.0.1:${port}/status`)).json()) as { pid: number }
   process.kill(pid, 'SIGKILL')
@@ -266,6 +275,7 @@ async function editKeys(page: Page, cluster: TestCluster): Promise<void> {
   expect([await page.locator('.key').innerText(), await value.isEditable()]).toEqual([longKey, false])
   expect(await violations(page, 'dialog')).toEqual([])
   await button(page, 'Delete key').click()
+  await button(page, 'Delete').click()
   await stored(longKey).toContain('ERR_NOT_FOUND')
   await textOf(page, '#store h3 small').toBe('4 keys')
 
@@ -334,6 +344,120 @@ test('follows the members, edits keys, explains rejected writes, and offers no f
   await expect.poll(() => nodeNamed(page, 'n2').getAttribute('data-node'), pollOptions).toBe(String(id))
   await expect.poll(() => page.locator('.node').count(), pollOptions).toBe(3)
   expect(await page.locator('body').innerText()).not.toContain(String(id))
+})
+
+describe('with one node', () => {
+  let cluster: TestCluster
+  const cleanups: (() => Promise<void>)[] = []
+  beforeAll(async () => {
+    cluster = await TestCluster.create(1, 0, (cleanup) => cleanups.push(cleanup))
+    await cluster.startAll()
+  })
+  afterAll(() => Promise.all(cleanups.map((cleanup) => cleanup())))
+
+  const put = (key: string, value: string) =>
+    cluster.request(1, 'PUT', `/kv/${encodeURIComponent(key)}`, value)
+  const get = async (key: string) => (await cluster.request(1, 'GET', `/kv/${encodeURIComponent(key)}`)).text
+  const valueField = (page: Page) => page.getByRole('textbox', { name: 'Value' })
+
+  /** Opens the dialog of a key, and replaces the text in it. */
+  async function edit(page: Page, key: string, text: string): Promise<void> {
+    await page.getByRole('searchbox').fill(key)
+    await button(page, key).click()
+    await valueField(page).fill(text)
+  }
+
+  /** Holds the page's writes back until the returned function is called. */
+  async function holdWrites(page: Page): Promise<() => void> {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    await page.route('**/kv/*', (route) => promise.then(() => route.continue()))
+    return resolve
+  }
+
+  test('shows a pending write, and takes no further action until it ends', async () => {
+    await put('slow', 'old')
+    const page = await openLive(cluster.endpoints)
+    const release = await holdWrites(page)
+    await edit(page, 'slow', 'new')
+    await button(page, 'Save').click()
+
+    await textOf(page, '#key [role="status"]').toBe('Saving…')
+    expect(await page.locator('#key footer button:visible:enabled').count()).toBe(0)
+    expect(await valueField(page).isEditable()).toBe(false)
+    release()
+    await page.locator('dialog').waitFor({ state: 'detached' })
+    expect(await get('slow')).toBe('new')
+  })
+
+  test('neither overwrites nor deletes a key that has changed since it was opened', async () => {
+    const rejection = 'Rejected: This key has been changed or deleted since you opened it'
+    await put('shared', 'old')
+    const page = await openLive(cluster.endpoints)
+    await edit(page, 'shared', 'mine')
+    await put('shared', 'theirs')
+
+    await button(page, 'Save').click()
+    await textOf(page, '#key [role="alert"]').toBe(rejection)
+    await button(page, 'Delete key').click()
+    await button(page, 'Delete').click()
+    await textOf(page, '#key [role="alert"]').toBe(rejection)
+    expect([await get('shared'), await valueField(page).inputValue()]).toEqual(['theirs', 'mine'])
+
+    // The user learns of a failure even after closing the dialog.
+    await cluster.request(1, 'DELETE', '/kv/shared')
+    const release = await holdWrites(page)
+    await button(page, 'Save').click()
+    await button(page, 'Close').click()
+    release()
+    await textOf(page, '#notice span').toBe(`Key shared: ${rejection}`)
+    expect(await get('shared')).toContain('ERR_NOT_FOUND')
+  })
+
+  test('keeps an edit after a click beside the dialog, and asks before it deletes a key', async () => {
+    await put('draft', 'old')
+    const page = await openLive(cluster.endpoints)
+    await edit(page, 'draft', 'new')
+    await page.mouse.click(4, 4)
+    await button(page, 'Delete key').click()
+    await textOf(page, '#key [role="status"]').toContain('Delete this key?')
+    expect(await violations(page, 'dialog')).toEqual([])
+    await button(page, 'Cancel').click()
+    expect([await get('draft'), await valueField(page).inputValue()]).toEqual(['old', 'new'])
+  })
+
+  test('refuses a command that could mean a key that is not listed, and pasted lines', async () => {
+    await put('a=b=c', '1')
+    const page = await openLive(cluster.endpoints)
+    await page.getByRole('searchbox').fill('url')
+    await textOf(page, '#store div').toBe('No key has this prefix.')
+    const command = page.locator('#command')
+
+    await command.fill('a=b=c=9')
+    await command.press('Enter')
+    await textOf(page, '#refusal').toContain('Put the key in quotes')
+    expect(await get('a')).toContain('ERR_NOT_FOUND')
+    await command.fill('url=/?page=2')
+    await command.press('Enter')
+    await readRows(page).toEqual([['url', '/?page=2']])
+
+    await command.fill('yaml=')
+    await page.context().grantPermissions(['clipboard-write'])
+    await page.evaluate(() => navigator.clipboard.writeText('a: 1\nb: 2'))
+    await command.press('ControlOrMeta+V')
+    await textOf(page, '#refusal').toContain('A command has one line')
+    expect(await command.inputValue()).toBe('yaml=')
+  })
+
+  test('shows the results of a search on a phone, and tells keys with the same start apart', async () => {
+    const keys = ['a', 'b'].map((name) => `${'long/'.repeat(8)}${name}`)
+    for (const key of keys) await put(key, '1')
+    const page = await openLive(cluster.endpoints)
+    await page.setViewportSize({ width: 360, height: 640 })
+    await page.getByRole('searchbox').fill('long')
+
+    await readRows(page).toEqual(keys.map((key) => [key, '1']))
+    expect(await isUncovered(page.locator('#store tr').last())).toBe(true)
+  })
 })
 
 test('marks an unreachable feed as stale', async () => {
