@@ -39,10 +39,9 @@ export interface Registration extends AsyncDisposable {
   unregister(): Promise<void>
 }
 
-/** The queries of the map that tell what has become of a key. */
+/** The query of the map that tells what has become of a key. */
 interface Reads {
   describe(key: string): Promise<{ readonly isRegistered: boolean } | undefined>
-  getEntry(key: string): Promise<object | undefined>
 }
 
 /** The registered keys of one process in one map. */
@@ -196,10 +195,8 @@ class RegisteredKey {
 
   /** A deletion, or the registration of another process, leaves nothing behind and needs no warning. */
   async #warnIfWritten(): Promise<void> {
-    const key = this.#key
-    // A member of release 1.0.0-rc.2 lacks `describe`, so any key that exists counts as written.
-    const entry = await this.#reads.describe(key).catch(() => this.#reads.getEntry(key))
-    if (entry !== undefined && !('isRegistered' in entry && entry.isRegistered)) this.#warn()
+    const entry = await this.#reads.describe(this.#key)
+    if (entry?.isRegistered === false) this.#warn()
   }
 
   #warn(): void {

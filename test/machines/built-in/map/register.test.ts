@@ -356,17 +356,6 @@ for (const [method, warns, write] of [
     expect(warnings).toEqual(warns ? [expect.stringContaining('taken over a registered key')] : [])
   })
 
-clusterTest('warns of a write although its member lacks `describe`', async (cluster) => {
-  const earlier = { values: map<unknown>() }
-  ;(earlier.values.resolved.queries as Map<string, unknown>).delete('describe')
-  const { values } = (await startMembers(cluster, earlier))(1)
-  const { client, warnings } = await connectTo(cluster, machines)
-  await client.machines.values.register('a', 1)
-  await values.set('a', 2)
-  await cluster.sleep(3000)
-  expect(warnings).toEqual([expect.stringContaining('taken over a registered key')])
-})
-
 callerTest('any later write takes a key over', async (cluster, start) => {
   const [caller, other] = await start(machines)
   const { values } = other.machines
