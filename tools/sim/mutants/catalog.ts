@@ -441,7 +441,7 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     id: 'N929',
     invariant: 'PresentRegistration',
     description: 'a process that registers its key again keeps the earlier claim in place of the new one',
-    find: '[claim, ...this.#claims.filter((other) => !replaced.includes(other))]',
+    find: '[claim, ...without(this.#claims, replaced)]',
     replace: '[...replaced, claim]',
     faults: ['partition', 'pause'],
     machine: 'machines',

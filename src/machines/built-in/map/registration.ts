@@ -118,7 +118,7 @@ class RegisteredKey {
       if (!(await claim.send({ ifMissing: false }))) throw stoppingError(this.#context)
       const earlier = this.#present
       this.#present = controller.signal.aborted ? null : controller
-      void this.#keepOnly([claim, ...this.#claims.filter((other) => !replaced.includes(other))])
+      void this.#keepOnly([claim, ...without(this.#claims, replaced)])
       // A listener tells a change from a takeover by the handle that its caller holds, so the caller must
       // have the new one first.
       if (earlier !== null) this.#context.clock.defer(() => earlier.abort(takenOverError()))
@@ -188,7 +188,7 @@ class RegisteredKey {
 
   /** Releases all other claims. */
   #keepOnly(claims: readonly Claim[]): Promise<unknown> {
-    const others = this.#claims.filter((claim) => !claims.includes(claim))
+    const others = without(this.#claims, claims)
     this.#claims = claims
     return Promise.all(others.map((claim) => claim.release()))
   }
@@ -206,6 +206,14 @@ class RegisteredKey {
       'a write has taken over a registered key, which may now outlive this process; to change the value of a registered key, call register() again'
     this.#context.log('warn', message, { key: this.#key })
   }
+}
+
+/**
+ * The closures of one call share the variables that any of them captures. If one in `register` captured the
+ * replaced claims, each claim would keep its predecessor, and so every earlier value, in memory.
+ */
+function without(claims: readonly Claim[], excluded: readonly Claim[]): Claim[] {
+  return claims.filter((claim) => !excluded.includes(claim))
 }
 
 /** Returns an unsupported value as it is, so that the schema of the call reports it. */
