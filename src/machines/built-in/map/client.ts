@@ -80,8 +80,8 @@ export interface MapClient<Value> extends MapMethods<Value> {
    * or the client deletes the key at once. If the key expires while the process is cut off, the process sets
    * it again when it returns, unless the key exists.
    *
-   * Any later write, deletion or registration of the key takes it over, and ends this registration. The call
-   * fails like `set`, or with a `RefusedError` (`stopped`) if a stop begins first. The key is then not kept.
+   * Any later write, deletion or registration of the key ends this registration. The call fails like `set`,
+   * or with a `RefusedError` (`stopped`) if a stop begins first. The key is then not kept.
    * @throws OptionsError if an option is unknown or invalid
    *
    * @example

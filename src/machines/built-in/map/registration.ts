@@ -26,10 +26,12 @@ export interface RegisterOptions {
 /** A key that lasts as long as this process. See `MapClient.register`. */
 export interface Registration extends AsyncDisposable {
   /**
-   * Aborted when the registration ends: by `unregister`, by a stop, or by a takeover of the key. After a
-   * takeover, the reason is a `CommandRejectedError` (`taken-over`). The abort follows the next renewal,
-   * which is due four times per `ttlMs`. If this process registers the key again, the abort directly follows
-   * the resolution of that call. An expiry does not end the registration.
+   * Aborted when the registration ends: by `unregister`, by a stop, by a takeover of the key, or because this
+   * process has registered the key again. An expiry does not end the registration.
+   *
+   * After a takeover, the reason is a `CommandRejectedError` (`taken-over`). The abort follows the next
+   * renewal, which is due four times per `ttlMs`. If this process registers the key again, the abort directly
+   * follows the resolution of that call, and has the default reason, an `AbortError`, as after `unregister`.
    */
   readonly signal: AbortSignal
   /**
@@ -119,9 +121,9 @@ class RegisteredKey {
       const earlier = this.#present
       this.#present = controller.signal.aborted ? null : controller
       void this.#keepOnly([claim, ...without(this.#claims, replaced)])
-      // A listener tells a change from a takeover by the handle that its caller holds, so the caller must
-      // have the new one first.
-      if (earlier !== null) this.#context.clock.defer(() => earlier.abort(takenOverError()))
+      // A listener may compare handles, so the caller must have the new one first. The reason is not
+      // `taken-over`, because a listener that answers a takeover by registering again would never stop.
+      if (earlier !== null) this.#context.clock.defer(() => earlier.abort())
     } catch (error) {
       const mayBeNeeded = this.#present !== null || this.#pendingCalls > 1
       if (error instanceof OutcomeUnknownError && mayBeNeeded) this.#claims = [claim, ...this.#claims]
@@ -226,6 +228,6 @@ function copyIfSupported(value: unknown): unknown {
 }
 
 function takenOverError(): Error {
-  const message = 'The registration has ended, because a later write, deletion or registration took its key'
+  const message = 'The registration has ended, because a write, a deletion or another process took its key'
   return new CommandRejectedError('taken-over', { message })
 }

@@ -9,6 +9,7 @@ import { aborted, accessOf, running, start as startMembers, take } from '../../c
 
 const machines = { values: map<unknown>() }
 const takenOver = { code: 'ERR_COMMAND_REJECTED', reason: 'taken-over' }
+const withoutReason = { name: 'AbortError' }
 
 function changesOf(values: MapClient<unknown>): string[] {
   const changes: string[] = []
@@ -199,7 +200,7 @@ for (const ttlMs of [10_000, 5000]) {
       const present = await caller.machines.values.register('a', 'draining', { ttlMs })
       await earlier.unregister()
       expect(await other.machines.values.get('a')).toBe('draining')
-      expect(earlier.signal.reason).toMatchObject(takenOver)
+      expect(earlier.signal.reason).toMatchObject(withoutReason)
       if (ends) await present.unregister()
 
       caller.isolate()
@@ -270,6 +271,25 @@ callerTest('the caller has the new handle before a change aborts the earlier one
   expect(await presentAtAbort).toBe(present)
 })
 
+callerTest('a listener that registers again answers a takeover, but no change', async (cluster, start) => {
+  const [caller, other] = await start(machines)
+  let calls = 0
+  async function announce(): Promise<void> {
+    const { signal } = await caller.machines.values.register('a', ++calls)
+    signal.addEventListener('abort', () => {
+      if ((signal.reason as { reason?: string }).reason === 'taken-over') void announce()
+    })
+  }
+  await announce()
+  await announce()
+  await cluster.sleep(500)
+  expect(calls).toBe(2)
+
+  await other.machines.values.delete('a')
+  await cluster.sleep(3000)
+  expect([calls, await other.machines.values.get('a')]).toEqual([3, 3])
+})
+
 callerTest('a refused change leaves the registration as it is', async (cluster, start) => {
   const { values } = (await start(machines))[0].machines
   const held = await values.register('a', 1)
@@ -335,7 +355,7 @@ for (const [method, warns, write] of takeovers) {
       const { signal } = await client.machines.values.register('a', 1)
       await write((isOwn ? client.machines : on(1)).values)
       await cluster.sleep(3000)
-      expect(signal.reason).toMatchObject(takenOver)
+      expect(signal.reason).toMatchObject(isOwn && method === 'register' ? withoutReason : takenOver)
       expect(warnings).toEqual(warns ? [expect.stringContaining('taken over a registered key')] : [])
     })
   }
@@ -359,13 +379,12 @@ for (const [method, warns, write] of [
 callerTest('any later write takes a key over', async (cluster, start) => {
   const [caller, other] = await start(machines)
   const { values } = other.machines
-  const keys = ['set', 'deleted', 'incremented', 'registered', 'again', 'early']
+  const keys = ['set', 'deleted', 'incremented', 'registered', 'early']
   const registrations = await Promise.all(keys.map((key) => caller.machines.values.register(key, 1)))
   await values.set('set', 1)
   await values.delete('deleted')
   await values.increment('incremented')
   await values.register('registered', 2)
-  await caller.machines.values.register('again', 2)
   await values.set('early', 2)
   await registrations.pop()?.unregister()
 
@@ -374,7 +393,7 @@ callerTest('any later write takes a key over', async (cluster, start) => {
   await Promise.all(registrations.map((one) => one.unregister()))
   await cluster.sleep(15_000)
   const entries = Object.fromEntries((await values.list()).entries)
-  expect(entries).toEqual({ set: 1, incremented: 2, registered: 2, again: 2, early: 2 })
+  expect(entries).toEqual({ set: 1, incremented: 2, registered: 2, early: 2 })
 })
 
 for (const ttlMs of [1000, 10_000]) {
