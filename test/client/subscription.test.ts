@@ -1,5 +1,6 @@
 import { locks, map } from 'quorate-raft/machines'
 import { expect } from 'vitest'
+import { eventWindow } from '../../src/client/protocol.ts'
 import type { ClientNetwork, Route } from '../../tools/sim/node/machines/client-network.ts'
 import { start, take } from '../machines/cluster.ts'
 import { clusterTest, type NodeCluster } from '../support/node-cluster.ts'
@@ -93,15 +94,40 @@ function link(cluster: NodeCluster, latencyMs: number, charactersPerMs: number):
   }
 }
 
-clusterTest('a distant watcher keeps up with more than one window per round trip', async (cluster) => {
+clusterTest('a distant watcher keeps up with large events, even among small ones', async (cluster) => {
   const definitions = { values: map<string>({ history: { maxBytes: 4_000_000 } }) }
-  const on = await start(cluster, definitions)
+  const { values } = (await start(cluster, definitions))(1)
   const { client, network } = await connectTo(cluster, definitions)
-  const events = take(client.machines.values.watch(), 150)
+  const events = take(client.machines.values.watch(), 300)
   await cluster.sleep(100)
+  // The writes amount to more than two fixed windows per round trip.
   network.route = link(cluster, 25, 100_000)
-  for (let i = 0; i < 150; i++) await Promise.all([on(1).values.set('a', large), cluster.sleep(8)])
-  expect(await events).toHaveLength(150)
+  for (let i = 0; i < 150; i++)
+    await Promise.all([values.set('a', large), values.set('b', 'small'), cluster.sleep(8)])
+  expect(await events).toHaveLength(300)
+})
+
+clusterTest('small events keep to the fixed window, even directly after large ones', async (cluster) => {
+  const { values } = (await start(cluster, machines))(1)
+  const { client, network } = await connectTo(cluster, machines)
+  const { position } = await values.list()
+  for (let i = 0; i < 40; i++) await values.set('a', large)
+  const small = Array.from({ length: 1000 }, (_, i) => ({ key: `small/${i}`, value: 'y'.repeat(500) }))
+  for (let i = 0; i < 2; i++) await values.update(small)
+
+  // The client acknowledges no small event.
+  let sent = 0
+  network.route = (message, direction) => {
+    sent += message.split('small/').length - 1
+    return direction === 'request' && sent > 0 ? 10_000 : 5
+  }
+  const events = take(client.machines.values.watch({ after: position }), 2040)
+  await cluster.sleep(600)
+  expect(sent).toBeGreaterThan(0)
+  expect(sent * 500).toBeLessThan(eventWindow)
+  cluster.crash(2)
+  network.route = () => 1
+  expect((await events).at(-1)?.event.key).toBe('small/999')
 })
 
 clusterTest('a backlog of events delays a call on a slow link by about one window', async (cluster) => {

@@ -19,7 +19,7 @@ import { assertKnownEvent, type EventVersions } from '../../machines/watch/conve
 import { Cursor, type Feed } from '../../machines/watch/cursor.ts'
 import { type CallTime, sequenceOf, type StoredEvent } from '../../machines/watch/history.ts'
 import { checkWatchOptions } from '../../machines/watch/watchers.ts'
-import { EventWindow } from './event-window.ts'
+import { EventWindow, maxEventWeight } from './event-window.ts'
 
 const maxWatcherBytes = 32 * 2 ** 20
 const watcherOverhead = 512
@@ -149,6 +149,7 @@ export class EventPublisher {
     const indexes = new Map<StoredEvent, number>()
     const errors: Encoded[] = []
     let room = maxLength
+    let weightlessLength = 0
     // The iterator of a set also visits the ids that are added again.
     for (const id of this.#behind) {
       const watcher = this.#watchers.get(id) as Watcher
@@ -162,7 +163,9 @@ export class EventPublisher {
           const { data, row, version } = event
           const pushed = [history.positionOf(sequence), toReference(data, attachments), version] as const
           batch.events.push(row === undefined ? pushed : [...pushed, toReference(row, attachments)])
-          room -= itemLength + data.length + (row?.length ?? 0)
+          const length = data.length + (row?.length ?? 0)
+          room -= itemLength + length
+          weightlessLength += Math.max(0, length - maxEventWeight)
         }
         const index = indexes.get(event) as number
         batch.deliveries.push(cursor.isLast(event) ? [id, index] : [id, index, true])
@@ -172,7 +175,7 @@ export class EventPublisher {
     }
     if (batch.events.length > 0) {
       const value = attach(JSON.stringify(batch), attachments)
-      this.#window.recordSent(value.length)
+      this.#window.recordSent(value.length, value.length - weightlessLength)
       this.#channel.send(encodeMessage({ type: 'events' }, value))
     }
     // The client drops the events of a watcher that has failed, so the errors follow the batch.

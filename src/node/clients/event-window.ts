@@ -5,12 +5,19 @@
  * with capacity to spare. A large window would delay the responses to calls on a slow link. The window
  * therefore starts at `eventWindow`, and grows only while a full window takes little longer than the fastest
  * one did.
+ *
+ * Only large events may use the growth. A response also waits while the client handles the preceding events,
+ * and that time depends on their number, about which a measurement with large events says nothing. Each event
+ * therefore has a **weight**, which is its length up to `maxEventWeight`, and the weight in flight is always
+ * limited to `eventWindow`.
  */
 
 import { eventWindow } from '../../client/protocol.ts'
 import type { Clock } from '../../common/clock.ts'
 
 const maxSize = 2 ** 23
+/** A grown window holds at most 32 events of this length or more. */
+export const maxEventWeight: number = eventWindow / 32
 /** The time by which a grown window may delay a response. */
 const maxQueueingMs = 50
 /** A window that takes longer than this is taken to be limited by the bandwidth, and not by the distance. */
@@ -21,8 +28,12 @@ export class EventWindow {
   #size = eventWindow
   #sent = 0
   #acknowledged = 0
+  /** The batches in flight, oldest first. `end` is `#sent` after the batch. */
+  readonly #batches: { readonly end: number; readonly weight: number }[] = []
+  /** The sum of their weights. */
+  #weight = 0
   #roundTripMs = maxRoundTripMs
-  /** The measurement in progress: the moment at which the window was full, and `#sent` at that moment. */
+  /** The measurement in progress: the moment at which `#size` was in flight, and `#sent` at that moment. */
   #probe: { readonly at: number; readonly end: number } | null = null
 
   constructor(clock: Clock) {
@@ -30,7 +41,11 @@ export class EventWindow {
   }
 
   get isFull(): boolean {
-    return this.#sent - this.#acknowledged >= this.#size
+    return this.#inFlight >= this.#size || this.#weight >= eventWindow
+  }
+
+  get #inFlight(): number {
+    return this.#sent - this.#acknowledged
   }
 
   /**
@@ -38,17 +53,21 @@ export class EventWindow {
    * in the channel's queue it would take the member's memory, and hold back results.
    */
   room(queuedBytes: number): number {
-    const inFlight = this.#sent - this.#acknowledged
-    return Math.min(this.#size - inFlight, eventWindow - Math.min(inFlight, queuedBytes))
+    const queued = Math.min(this.#inFlight, queuedBytes)
+    return Math.min(this.#size - this.#inFlight, eventWindow - this.#weight, eventWindow - queued)
   }
 
-  recordSent(length: number): void {
+  recordSent(length: number, weight: number): void {
     this.#sent += length
-    if (this.isFull) this.#probe ??= { at: this.#clock.now(), end: this.#sent }
+    this.#weight += weight
+    this.#batches.push({ end: this.#sent, weight })
+    if (this.#inFlight >= this.#size) this.#probe ??= { at: this.#clock.now(), end: this.#sent }
   }
 
   acknowledge(length: number): void {
     this.#acknowledged += length
+    const received = this.#batches.findLastIndex(({ end }) => end <= this.#acknowledged) + 1
+    for (const { weight } of this.#batches.splice(0, received)) this.#weight -= weight
     if (this.#probe === null || this.#acknowledged < this.#probe.end) return
 
     const tookMs = this.#clock.now() - this.#probe.at
