@@ -63,12 +63,40 @@ clusterTest(
     await on(2).shop.fee()
     const latest = release({ fee: 500 }, [times(100)], 2)
     await deploy(cluster, latest)
-    await expect(on(2).shop.fee()).rejects.toThrow('Deploy the release that added the field first')
+    await expect(on(2).shop.fee()).rejects.toThrow('its earlier value, and all migrations before 2 but')
     await deploy(cluster, release({ fee: 5 }))
     await deploy(cluster, latest)
     expect(await on(2).shop.fee()).toBe(500)
   },
 )
+
+test('the advice for a new field works after another machine has migrated', async () => {
+  const other = (migrations: Migration<State>[]) => release({}, migrations).shop
+  const shop = (initial: State, migrations = {}, initialVersion?: number) =>
+    defineMachine({
+      state: () => ({ ...initial }),
+      commands: {},
+      queries: { fee: ({ state }) => state.fee },
+      migrations,
+      initialVersion,
+    })
+  await using cluster = await startTestCluster({
+    seed: 1,
+    size: 1,
+    machines: { other: other([]), shop: shop({}) },
+  })
+  const feeWith = async (definition: ReturnType<typeof shop>) => {
+    await cluster.advance(1000)
+    const node = await cluster.restartNode('node-1', {
+      machines: { other: other([unsweep]), shop: definition },
+    })
+    await cluster.advance(3000)
+    return node.machines.shop.fee()
+  }
+  const latest = shop({ fee: 500 }, { 3: times(100) }, 3)
+  await expect(feeWith(latest)).rejects.toThrow('all migrations before 3 but no others')
+  expect([await feeWith(shop({ fee: 5 })), await feeWith(latest)]).toEqual([5, 500])
+})
 
 clusterTest('a migration may assign a new field that has its version', async (cluster) => {
   const on = await start(cluster, release({ euros: 7 }))
@@ -99,17 +127,79 @@ async function create(machines: ReturnType<typeof release>, size = 1) {
   return [await shop.fee(), await shop.sweeps()]
 }
 
-const toOne = 'Set it to 1, and let state() return the values as they were before the first migration'
+/** Renames `euros` to `fee`. It changes nothing if `euros` is missing. */
+const rename: Migration<State> = {
+  name: 'rename',
+  step({ state }) {
+    if (state.euros !== undefined) state.fee = 100 * state.euros
+    delete state.euros
+  },
+}
+const double: Migration<State> = {
+  name: 'double',
+  step: ({ state }) => void (state.euros = 2 * (state.euros ?? 0)),
+}
 
-test.for([
-  ['a timer that precedes a conversion', [sweep, times(100)], undefined, toOne, [1, 5], [500, 1]],
-  ['a skipped timer', [sweep, times(100)], 3, toOne, [1, 5], [500, 1]],
-  ['a skipped timer after a conversion', [times(100), sweep], 3, 'Set it to 2,', [2, 500], [500, 1]],
-  ['a second conversion', [times(10), times(10)], 2, 'Set it to 3,', [3, 500], [500, undefined]],
-] as const)('the advice for %s works', async ([, list, declared, advice, [version, fee], expected]) => {
-  const migrations = [...list]
-  await expect(async () => create(release({ fee: 500 }, migrations, declared))).rejects.toThrow(advice)
-  expect(await create(release({ fee }, migrations, version))).toEqual(expected)
+const setTo = (version: number, last: number): string =>
+  `Set it to ${version}, and let state() return the values as they are after migration ${last}`
+const addTimer = (version: number, skipped: number): string =>
+  `add migration ${version}, which only sets the timers of migration ${skipped}. Existing clusters run it too`
+
+// After its migrations, each machine has the state `{ fee: 500 }`.
+test.for<[string, first: State, Migration<State>[], declared: number | undefined, advice: string]>([
+  ['a skipped timer', { fee: 5 }, [sweep, times(100)], 3, `Keep it, and ${addTimer(4, 2)}`],
+  ['a skipped timer before a renaming', { euros: 5 }, [sweep, rename], 3, `Keep it, and ${addTimer(4, 2)}`],
+  [
+    'a skipped timer after a conversion',
+    { fee: 5 },
+    [times(100), sweep],
+    3,
+    `Keep it, and ${addTimer(4, 3)}`,
+  ],
+  [
+    'a timer before a conversion',
+    { fee: 5 },
+    [sweep, times(100)],
+    2,
+    `${setTo(3, 3)}. Also ${addTimer(4, 2)}`,
+  ],
+  ['a timer after a conversion', { fee: 5 }, [times(100), sweep], undefined, setTo(2, 3)],
+  ['a second conversion', { fee: 5 }, [times(10), times(10)], 2, setTo(3, 3)],
+  ['a conversion before a renaming', { euros: 2.5 }, [double, rename], undefined, setTo(2, 3)],
+])(
+  'the advice for %s works on a new cluster, and on one with data',
+  async ([, first, list, declared, advice]) => {
+    const message = await Promise.try(() => create(release({ fee: 500 }, list, declared))).then(
+      String,
+      String,
+    )
+    expect(message).toContain(advice)
+    const version = Number(/Set it to (\d+)/.exec(message)?.[1] ?? declared)
+    const advised = release(
+      { fee: 500 },
+      message.includes('add migration') ? [...list, sweep] : list,
+      version,
+    )
+    expect(await create(advised)).toEqual([500, list.includes(sweep) ? 1 : undefined])
+
+    await using cluster = await startTestCluster({ seed: 1, size: 1, machines: release(first) })
+    for (const machines of [release({ fee: 500 }, list, 3), advised]) {
+      await cluster.advance(1000)
+      const node = await cluster.restartNode('node-1', { machines })
+      await cluster.advance(3000)
+      expect(await node.machines.shop.fee()).toBe(500)
+    }
+  },
+)
+
+test('the advice names the next number of all machines', async () => {
+  const shop = release({ fee: 5 }, [sweep], 2).shop
+  const other = defineMachine({
+    state: () => ({}),
+    commands: {},
+    migrations: { 3: { name: 'none', step() {} } },
+  })
+  await expect(startTestCluster({ size: 1, machines: { shop, other } })).rejects.toThrow(addTimer(4, 2))
 })
 
 test('three new members refuse a skipped timer, even if its migration fails on state()', async () => {
@@ -148,10 +238,10 @@ clusterTest('a new machine that breaks the rule is refused, and stops no member'
   await on(2).other.fee()
   const migrations = [sweep, times(100)]
   await deploy(cluster, { other, ...release({ fee: 500 }, migrations, 3) })
-  await expect(on(2).shop.fee()).rejects.toThrow(toOne)
+  await expect(on(2).shop.fee()).rejects.toThrow('Keep it, and add migration 4,')
   expect(cluster.node(2).metrics().machines).toMatchObject([{ problem: null }, { problem: 'paused' }])
   expect(await on(2).other.fee()).toBe(1)
 
-  await deploy(cluster, { other, ...release({ fee: 5 }, migrations, 1) })
+  await deploy(cluster, { other, ...release({ fee: 500 }, [...migrations, sweep], 3) })
   expect([await on(2).shop.fee(), await on(2).shop.sweeps()]).toEqual([500, 1])
 })
