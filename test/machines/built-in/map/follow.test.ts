@@ -246,3 +246,20 @@ clusterTest('skips the expiry of a key that its read has omitted, but no other',
   const events = on(1).values.watch({ after: (await page).position })
   expect((await events.next()).value).toMatchObject({ event: { type: 'expire', key: 'overdue' } })
 })
+
+callerTest('waiting for a key ignores a value that was deleted before the call', async (cluster, start) => {
+  const [caller, other] = await start({ values: map<string>() })
+  const { values } = other.machines
+  async function waitFor(key: string): Promise<string | undefined> {
+    for await (const { entries } of caller.machines.values.follow({ prefix: key }))
+      if (entries.has(key)) return entries.get(key)
+    return undefined
+  }
+  await values.set('ready', 'deleted')
+  await values.delete('ready')
+  const waiting = waitFor('ready')
+  await values.set('ready-soon', 'another key')
+  await cluster.sleep(500)
+  await values.set('ready', 'present')
+  expect([await waiting, await waitFor('ready')]).toEqual(['present', 'present'])
+})
