@@ -8,6 +8,7 @@
  * - **A timer is overdue, but the leader has not recorded its time yet.** A new leader continues from the
  *   last command when it applies that command, so its time can be far behind. It may also know that what a
  *   restarted member takes for downtime was none. It would then still find a key that the query has omitted.
+ *   A `local` query does not wait for this reason, because it must succeed without a quorum.
  */
 
 import type { NodeEnvironment } from '../../cluster/raft-node.ts'

@@ -2,8 +2,9 @@
 
 import { locks, map } from 'quorate-raft/machines'
 import { describe, expect } from 'vitest'
+import { connectTo } from '../../../client/cluster.ts'
 import { clusterTest, type NodeCluster } from '../../../support/node-cluster.ts'
-import { start, take } from '../../cluster.ts'
+import { accessOf, start, take } from '../../cluster.ts'
 
 const machines = { values: map<number>(), locks: locks() }
 const ids = [1, 2, 3]
@@ -90,6 +91,27 @@ clusterTest('a local query omits an overdue key without a quorum, and does not w
   for (const id of ids) expect(await on(id).values.with({ consistency: 'local' }).get('key')).toBeUndefined()
   expect(cluster.time.now - before).toBeLessThan(10)
 })
+
+for (const kind of ['member', 'client'])
+  clusterTest(`a ${kind}'s local query does not wait for the time of a new leader`, async (cluster) => {
+    const on = await start(cluster, machines)
+    const { values } = kind === 'member' ? on(1) : (await connectTo(cluster, machines, [1])).machines
+    await values.set('flag', 1)
+    await on(1).values.set('key', 1, { ttlMs: 2000 })
+    for (const id of ids) cluster.network.isolate(id)
+    await cluster.sleep(3500)
+    // Node 1 learns of a new leader, and loses it before that leader has recorded its time.
+    const { term } = cluster.node(1).status()
+    cluster.network.heal()
+    await cluster.until(() => accessOf(cluster, 1).find('values').owner.now()!.term > term)
+    expect(cluster.node(1).status().role).toBe('follower')
+    cluster.network.isolate(1)
+
+    const before = cluster.time.now
+    const local = values.with({ consistency: 'local' })
+    expect([await local.get('flag'), await local.get('key')]).toEqual([1, undefined])
+    expect(cluster.time.now - before).toBeLessThan(50)
+  })
 
 clusterTest('a lease does not count downtime', async (cluster) => {
   const on = await start(cluster, machines)
