@@ -2,9 +2,10 @@
 
 import { locks, type MachineClients, map, scheduler } from 'quorate-raft/machines'
 import { expect, test } from 'vitest'
+import { connectTo } from '../../../client/cluster.ts'
 import { countRetained } from '../../../support/gc.ts'
 import { NodeCluster } from '../../../support/node-cluster.ts'
-import { startCallers } from '../../callers.ts'
+import { start } from '../../cluster.ts'
 
 const definitions = { values: map<number>(), locks: locks(), jobs: scheduler() }
 
@@ -76,7 +77,9 @@ test.for(['follower', 'client'] as const)(
     const inUse: object[] = [cluster, signal]
 
     await cluster.run(async () => {
-      const [{ machines }] = await startCallers(cluster, kind)(definitions)
+      const on = await start(cluster, definitions)
+      // The client starts on the leader. The error of a move has a stack trace, which could keep one round.
+      const machines = kind === 'client' ? (await connectTo(cluster, definitions, [1])).machines : on(2)
       // These keep the lease, the watcher and the queue that the operations share.
       inUse.push(machines, await machines.locks.acquire('held'), await machines.values.register('held', 1))
       inUse.push(await machines.locks.acquire('semaphore', { limit: 2 }))
