@@ -1,7 +1,6 @@
 /** Builds and locates the worker programs of the benchmarks. */
 
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { compile, exe, goToolchain } from '../tools/support/compile.ts'
 import { logProgress } from './report.ts'
 import type { Command } from './worker.ts'
@@ -33,5 +32,5 @@ export function bundledScript(
 }
 
 export function bundlePath(name: string): string {
-  return fileURLToPath(new URL(`${name}.mjs`, import.meta.url))
+  return join(import.meta.dirname, `${name}.mjs`)
 }

@@ -8,7 +8,7 @@
  */
 
 import { spawnSync } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
 
 /** For each example, a program that fails unless its module was built for this version of Node.js. */
 const probes = new Map([
@@ -19,7 +19,7 @@ const probes = new Map([
 for (const name of process.argv.slice(2)) {
   const probe = probes.get(name)
   if (probe === undefined) fail(`Expected one of ${[...probes.keys()].join(', ')}, got '${name}'`)
-  const cwd = fileURLToPath(new URL(name, import.meta.url))
+  const cwd = join(import.meta.dirname, name)
   const load = () => spawnSync(process.execPath, ['-e', probe], { cwd, encoding: 'utf8' })
   if (load().status === 0) continue
 

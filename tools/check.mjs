@@ -10,9 +10,8 @@
 
 import { execFile } from 'node:child_process'
 import { delimiter, dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 
-const root = dirname(dirname(fileURLToPath(import.meta.url)))
+const root = dirname(import.meta.dirname)
 const windows = process.platform === 'win32'
 
 // TypeScript 6, which tsup and typedoc need, also installs a `tsc` binary, so version 7 is called by path.

@@ -2,7 +2,6 @@
 
 import { cpSync, createReadStream, existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { gunzipSync } from 'node:zlib'
 import { decodeMessage, encodeMessage } from 'quorate-raft/codec'
 import { inspectLog, openNode, recoverCluster, restoreBackup } from 'quorate-raft/node'
@@ -31,7 +30,7 @@ import { setVersion } from '../support/wal.ts'
 import { frame, RawClient } from '../transport/tcp/nodes.ts'
 import { commonOptions, type Connection, list, machines, migratedMachines } from './application.ts'
 
-const fixtures = fileURLToPath(new URL('fixtures', import.meta.url))
+const fixtures = join(import.meta.dirname, 'fixtures')
 // A release that changes no format has only the traffic of its built-in machines.
 const versions = readdirSync(fixtures).filter((version) => existsSync(join(fixtures, version, 'node')))
 /** The versions that share no protocol version with this release. */

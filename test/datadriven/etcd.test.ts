@@ -6,7 +6,6 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 import { allDeviations, onlyDeviations } from '../../src/core/deviations.ts'
 import { parseScript } from '../../tools/etcd/conformance/datadriven.ts'
@@ -14,7 +13,7 @@ import { commandNames, interactionHandler } from '../../tools/etcd/conformance/i
 import { recordedScripts } from '../../tools/etcd/conformance/recorded.ts'
 import { replay } from '../../tools/etcd/conformance/replay.ts'
 
-const dir = fileURLToPath(new URL('etcd', import.meta.url))
+const dir = join(import.meta.dirname, 'etcd')
 const scripts = recordedScripts(dir)
 
 it.each(scripts)('matches etcd/raft on $name', ({ path, run }) => {

@@ -4,8 +4,7 @@
  */
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { nodeOptionNames } from '../../tools/etcd/conformance/add-nodes.ts'
 import {
@@ -18,7 +17,7 @@ import { quorumCommandNames, quorumHandler } from '../../tools/etcd/conformance/
 import { type Handler, replay } from '../../tools/etcd/conformance/replay.ts'
 import { extensions } from './extension-commands.ts'
 
-const folder = dirname(fileURLToPath(import.meta.url))
+const folder = import.meta.dirname
 // REWRITE=1 replaces the expected output with the actual output. Review the diff before committing it.
 const shouldRewrite = process.env['REWRITE'] === '1'
 

@@ -4,11 +4,10 @@
 
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { compile, exe, goToolchain } from '../support/compile.ts'
 
-const source = fileURLToPath(new URL('differential/reference', import.meta.url))
-const folder = fileURLToPath(new URL('../../.differential', import.meta.url))
+const source = join(import.meta.dirname, 'differential/reference')
+const folder = join(import.meta.dirname, '../../.differential')
 
 /**
  * Downloads etcd/raft and returns its directory in Go's module cache. Throws the errors of {@link compile}.

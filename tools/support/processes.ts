@@ -2,7 +2,7 @@
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
 
 export interface ProcessOptions {
   readonly cwd?: string
@@ -112,7 +112,7 @@ export class NodeProcesses {
 
 /** Runs a TypeScript or JavaScript program to its end, from the repository root. */
 export function runExample(path: string, ...args: readonly string[]): Promise<ProcessResult> {
-  const cwd = fileURLToPath(new URL('../..', import.meta.url))
+  const cwd = join(import.meta.dirname, '../..')
   const loader = path.endsWith('.ts') ? ['--import', 'tsx'] : []
   return new TestProcess([...loader, path, ...args], { cwd }).result()
 }

@@ -1,9 +1,8 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { execFileSync } from './sync-processes.ts'
 
-export const repository = fileURLToPath(new URL('../..', import.meta.url))
+export const repository = join(import.meta.dirname, '../..')
 
 /** Returns the files that match git pathspecs, including new ones and excluding ignored ones. */
 export function repositoryFiles(...patterns: readonly string[]): string[] {

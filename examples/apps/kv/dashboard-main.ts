@@ -6,13 +6,12 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { build, preview } from 'vite'
 
 const outDir = mkdtempSync(join(tmpdir(), 'quorate-dashboard-'))
 process.on('exit', () => rmSync(outDir, { recursive: true, force: true }))
 
-const configFile = fileURLToPath(new URL('../visualizer/vite.config.ts', import.meta.url))
+const configFile = join(import.meta.dirname, '../visualizer/vite.config.ts')
 const config = { configFile, build: { outDir }, logLevel: 'error' } as const
 await build(config)
 const { resolvedUrls } = await preview({ ...config, preview: { port: Number(process.argv[2]) } })

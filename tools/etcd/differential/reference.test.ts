@@ -1,13 +1,12 @@
 import { writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
 import { spawnSync } from '../../support/sync-processes.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import { Reference } from './reference.ts'
 import { command, type Script } from './script.ts'
 
-const root = join(dirname(fileURLToPath(import.meta.url)), '../../..')
+const root = join(import.meta.dirname, '../../..')
 let dir: string
 beforeEach(() => void (dir = temporaryDirectory()))
 

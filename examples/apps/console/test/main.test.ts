@@ -2,7 +2,6 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
-import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { bundle } from '../../../../tools/support/bundle.ts'
 import { type ProcessResult, TestProcess } from '../../../../tools/support/processes.ts'
@@ -11,7 +10,7 @@ import { Session } from '../session.ts'
 import { Prompt, runTerminal } from '../terminal.ts'
 import { runConsole } from './run-console.ts'
 
-const cwd = fileURLToPath(new URL('../../../..', import.meta.url))
+const cwd = join(import.meta.dirname, '../../../..')
 const folder = mkdtempSync(join(tmpdir(), 'quorate-console-'))
 const main = [join(folder, 'console.mjs')]
 

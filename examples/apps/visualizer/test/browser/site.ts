@@ -1,7 +1,6 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { deflateRawSync } from 'node:zlib'
 import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core'
 import { build, preview, type PreviewServer } from 'vite'
@@ -10,7 +9,7 @@ import { serializeRun, toFragment } from '../../../../../tools/sim/run-link.ts'
 import { chromiumPath, launch } from '../../../../../tools/support/browser/chromium.ts'
 import { defaultRecording, defaultSeed } from '../../session/default-run.ts'
 
-const configFile = fileURLToPath(new URL('../../vite.config.ts', import.meta.url))
+const configFile = join(import.meta.dirname, '../../vite.config.ts')
 
 /** Returns the link to a recording. The page opens paused at `at`, unless that is `null`. */
 export function linkTo(recording: Recording, at: number | null): string {

@@ -1,4 +1,4 @@
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
 import { build } from 'esbuild'
 import { describe, expect, test } from 'vitest'
 import { chromiumPath, launch } from '../../../../support/browser/chromium.ts'
@@ -12,7 +12,7 @@ describe('the simulator in a browser', () => {
     const path = chromiumPath()
     if (path === null) throw new Error('Chromium was not found. Install it or set CHROMIUM_PATH')
     const bundled = await build({
-      entryPoints: [fileURLToPath(new URL('simulator-page.ts', import.meta.url))],
+      entryPoints: [join(import.meta.dirname, 'simulator-page.ts')],
       bundle: true,
       write: false,
       platform: 'browser',
