@@ -86,4 +86,5 @@ export const searches: Readonly<Record<string, string>> = {
   snapshot: 'guide/raft-node.html#snapshots',
   semaphore: 'guide/locks.html#semaphores',
   openNode: 'api/quorate-raft/node/functions/openNode.html#opennode',
+  'RawNode.propose': 'classes/RawNode.html#propose',
 }

@@ -11,9 +11,20 @@ import { searches } from './contents.ts'
 import { listFiles } from './files.ts'
 import { errorsPage } from './pages.ts'
 
-export const options: Pick<Options, 'tokenize' | 'processTerm'> = {
-  // An error code is also a term as a whole, because its words are common.
-  tokenize: (text) => [...text.split(/[\s\p{P}]+/u), ...(text.match(/\bERR_\w+/gi) ?? [])],
+export const options: Pick<Options, 'extractField' | 'tokenize' | 'processTerm'> = {
+  // The section of a method or a property does not contain its full name, such as `RawNode.propose`.
+  extractField: (section: Record<string, string>, field) => {
+    const [, owner, member] = /\/(?:classes|interfaces)\/(\w+)\.html#(\w+)$/.exec(section['id'] ?? '') ?? []
+    const value = section[field] as string
+    return field === 'text' && owner !== undefined ? `${value} ${owner}.${member}` : value
+  },
+  // An error code or a full name is also a term as a whole, because its words are common. The mark keeps a
+  // search for `RawNode` from matching the name of each method as a prefix.
+  tokenize: (text) => [
+    ...text.split(/[\s\p{P}]+/u),
+    ...(text.match(/\bERR_\w+/gi) ?? []),
+    ...(text.match(/\b[A-Z]\w*\.\w+/g) ?? []).map((name) => `#${name}`),
+  ],
   // Drops filler words and common endings, so that "remove a member" matches "Removing a member".
   processTerm: (term) =>
     /^(a|an|the|to|of|how|do|i)$/i.test(term)
@@ -35,6 +46,12 @@ export const searchOptions: SearchOptions = {
     if (id.includes('/internals/')) return 0.3
 
     const [page = '', anchor = ''] = id.split('#')
+    if (term.startsWith('#')) {
+      const name = `#${/(\w+)\.html$/.exec(page)?.[1]}.${anchor}`.toLowerCase()
+      // The term has lost its ending.
+      return name.startsWith(term) && /^(ing|ed|es|e|s)?$/.test(name.slice(term.length)) ? 100 : 1
+    }
+
     const isTopOfPage = (fields as { titles: string[] }).titles.length === 0
     const isInPageTitle = isTopOfPage && anchor.split('-').some((word) => word.startsWith(term))
     if (/\/(guide|recipes)\//.test(page)) return isInPageTitle ? 5 : 3
@@ -43,8 +60,8 @@ export const searchOptions: SearchOptions = {
 }
 
 /**
- * Returns a line for each of `searches`, and for each error code, whose first result is wrong, and for each
- * exported class or function whose page is not among the first three results.
+ * Returns a line for each of `searches`, each error code and each method whose first result is wrong, and for
+ * each exported class or function whose page is not among the first three results.
  */
 export async function checkSearch(outDir: string): Promise<string[]> {
   const chunks = join(outDir, 'assets/chunks')
@@ -60,12 +77,19 @@ export async function checkSearch(outDir: string): Promise<string[]> {
   }
   const codes = new Set(readFileSync(errorsPage, 'utf8').match(/(?<=`)ERR_\w+(?=`)/g))
   const exportPages = listFiles(outDir, '.html').filter((page) => /\/(classes|functions)\//.test(page))
+  const methodsOf = (page: string): string[] =>
+    readFileSync(join(outDir, page), 'utf8').match(/(?<=<h3 id="\w+"[^>]*>)\w+(?=\(\))/g) ?? []
   return [
     ...Object.entries(searches).flatMap(([query, expected]) => check(query, expected, 1)),
     ...[...codes].flatMap((code) => check(code, `reference/errors.html#${code.toLowerCase()}`, 1)),
     ...exportPages.flatMap((page) => {
       const name = basename(page, '.html')
-      return check(name, `${page}#${name.toLowerCase()}`, 3)
+      return [
+        ...check(name, `${page}#${name.toLowerCase()}`, 3),
+        ...methodsOf(page).flatMap((method) =>
+          check(`${name}.${method}`, `${page}#${method.toLowerCase()}`, 1),
+        ),
+      ]
     }),
   ]
 }
