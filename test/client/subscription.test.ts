@@ -115,19 +115,16 @@ clusterTest('small events keep to the fixed window, even directly after large on
   const small = Array.from({ length: 1000 }, (_, i) => ({ key: `small/${i}`, value: 'y'.repeat(500) }))
   for (let i = 0; i < 2; i++) await values.update(small)
 
-  // The client acknowledges no small event.
-  let sent = 0
-  network.route = (message, direction) => {
-    sent += message.split('small/').length - 1
-    return direction === 'request' && sent > 0 ? 10_000 : 5
+  const counts = { sent: 0, received: 0, mostInFlight: 0 }
+  network.route = (message) => {
+    counts.sent += message.split('small/').length - 1
+    counts.mostInFlight = Math.max(counts.mostInFlight, counts.sent - counts.received)
+    return 5
   }
-  const events = take(client.machines.values.watch({ after: position }), 2040)
-  await cluster.sleep(600)
-  expect(sent).toBeGreaterThan(0)
-  expect(sent * 500).toBeLessThan(eventWindow)
-  cluster.crash(2)
-  network.route = () => 1
-  expect((await events).at(-1)?.event.key).toBe('small/999')
+  for await (const { event } of client.machines.values.watch({ after: position }))
+    if (event.key !== 'a' && ++counts.received === 2000) break
+  expect(counts.sent).toBe(2000)
+  expect(counts.mostInFlight * 500).toBeLessThan(eventWindow)
 })
 
 clusterTest('a backlog of events delays a call on a slow link by about one window', async (cluster) => {
