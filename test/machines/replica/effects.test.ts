@@ -157,6 +157,29 @@ clusterTest(
   },
 )
 
+clusterTest('a command that is too large only with the initial values succeeds soon', async (cluster) => {
+  const notes = defineMachine({
+    state: () => ({ preface: 'x'.repeat(4000) }),
+    commands: { echo: (_context, length: number) => 'x'.repeat(length) },
+  })
+  await start(cluster, { values: map() }, { maxCommandBytes: 1000 })
+  const ids = [1, 2, 3]
+  for (const id of ids) cluster.crash(id)
+  await Promise.all(ids.map((id) => cluster.start(id, running({ values: map(), notes }))))
+  const echo = (id: number): Promise<string> => {
+    const { machines } = cluster.node(id) as unknown as MachineNode<{ notes: typeof notes }>
+    return machines.notes.with({ priority: 'high' }).echo(4000)
+  }
+
+  // The call of the next leader is queued before the command with which that leader stores the values.
+  const outcomes = await Promise.allSettled(ids.map(echo))
+  expect(outcomes.find(({ status }) => status === 'rejected')).toMatchObject({
+    reason: { reason: 'too-large' },
+  })
+  await cluster.sleep(100)
+  for (const id of ids) expect(await echo(id)).toHaveLength(4000)
+})
+
 clusterTest('a command whose effect is too large is rejected, and changes nothing', async (cluster) => {
   const rows = defineMachine({
     state: () => ({ rows: table<string>() }),

@@ -76,6 +76,9 @@ export const nodeExemptions = [
   // See `migrating`, `version-not-active` and `incompatible-data` in reference/errors.md.
   'releases: query refused without initial values',
   'releases: query refused by a paused machine',
+  // Until the leader has stored a machine's initial values, they are part of each command's effect
+  // (src/machines/leader/handler.ts).
+  'releases: command too large with the initial values',
   // The node that verifies a backup holds version 1, because an activation would add to the commands of the
   // cluster.
   'releases: holdVersion not checked for a backup',

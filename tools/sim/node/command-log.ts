@@ -359,10 +359,14 @@ export class CommandLog {
           requiredVersion: evaluated.requiredVersion,
           exceedsQuota: outcome === '"failed"' && isQuotaFailure(JSON.stringify(changes)),
         }
-        const isFencedOff =
-          typeof outcome === 'object' && 'reason' in outcome && outcome.reason === 'lock-lost'
+        const failure = typeof outcome === 'object' && 'reason' in outcome ? outcome.reason : null
+        const isFencedOff = failure === 'lock-lost'
         checkFence(this.#world, call, isFencedOff, () => model.data(evaluated.machines, version))
         if (isFencedOff) continue
+        if (failure === 'too-large' && model.lacksInitialValues(evaluated.machines, call[0] as string)) {
+          this.#world.exempt('releases: command too large with the initial values')
+          continue
+        }
         mapChecks.begin(evaluated.evaluatedAt, choices.downtimes)
         expected = withInputs(evaluated, () => model.apply(evaluated.machines, call, entry, choices))
         mapChecks.step(call, entry, expected.result, expected.events)

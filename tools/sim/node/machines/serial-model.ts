@@ -121,6 +121,13 @@ export class SerialModel {
     return data
   }
 
+  /** Returns whether the next command of a machine would also have to store initial values. */
+  lacksInitialValues(machines: Machines, name: string): boolean {
+    const initialized = this.#stored.get(name)?.initialized
+    const fields = Object.keys(machines[name]?.resolved.state() as object)
+    return initialized === undefined || fields.some((field) => !initialized.includes(field))
+  }
+
   #call(
     name: string,
     machine: ResolvedMachine,
