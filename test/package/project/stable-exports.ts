@@ -60,6 +60,7 @@ import {
   type SlotRecord,
   UsageError,
   type WaitingLockOptions,
+  type WithMachines,
   type WatchOptions,
   type WatchStream,
 } from 'quorate-raft/machines'
@@ -197,6 +198,8 @@ export function describeError(error: unknown): string | null | undefined {
 export const errorClasses = [LockLostError, ResultCodecError, TransportError, UsageError]
 
 export const releaseOptions: MachinesOptions = { droppedNames: ['flags'] }
+
+export type MemberOptions = WithMachines<{ name: string }, App>
 
 export async function useRecipes(app: MachineClients<App>, signal: AbortSignal): Promise<unknown[]> {
   const registerOptions: RegisterOptions = { ttlMs: 5000 }
