@@ -1,18 +1,53 @@
 #!/usr/bin/env node
 /** The `quorate-raft` executable. */
 
-import { exitCodes } from './errors.ts'
+import { fstatSync, writeFileSync } from 'node:fs'
+import { CommandError, exitCodes } from './errors.ts'
 import { run } from './run.ts'
+import type { Io } from './terminal.ts'
 
 // The first signal lets the command remove its partial files. A second one ends the process at once.
 const interrupted = new AbortController()
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => interrupted.abort())
+let hasFinished = false
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
+  process.once(signal, () => (hasFinished ? process.exit(exitCodes.interrupted) : interrupted.abort()))
 
-process.stdout.on('error', ({ code }: NodeJS.ErrnoException) => {
+process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   // A reader such as `head` may close the pipe early.
-  if (code === 'EPIPE') return interrupted.abort()
-  process.stderr.write(`quorate-raft: Cannot write the output: ${code}\n`)
-  process.exit(exitCodes.failure)
+  if (error.code === 'EPIPE') return interrupted.abort(error)
+  process.stderr.write(`quorate-raft: Cannot write the output: ${error.code}\n`)
+  process.exit(exitCodes.cannotRun)
 })
+// Standard error may be on the same full disk. Unhandled, its error would replace the exit code.
+process.stderr.on('error', () => {})
 
-process.exitCode = await run(process.argv.slice(2), process, interrupted.signal)
+/** `process.stdout` ignores a short write to a file, which is what a disk does when it fills up. */
+const outputFile: Io['stdout'] = {
+  write(text, callback) {
+    try {
+      writeFileSync(process.stdout.fd, text)
+    } catch (error) {
+      const { code = '' } = error as NodeJS.ErrnoException
+      throw new CommandError(code, `Cannot write the output: ${code}`)
+    }
+    // A turn of the event loop lets a signal arrive during a long output.
+    if (callback !== undefined) setImmediate(callback)
+  },
+}
+
+const stats = fstatSync(process.stdout.fd)
+const isStream = process.stdout.isTTY || stats.isFIFO() || stats.isSocket()
+const io: Io = {
+  // Node.js opens standard input at the first access.
+  get stdin() {
+    return process.stdin
+  },
+  stdout: isStream ? process.stdout : outputFile,
+  stderr: process.stderr,
+  env: process.env,
+}
+
+process.exitCode = await run(process.argv.slice(2), io, interrupted.signal)
+hasFinished = true
+// Output that nobody reads would keep the process alive.
+if (interrupted.signal.aborted && process.stdout.writableLength > 0) process.exit()

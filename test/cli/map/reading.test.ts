@@ -1,7 +1,9 @@
 /** `map history`, and how the commands that read a map behave if a member cannot serve them. */
 
 import { deepStrictEqual } from 'node:assert'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { connect } from 'quorate-raft/client'
 import { map } from 'quorate-raft/machines'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { MachineAccess } from '../../../src/machines/access.ts'
@@ -147,6 +149,51 @@ describe('history', () => {
     oldMembers = 3
     expect(await cluster.error(2, 'history flags')).toContain('`map history`. Upgrade the members')
   })
+})
+
+test('an operator finds a mistake, and returns the map to a backup while a client follows it', async () => {
+  const { flags } = cluster.maps
+  const [backup, file] = ['backup', 'flags.jsonl'].map((name) => join(temporaryDirectory(), name)) as [
+    string,
+    string,
+  ]
+  const original = new Map<string, unknown>([
+    ['dark-mode', true],
+    ['limit', 100n],
+    ['rollout', { share: 0.1 }],
+  ])
+  for (const [key, value] of original) await flags.set(key, value)
+  expect(await quorate('backup', backup, '--endpoints', cluster.members['a']!)).toMatchObject({ code: 0 })
+  await using client = await connect({
+    endpoints: Object.values(cluster.members),
+    machines: { flags: map() },
+    logger: false,
+  })
+  const states = client.machines.flags.follow()
+  const followUntil = async (isReached: (entries: ReadonlyMap<string, unknown>) => boolean) => {
+    for (;;) {
+      const { entries } = (await states.next()).value as { entries: ReadonlyMap<string, unknown> }
+      if (isReached(entries)) return new Map(entries)
+    }
+  }
+  expect(await followUntil(() => true)).toEqual(original)
+  await using _registration = await flags.register('worker', 'address', { ttlMs: 60_000 })
+
+  await flags.update([
+    { key: 'dark-mode', value: false },
+    { key: 'limit', delete: true },
+    { key: 'stray', value: 1 },
+  ])
+  await followUntil((entries) => entries.has('stray'))
+  expect(await cluster.out('history flags dark-mode')).toMatch(
+    / set +dark-mode +true\n.* set +dark-mode +false\n$/,
+  )
+
+  writeFileSync(file, await cluster.out(['export', 'flags', '--backup', backup]))
+  await cluster.out(['import', 'flags', file, '--overwrite', '--prune', '--yes'])
+  expect(await followUntil((entries) => !entries.has('stray'))).toEqual(
+    new Map([...original, ['worker', 'address']]),
+  )
 })
 
 test('get exits with 1 only for a missing key', async () => {
