@@ -71,7 +71,7 @@ export class PermissionTable {
   }
 }
 
-/** Requires a plain object, because `'*'` would apply to a machine that only a getter or a prototype names. */
+/** Requires a plain object, because `'*'` would apply to a machine that only a prototype names. */
 function entriesOf(option: string, value: unknown): [string, unknown][] {
   if (!isObject(value) || !isPlainObject(value)) {
     const fix = "Use a form like `permissions: { gateway: { flags: 'read' } }`"

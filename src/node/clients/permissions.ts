@@ -1,6 +1,6 @@
 /**
  * Enforces the `permissions` of one member. service.ts passes each request of a restricted client to this
- * file before it serves the request. Such a client may be hostile, so no field has its declared type for sure.
+ * file before it serves the request. Such a client may be hostile, so a field may have any type.
  */
 
 import { RaftError } from '../../base/errors.ts'
@@ -117,7 +117,10 @@ export class Permissions {
   }
 }
 
-/** Returns the machine that has granted a fence. The leader must not get a fence that this member cannot read. */
+/**
+ * Returns the machine that has granted a fence.
+ * @throws RefusedError if the fence is malformed, because the leader might decode it differently
+ */
 function grantorOf(condition: unknown): string {
   const fence = typeof condition === 'string' ? decodeFence(condition) : null
   if (fence === null) throw new RefusedError('undecodable-command', 'The fence of the command is malformed')

@@ -18,7 +18,7 @@ const machines = { flags: map<number>(), limits: map<number>(), locks: locks(), 
 const denied = 'ERR_PERMISSION_DENIED'
 
 interface Response {
-  /** `ok`, or the `reason` or else the `code` of the error. An accepted `watch` has no response, and is `ok`. */
+  /** `ok`, or the `reason` or else the `code` of the error. An accepted `watch` gets no response. */
   readonly outcome: string
   readonly value?: unknown
   readonly message?: string
