@@ -146,6 +146,19 @@ describe('InteractiveSim', () => {
     })
   })
 
+  test('completes the write to disk of a node that was paused in the middle of it', () => {
+    const { sim, events } = start({})
+    sim.run(2 * second)
+    sim.act({ kind: 'submit', node: 'leader', key: 'x', value: '1' })
+    sim.run(sim.now + 26_000)
+    sim.act({ kind: 'pause', node: 'leader' })
+    sim.run(sim.now + 100_000)
+    sim.act({ kind: 'resume', node: 'leader' })
+    sim.run(4 * second)
+
+    expect(ofType(events, 'responded')).toMatchObject([{ status: 'done' }])
+  })
+
   test('produces the same run as simulateRawNode() when checkRecovery is set', () => {
     const recovery = { bareQuorum: false, partialConfChanges: 0, toOneVoter: false }
     const config = { ...randomConfig(12), faultPhaseMs: 500, recovery }
