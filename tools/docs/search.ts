@@ -84,12 +84,12 @@ export async function checkSearch(outDir: string): Promise<string[]> {
     ...[...codes].flatMap((code) => check(code, `reference/errors.html#${code.toLowerCase()}`, 1)),
     ...exportPages.flatMap((page) => {
       const name = basename(page, '.html')
-      return [
-        ...check(name, `${page}#${name.toLowerCase()}`, 3),
-        ...methodsOf(page).flatMap((method) =>
-          check(`${name}.${method}`, `${page}#${method.toLowerCase()}`, 1),
-        ),
-      ]
+      return check(name, `${page}#${name.toLowerCase()}`, 3)
     }),
+    ...exportPages.flatMap((page) =>
+      methodsOf(page).flatMap((method) =>
+        check(`${basename(page, '.html')}.${method}`, `${page}#${method.toLowerCase()}`, 1),
+      ),
+    ),
   ]
 }
