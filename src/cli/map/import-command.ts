@@ -57,7 +57,13 @@ async function importFile(map: RemoteMap, file: ImportFile, invocation: Invocati
     takenOver.has(change.key) ? { ...change, takesOver: true } : change,
   )
   const imported = await write(map, 'import', changes, { mayReplace }, terminal)
-  const pruned = await write(map, 'delete', deletions, { mayReplace, hasBegun: true }, terminal)
+  const pruned = await write(
+    map,
+    'delete',
+    deletions,
+    { mayReplace, hasBegun: imported.changed > 0 },
+    terminal,
+  )
   const { changed, unchanged } = imported
   const kept = [...imported.kept, ...pruned.kept]
   const reason = mayReplace ? 'that became registered meanwhile' : 'with another value (see --overwrite)'
@@ -107,7 +113,7 @@ async function preview(map: RemoteMap, file: ImportFile, { values }: Invocation)
     lines: [
       ...lists.flatMap(([verb, keys]) => keys.map((key) => `${verb} ${printable(key)}`)),
       `The import would ${new Intl.ListFormat('en').format(counts)}.`,
-      `${plural(unchanged, 'key')} already had the same value. Nothing has changed.`,
+      `It would skip ${plural(unchanged, 'key')} with the same value. Nothing has changed.`,
       ...describeRisks(map, file, takenOver.length),
       ...describeOmissions(omissions),
     ],
