@@ -133,12 +133,12 @@ describe('--prune', () => {
 
   test('deletes no key that was added or registered after the list', async () => {
     await fill({ old: 0, owned: 0 })
-    const { keys } = RemoteMap.prototype
     const spy = vi.spyOn(RemoteMap.prototype, 'keys').mockImplementation(async function (
       this: RemoteMap,
       ...args
     ) {
-      const listed = await keys.apply(this, args)
+      spy.mockRestore()
+      const listed = await this.keys(...args)
       await Promise.all([fill({ late: 0 }), register('owned')])
       return listed
     })
@@ -182,7 +182,9 @@ describe('a dump', () => {
       kvs: values.map((value, i) => ({ key: base64(`k${i}`), value: value && base64(value) })),
     })
   const consul = (...scopes: object[]): string =>
-    JSON.stringify(scopes.map((scope, i) => ({ key: `k${i}`, flags: 0, value: base64('1'), ...scope })))
+    JSON.stringify(
+      Array.from(scopes, (scope, i) => ({ key: `k${i}`, flags: 0, value: base64('1'), ...scope })),
+    )
 
   test('without any value overwrites nothing', async () => {
     await fill({ k0: 'precious' })
