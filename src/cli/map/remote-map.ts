@@ -93,7 +93,8 @@ export class RemoteMap {
     const refusals: CommandError[] = []
     for (const member of this.#members) {
       try {
-        return yield* this.#run(member, 'readMachine', operation, args)
+        yield* this.#run(member, 'readMachine', operation, args)
+        return
       } catch (error) {
         if (!isRefusal(error)) throw error
         refusals.push(error)

@@ -177,7 +177,8 @@ test('an operator finds a mistake, and returns the map to a backup while a clien
     }
   }
   expect(await followUntil(() => true)).toEqual(original)
-  await using _registration = await flags.register('worker', 'address', { ttlMs: 60_000 })
+  const registration = await flags.register('worker', 'address', { ttlMs: 60_000 })
+  onTestFinished(() => registration.unregister())
 
   await flags.update([
     { key: 'dark-mode', value: false },
