@@ -142,6 +142,22 @@ clusterTest('a backlog of events delays a call on a slow link by about one windo
   await events
 })
 
+clusterTest('a window that has grown shrinks again when the link becomes slow', async (cluster) => {
+  const { values } = (await start(cluster, machines))(1)
+  const { client, network, clock } = await connectTo(cluster, machines)
+  const { position } = await values.list()
+  for (let i = 0; i < 400; i++) await values.set('a', 'x'.repeat(30_000))
+  network.route = link(cluster, 5, 100_000)
+  const stream = client.machines.values.watch({ after: position })
+  for (let i = 0; i < 200; i++) await stream.next()
+
+  network.route = link(cluster, 5, 1000)
+  for (let i = 0; i < 130; i++) await stream.next()
+  const calledAt = clock.now()
+  await client.machines.values.get('b')
+  expect(clock.now() - calledAt).toBeLessThan(500)
+})
+
 clusterTest('a slow watcher with a backlog is not sent its events many times', async (cluster) => {
   const on = await start(cluster, machines)
   const { client, network } = await connectTo(cluster, machines)

@@ -33,8 +33,8 @@ export class EventWindow {
   /** The sum of their weights. */
   #weight = 0
   #roundTripMs = maxRoundTripMs
-  /** The measurement in progress: the moment at which `#size` was in flight, and `#sent` at that moment. */
-  #probe: { readonly at: number; readonly end: number } | null = null
+  /** The measurement in progress: the moment at which the window was full, `#sent`, and the part in use. */
+  #probe: { readonly at: number; readonly end: number; readonly size: number } | null = null
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -61,7 +61,9 @@ export class EventWindow {
     this.#sent += length
     this.#weight += weight
     this.#batches.push({ end: this.#sent, weight })
-    if (this.#inFlight >= this.#size) this.#probe ??= { at: this.#clock.now(), end: this.#sent }
+    // If the weight has filled the window, the measurement says nothing about the unused rest of `#size`.
+    const size = Math.min(this.#size, this.#inFlight)
+    if (this.isFull) this.#probe ??= { at: this.#clock.now(), end: this.#sent, size }
   }
 
   acknowledge(length: number): void {
@@ -70,11 +72,12 @@ export class EventWindow {
     for (const { weight } of this.#batches.splice(0, received)) this.#weight -= weight
     if (this.#probe === null || this.#acknowledged < this.#probe.end) return
 
-    const tookMs = this.#clock.now() - this.#probe.at
+    const { at, size } = this.#probe
+    const tookMs = this.#clock.now() - at
     this.#probe = null
     this.#roundTripMs = Math.min(this.#roundTripMs, tookMs)
     const factor = Math.min(2, (this.#roundTripMs + maxQueueingMs) / tookMs)
-    this.#size = Math.max(eventWindow, Math.min(maxSize, factor * this.#size))
+    this.#size = Math.max(eventWindow, Math.min(maxSize, factor * size))
   }
 
   reset(): void {
