@@ -3,8 +3,8 @@
 import { assertPositive } from '../base/validate.ts'
 import type { Clock } from './clock.ts'
 
-/** In the order in which they run. A client has no leader tasks and no transfer. */
-type StopPhase = 'tasks' | 'hooks' | 'leaderTasks' | 'transfer' | 'requests'
+/** In the order in which they run. A client has no leader tasks, no transfer and no snapshot. */
+type StopPhase = 'tasks' | 'hooks' | 'leaderTasks' | 'transfer' | 'requests' | 'snapshot'
 
 /** Returns the milliseconds that a phase may take from now on. */
 export type StopBudget = (phase: StopPhase) => number
@@ -14,15 +14,21 @@ export type StopBudget = (phase: StopPhase) => number
  * would leave no time to release locks or to transfer leadership, and the cluster would wait for leases to
  * expire and for an election.
  */
-const phaseEnds = { tasks: 2 / 3, hooks: 0.8, leaderTasks: 0.85, transfer: 0.95, requests: 1 }
+const phaseEnds = { tasks: 2 / 3, hooks: 0.8, leaderTasks: 0.85, transfer: 0.95, requests: 1, snapshot: 1 }
+
+const defaultMs = { tasks: 5000, hooks: 1000, leaderTasks: 1000, transfer: 1000, requests: 1000 }
+const defaultTotalMs = Object.values(defaultMs).reduce((sum, ms) => sum + ms)
 
 /**
- * Returns the budget of a stop that begins now. Without `timeoutMs`, each phase has a timeout of its own.
+ * Returns the budget of a stop that begins now. Without `timeoutMs`, each phase has a timeout of its own,
+ * except that the snapshot gets what the others leave, because one second is too short for a large state.
  * @throws OptionsError if `timeoutMs` is invalid
  */
 export function stopBudget(clock: Clock, timeoutMs: number | undefined): StopBudget {
-  if (timeoutMs === undefined) return (phase) => (phase === 'tasks' ? 5000 : 1000)
-  if (timeoutMs !== 0) assertPositive('timeoutMs', timeoutMs)
+  if (timeoutMs !== undefined && timeoutMs !== 0) assertPositive('timeoutMs', timeoutMs)
   const startedAt = clock.now()
-  return (phase) => Math.max(0, startedAt + phaseEnds[phase] * timeoutMs - clock.now())
+  return (phase) => {
+    if (timeoutMs === undefined && phase !== 'snapshot') return defaultMs[phase]
+    return Math.max(0, startedAt + phaseEnds[phase] * (timeoutMs ?? defaultTotalMs) - clock.now())
+  }
 }

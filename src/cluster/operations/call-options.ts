@@ -28,7 +28,8 @@ export interface StopOptions {
    *    as the {@link SnapshotPolicy} allows.
    *
    * 0 skips all phases. `writeTimeoutMs` applies afterwards.
-   * @defaultValue 5,000 for running jobs, and 1,000 for each other phase
+   * @defaultValue 5,000 for running jobs, 1,000 for each other phase, and the rest of those 9,000 for a
+   * snapshot
    */
   readonly timeoutMs?: number | undefined
   /**

@@ -78,14 +78,20 @@ clusterTest('a stop does not wait if the log has become long only since the star
   expect(await run(cluster, options, range(30))).toBeLessThan(100)
 })
 
+clusterTest('a stop without a timeout finishes an overdue snapshot that takes seconds', async (cluster) => {
+  await prepare(cluster, 30)
+  await run(cluster, { snapshots, machine: () => slowMachine(cluster, 3000) }, ['a'])
+  expect(await logLength(cluster)).toBeLessThan(10)
+})
+
 clusterTest('a stop waits for an overdue snapshot only until its timeout', async (cluster) => {
   await prepare(cluster, 30)
-  const options = { snapshots, machine: () => slowMachine(cluster, 3000) }
+  const options = { snapshots, machine: () => slowMachine(cluster, 12_000) }
   expect(await run(cluster, options, ['a'], 0)).toBeLessThan(100)
-  expect(await run(cluster, options, ['b'])).toBeLessThan(1100)
+  expect(await run(cluster, options, ['b'])).toBeLessThan(9100)
   expect(await logLength(cluster)).toBeGreaterThan(30)
 
-  expect(await run(cluster, options, ['c'], 60_000)).toBeLessThan(6500)
+  expect(await run(cluster, options, ['c'], 60_000)).toBeLessThan(25_000)
   expect(await logLength(cluster)).toBeLessThan(10)
 })
 
