@@ -29,9 +29,7 @@ const sealedMarks = /* @__PURE__ */ new WeakMap<object, Mark>()
 
 /** Returns the mark of an object, which is empty at the first call. */
 export function markOf(object: object): Mark {
-  let mark = Marked.markOf(object) ?? sealedMarks.get(object)
-  if (mark === undefined) sealedMarks.set(object, (mark = newMark()))
-  return mark
+  return Marked.markOf(object) ?? sealedMarks.getOrInsertComputed(object, newMark)
 }
 
 function newMark(): Mark {

@@ -34,11 +34,10 @@ export class LongWaits {
 
   /** Polls the holders of the lock `name` until `outcome` has settled. */
   add(name: string, outcome: Promise<unknown>): void {
-    const waits = this.#waits.get(name) ?? { requests: new Set(), ended: new AbortController() }
+    const waits = this.#waits.getOrInsert(name, { requests: new Set(), ended: new AbortController() })
     const request = { since: this.#context.clock.now() }
     if (waits.requests.size === 0) void detached(() => this.#poll(name, waits))
     waits.requests.add(request)
-    this.#waits.set(name, waits)
 
     const remove = (): void => {
       waits.requests.delete(request)
