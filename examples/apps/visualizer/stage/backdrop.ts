@@ -4,24 +4,33 @@ import { render, s, setAttr } from '../panels/dom.ts'
 import { nodeName } from '../trace/names.ts'
 import { formatCounts, type Side } from '../trace/partition.ts'
 import type { ClusterView } from '../trace/view.ts'
-import { type Box, hull, type Layout, type Point, radius, wallsOf } from './geometry.ts'
+import { type Box, boxAround, hull, type Layout, type Point, radius, wallsOf } from './geometry.ts'
+import type { LabelSpace } from './label-space.ts'
+import { pillSize } from './pill.ts'
 
 /** The height of the heading above each side of a partition. */
 export const headingHeight = 34
 const brick = { width: 12, height: 9 }
 
+/** A line of the text in the center of the nodes. `y` is its baseline. */
+interface NoteLine extends Point {
+  readonly className: string
+  readonly text: string
+}
+
 export class Backdrop {
   readonly element = s('g', { id: 'backdrop', role: 'img' })
 
-  draw(view: ClusterView, sides: readonly Side[], layout: Layout): void {
+  draw(view: ClusterView, sides: readonly Side[], layout: Layout, space: LabelSpace): void {
     const { positions, columns } = layout
-    render(this.element, [layout, JSON.stringify([view.config, sides])], () =>
+    const note = columns.length > 0 ? [] : placeNote(view, sides, positions, space)
+    render(this.element, [layout, JSON.stringify([view.config, sides, note])], () =>
       columns.length > 0
         ? [
             ...columns.map((column, index) => renderSide(sides[index] as Side, column)),
             ...wallsOf(layout).map((x) => renderWall(x, columns[0] as Box)),
           ]
-        : [...renderOutlines(view, layout), ...renderNote(view, sides, positions)],
+        : [...renderOutlines(view, layout), ...note.map(renderNoteLine)],
     )
     setAttr(this.element, 'aria-label', describeSides(sides))
   }
@@ -84,12 +93,13 @@ function renderOutlines({ config, nodes }: ClusterView, { positions, scale }: La
   return config.voters.length < nodes.length ? outline(config.voters, 'quorum incoming', 32) : []
 }
 
-/** Writes in the center of the nodes that there is no majority, or else what the joint outlines mean. */
-function renderNote(
+/** Returns the lines that say that there is no majority, or else what the joint outlines mean. */
+function placeNote(
   { config }: ClusterView,
   sides: readonly Side[],
   positions: ReadonlyMap<number, Point>,
-): SVGElement[] {
+  space: LabelSpace,
+): NoteLine[] {
   const points = [...positions.values()]
   const [first] = sides
   if (first === undefined || points.length < 3 || config.voters.length === 0) return []
@@ -109,7 +119,15 @@ function renderNote(
   }
   const x = points.reduce((sum, point) => sum + point.x, 0) / points.length
   const y = points.reduce((sum, point) => sum + point.y, 0) / points.length
-  return lines.map(([className, text], line) =>
-    s('text', { class: `note ${className}`, x, y: y + 8 + 15 * line }, text),
+  const placed = lines.map(([className, text], line) => ({ className, text, x, y: y + 8 + 15 * line }))
+  if (majority !== undefined) return placed
+
+  // Labels keep clear of the warning. On a small stage, it omits a line that a node would cover.
+  return placed.filter((line) =>
+    space.claim(boxAround({ x, y: line.y - 4 }, { ...pillSize(line.text, 1), height: 16 })),
   )
+}
+
+function renderNoteLine({ className, text, x, y }: NoteLine): SVGElement {
+  return s('text', { class: `note ${className}`, x, y }, text)
 }

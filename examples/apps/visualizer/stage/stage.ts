@@ -73,7 +73,8 @@ export class Stage {
       reducedMotion,
     )
 
-    // Text is placed in order of importance: names and roles, ballots and values, requests, and messages.
+    // Text is placed in order of importance: names and roles, ballots and values, the warning that there is
+    // no majority, requests, and messages.
     const space = new LabelSpace(this.#bounds)
     space.reserve(this.#captionBox)
     if (scope.parts.has('client')) space.reserve(this.#clientBox)
@@ -88,7 +89,7 @@ export class Stage {
     }
     for (const node of view.nodes) this.#glyphs.get(node.id)?.drawLabels(node, view, scope, space)
 
-    this.#backdrop.draw(view, sides, this.#layout)
+    this.#backdrop.draw(view, sides, this.#layout, space)
     this.#client.draw(frame, this.#clientOrigin, this.#layout, space, reducedMotion)
     this.#flights.draw(frame, this.#layout, space, reducedMotion)
     for (const element of byId('main').querySelectorAll('[data-subject]'))

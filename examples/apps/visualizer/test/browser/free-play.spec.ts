@@ -678,6 +678,17 @@ test.each([
   expect((await readLogs(page)).join()).toContain('learner n7')
 })
 
+test.each([
+  [360, 640, ['No majority']],
+  [1366, 768, ['No majority', '2 of 5 voters available']],
+])('keeps labels off the warning of a lost majority on a screen of %i by %i', async (width, height, note) => {
+  await page.setViewportSize({ width, height })
+  for (const node of [1, 2, 3]) await actOn(node, 'Crash')
+  await advance(page, 100)
+  expect(await page.evaluate(findStageFaults)).toEqual([])
+  expect(await texts('#backdrop .note')).toEqual(note)
+})
+
 /**
  * Plays 300 frames of 2 ms. Returns the text of each message, and its shape in every frame of its flight. It
  * runs in the page.

@@ -1,7 +1,7 @@
 /**
- * Lists what cannot be read on the stage and in the logs: a label that covers a role, another label or the
- * caption, a client's path that leaves the stage, and a membership change that its cell cuts off. It runs in
- * the page.
+ * Lists what cannot be read on the stage and in the logs: a label that covers a role, another label, the
+ * caption or the warning, a client's path that leaves the stage, and a membership change that its cell cuts
+ * off. It runs in the page.
  */
 export function findStageFaults(): string[] {
   const shown = (selector: string): Element[] =>
@@ -32,6 +32,14 @@ export function findStageFaults(): string[] {
     const b = caption.getBoundingClientRect()
     const overlap = Math.min(a.right - b.left, b.right - a.left, a.bottom - b.top, b.bottom - a.top)
     if (overlap > 2) faults.push(`"${text}" covers the caption`)
+  }
+
+  for (const note of shown('.note.warning, .note.warning + .note')) {
+    const b = note.getBoundingClientRect()
+    for (const { text, box: a } of labels) {
+      const overlap = Math.min(a.right - b.left, b.right - a.left, a.bottom - b.top, b.bottom - a.top)
+      if (overlap > 4) faults.push(`"${text}" covers "${note.textContent}"`)
+    }
   }
 
   const stage = document.getElementById('stage')!.getBoundingClientRect()
