@@ -1,5 +1,6 @@
 /** Reads and checks the whole file of an import, in any of its formats. */
 
+import { backupMagic } from '../../cluster/snapshots/backup-format.ts'
 import type { Invocation } from '../command.ts'
 import { usageError } from '../errors.ts'
 import { printable } from '../terminal.ts'
@@ -24,6 +25,10 @@ export async function readImportFile(map: RemoteMap, invocation: Invocation): Pr
   const type = valueTypeOption(values)
   const name = describeFile(args[1])
   const bytes = await readInput(args[1], maxImportBytes, terminal)
+  if (bytes.toString('latin1', 0, backupMagic.length) === backupMagic)
+    throw usageError(
+      `Cannot import ${name}, because it is a backup. Use \`map export NAME --backup FILE\` first`,
+    )
   const changes = new Map<string, PendingChange>()
   const add: AddEntry = (entry) => {
     if (changes.has(entry.key)) throw new InputError('repeats an earlier key')
@@ -48,7 +53,10 @@ export async function readImportFile(map: RemoteMap, invocation: Invocation): Pr
   if (values.prune !== true) return { changes, omissions, origin: undefined }
 
   if (origin === undefined) refusePruning(name, 'it is not exactly one complete output of `map export`')
-  if (changes.size === 0) refusePruning(name, 'it has no keys. To delete all keys, use `map delete`')
+  if (changes.size === 0) {
+    const option = origin.prefix === '' ? '--all' : `--prefix=${printable(origin.prefix)}`
+    refusePruning(name, `it has no keys. To delete the keys that it lacks, use \`map delete\` with ${option}`)
+  }
   const outside = changes.keys().find((key) => !key.startsWith(origin.prefix))
   if (outside !== undefined)
     refusePruning(name, `its key ${printable(outside)} lacks its prefix ${printable(origin.prefix)}`)

@@ -122,7 +122,8 @@ async function readValue({ args, values, terminal }: Invocation): Promise<unknow
 /** A program that fails usually prints nothing, and a pipeline does not pass its failure on. */
 async function readValueFile(file: string, terminal: Terminal): Promise<Buffer> {
   const bytes = await readInput(file, maxValueFileBytes, terminal)
-  if (bytes.length > 0) return bytes
+  // Windows PowerShell starts even an empty file with a byte order mark.
+  if (bytes.length > 0 && !bytes.equals(Buffer.from('\uFEFF'))) return bytes
   throw usageError(
     `Cannot set the key, because ${describeFile(file)} is empty. To set an empty value, pass "" as VALUE, with --as text or --as bytes`,
   )

@@ -40,7 +40,7 @@ export interface BackupInfo {
   readonly createdAt: number
 }
 
-const magic = 'QRTB'
+export const backupMagic = 'QRTB'
 const versions = { oldest: 3, current: 4 }
 const maxFrameBytes = 256 * 1024
 
@@ -58,7 +58,7 @@ export async function* encodeBackup(
     bytes.set(encodeUint32(crc), 4 + payload.length)
     return bytes
   }
-  yield Uint8Array.of(...encodeText(magic), versions.current)
+  yield Uint8Array.of(...encodeText(backupMagic), versions.current)
   yield frame(encodeText(JSON.stringify(info)))
   for await (const chunk of data)
     for (let offset = 0; offset < chunk.length; offset += frameBytes)
@@ -75,8 +75,8 @@ export async function decodeBackup(
   backup: Chunks,
 ): Promise<{ readonly info: BackupInfo; readonly data: AsyncIterable<Uint8Array> }> {
   const reader = new ChunkReader(backup)
-  const prefix = await reader.read(magic.length + 1)
-  if (prefix === null || String.fromCharCode(...prefix.subarray(0, -1)) !== magic)
+  const prefix = await reader.read(backupMagic.length + 1)
+  if (prefix === null || String.fromCharCode(...prefix.subarray(0, -1)) !== backupMagic)
     throw new BackupError('it is empty, or is not a quorate backup')
   assertFormatVersion('the backup', prefix.at(-1) as number, versions)
   const data = readFrames(reader, prefix.length)

@@ -1,5 +1,6 @@
 /** What `quorate-raft map set` does with a time to live, and the slips that it refuses. */
 
+import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { MapCluster } from './cluster.ts'
 
@@ -56,7 +57,11 @@ test('empty input leaves the value as it is, and an empty argument empties it', 
   await flags.set('key', 'old')
   for (const type of ['json', 'text', 'bytes'])
     expect(await cluster.error(2, `set flags key --file - --as ${type}`, { input: '' })).toContain('is empty')
+  const markOnly = { input: '\uFEFF' }
+  expect(await cluster.error(2, 'set flags key --file - --as text', markOnly)).toContain('is empty')
   expect(await flags.get('key')).toBe('old')
+  await cluster.out('set flags key --file - --as text', { input: '\uFEFFa' })
+  expect(await flags.get('key')).toBe('a')
   await cluster.out(['set', 'flags', 'key', '', '--as', 'text'])
   expect(await flags.get('key')).toBe('')
   await cluster.out(['set', 'flags', 'key', '', '--as', 'bytes'])
@@ -72,6 +77,21 @@ test.each([
   expect(await cluster.error(2, command, { typed })).toContain('Pass --yes')
   await cluster.out(`${command} --yes`, { typed })
   expect(await cluster.maps.flags.get('key')).toBe(2)
+})
+
+test('the advice for an export without keys deletes only the keys under its prefix', async () => {
+  const { flags } = cluster.maps
+  const input = await cluster.out('export flags --prefix beta/')
+  await flags.set('beta/a', 1)
+  await flags.set('key', 1)
+  const error = await cluster.error(2, 'import flags - --overwrite --prune', { input })
+  await cluster.out(`delete flags --yes ${/`map delete` with (\S+)/.exec(error)?.[1]}`)
+  expect([await flags.get('beta/a'), await flags.get('key')]).toEqual([undefined, 1])
+})
+
+test('the advice for the import of a backup is to export from it', async () => {
+  const backup = join(import.meta.dirname, '../../compatibility/fixtures/1.0.0-rc.1/values.backup')
+  expect(await cluster.error(2, ['import', 'flags', backup])).toContain('`map export NAME --backup FILE`')
 })
 
 test('an option with a value must not be repeated, unlike a flag or an argument', async () => {
