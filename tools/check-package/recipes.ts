@@ -250,7 +250,7 @@ export async function checkNestjs(project: string): Promise<void> {
   await using recipe = new Recipe(project, 'nestjs', 'main.js')
   const options = '--strict --module nodenext --experimentalDecorators --emitDecoratorMetadata --skipLibCheck'
   await recipe.sh(`${install} @nestjs/common@12 @nestjs/core@12 @nestjs/platform-express@12`)
-  await recipe.sh(`node ../../node_modules/typescript/bin/tsc ${options} main.ts`)
+  await recipe.sh(`node ../../node_modules/typescript/bin/tsc ${options} --types node main.ts`)
   await checkServers(recipe)
   await checkFailures(recipe)
   await checkBusyConnection(recipe)
