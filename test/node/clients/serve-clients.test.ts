@@ -54,6 +54,7 @@ test('restricts clients by the names in their certificates, but neither members 
   for (const names of [['constructor'], ['gateway', 'constructor']])
     await expect(accessOf(...names.map(clientUri))).rejects.toMatchObject({
       code: 'ERR_TRANSPORT_HANDSHAKE',
+      fix: expect.not.stringContaining('revoked') as unknown,
       message: expect.stringContaining(
         '`permissions` of node a do not list the client constructor',
       ) as unknown,
