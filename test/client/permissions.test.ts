@@ -194,6 +194,17 @@ test('a lock, and a write with its fence, wait for the rollout of a new machine'
   expect(await written).toBe(1)
 })
 
+test('a member that lacks a new machine still protects the idempotency keys of its callers', async () => {
+  const { cluster } = await startCluster({ app: { flags: 'write', locks: 'write', jobs: 'write' } })
+  const { flags } = (await cluster.connect({ name: 'app' })).machines
+  const options = { idempotencyKey: 'billing:1' }
+  await expect(flags.with(options).increment('n')).rejects.toMatchObject({ code })
+  expect(await flags.with({ idempotencyKey: 'app:1' }).increment('n')).toBe(1)
+
+  const node = await cluster.restartNode('node-1', { machines: { ...machines, payments: map<number>() } })
+  expect(await node.machines.payments.with(options).increment('n')).toBe(1)
+})
+
 test('an unlisted client learns why, and uses a member that lists it', async () => {
   const { cluster, logs } = await startCluster({}, 3)
   await expect(cluster.connect({ name: 'app' })).rejects.toMatchObject({

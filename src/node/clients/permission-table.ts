@@ -16,14 +16,12 @@ export type Access = ClientPermissions[string][string]
 export class PermissionTable {
   /** Maps, so that a name such as `constructor` is an ordinary name. Both levels are sorted. */
   readonly #clients = new Map<string, ReadonlyMap<string, Access>>()
-  readonly #machines: readonly string[]
 
   /**
    * @param machines - the names of the member's machines
    * @throws OptionsError if the option is invalid
    */
   constructor(option: unknown, machines: readonly string[]) {
-    this.#machines = machines
     for (const [client, entry] of entriesOf('permissions', option)) {
       // The idempotency keys of the client `a:b` would also be those of the client `a`.
       if (client.includes(':')) {
@@ -59,8 +57,10 @@ export class PermissionTable {
     return granted === 'write' || granted === access
   }
 
+  /** Requires `'*'`, because during a rollout other members have machines that this member does not know. */
   allowsAllWrites(client: string): boolean {
-    return this.#machines.every((machine) => this.allows(client, machine, 'write'))
+    const grants = this.#clients.get(client)
+    return grants?.has('*') === true && grants.values().every((access) => access === 'write')
   }
 
   /** Options that differ only in their order give the same JSON. */

@@ -94,7 +94,7 @@ export class Permissions {
   #assertOwnKey(owners: readonly string[], key: unknown, machine: string): void {
     const client = owners.find((name) => typeof key !== 'string' || !key.startsWith(`${name}:`))
     if (client === undefined) return
-    const need = `write access to every machine, which a command of ${machine} needs if its idempotency key does not start with "${client}:"`
+    const need = `write access to every machine ("*"), which a command of ${machine} needs if its idempotency key does not start with "${client}:"`
     const fix =
       owners.length === 1
         ? 'Give new keys that prefix, but never change the key of a retry'

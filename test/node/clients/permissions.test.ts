@@ -232,12 +232,13 @@ clusterTest('a client can use only its own idempotency keys, which are stored un
     expect(message).toMatch(/client gateway write access to every machine.* limits .*"gateway:"/)
     expect(message).not.toContain('private')
   }
-  expect((await increment('almost', 'private')).outcome).toBe(denied)
+  // `each` names all machines of this member, but another member may have more.
+  for (const name of ['almost', 'each']) expect((await increment(name, 'private')).outcome).toBe(denied)
   expect(JSON.stringify(cluster.host(1).logs)).not.toContain('private')
 
   // The refused commands have neither counted nor used up the key.
   expect(await on(2).limits.with({ idempotencyKey: 'private' }).increment('n')).toBe(1)
-  for (const name of ['star', 'each']) expect((await increment(name, 'private')).value).toBe(1)
+  expect((await increment('star', 'private')).value).toBe(1)
   expect((await increment('gateway', 'gateway:1')).value).toBe(2)
   expect(await on(2).limits.with({ idempotencyKey: 'gateway:1' }).increment('n')).toBe(2)
 })
