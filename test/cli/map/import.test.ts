@@ -84,6 +84,18 @@ test('for any two maps, --dry-run predicts the import, and --overwrite --prune m
   await fc.assert(property, { numRuns: 12 })
 })
 
+test('--overwrite restores a Buffer that has become a Uint8Array, and ignores the order of properties', async () => {
+  const original = { bytes: Buffer.of(1), nested: [Uint8Array.of(1)], object: { a: Buffer.of(1), b: 2 } }
+  await fill(original)
+  const input = await cluster.out('export flags')
+  await fill({ bytes: Uint8Array.of(1), nested: [Buffer.of(1)], object: { b: 2, a: Buffer.of(1) } })
+  expect(await cluster.out('import flags -', { input })).toContain('3 keys already had the same value')
+  const overwrite = 'import flags - --overwrite'
+  expect(await cluster.out(`${overwrite} --dry-run`, { input })).toMatch(/^change bytes\nchange nested\nThe/)
+  expect(await cluster.out(overwrite, { input })).toContain('Imported 2 keys.')
+  expect(await contents()).toStrictEqual(original)
+})
+
 describe('--dry-run', () => {
   test('lists the keys without their values, and neither asks nor writes', async () => {
     await fill({ same: 1, other: 'hunter2', 'extra\u001B': 'hunter2' })

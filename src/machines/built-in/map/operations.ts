@@ -211,7 +211,8 @@ export function chooseAction(
   mayReplace: boolean,
 ): 'write' | 'keep' | 'none' {
   if (current === undefined) return value === undefined ? 'none' : 'write'
-  const isSame = validateValue(value) === null && matches(current.value, value)
+  // A replacement must also restore the type of bytes, because a Uint8Array lacks the methods of a Buffer.
+  const isSame = validateValue(value) === null && matches(current.value, value, mayReplace)
   if (!mayReplace) return isSame ? 'none' : 'keep'
   if (current.isRegistered) return takesOver ? 'write' : 'keep'
   return isSame && ttlMs === undefined && current.expiresInMs === null ? 'none' : 'write'
