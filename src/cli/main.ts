@@ -16,7 +16,9 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   // A reader such as `head` may close the pipe early.
   if (error.code === 'EPIPE') return interrupted.abort(error)
   process.stderr.write(`quorate-raft: Cannot write the output: ${error.code}\n`)
-  process.exit(exitCodes.cannotRun)
+  // `map get` reserves the code of a failure for a missing key.
+  const isMapGet = ['map', 'get'].every((word) => process.argv.includes(word))
+  process.exit(isMapGet ? exitCodes.cannotRun : exitCodes.failure)
 })
 // Standard error may be on the same full disk. Unhandled, its error would replace the exit code.
 process.stderr.on('error', () => {})

@@ -2,6 +2,7 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { text } from 'node:stream/consumers'
@@ -41,19 +42,26 @@ function shell({ address }: Member, script: string) {
   return { child, result }
 }
 
-test('a short write to a file fails the command, and a closed pipe ends it silently', async () => {
+test('a short write or a reset socket fails the command, and a closed pipe ends it silently', async () => {
   const member = await start(1)
+  await using server = createServer((socket) => socket.resetAndDestroy()).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const socket = `/dev/tcp/127.0.0.1/${(server.address() as AddressInfo).port}`
   // The kernel cuts a write at this limit, as it does on a full disk. `get` writes only once.
   const results = await Promise.all([
     shell(member, 'ulimit -f 400; "$@" get m k0 --json >"$OUT"').result,
     shell(member, 'ulimit -f 400; "$@" list m >"$OUT"').result,
     shell(member, 'set -o pipefail; "$@" list m | head -c 1').result,
+    shell(member, `"$@" get m k0 --json >${socket}`).result,
+    shell(member, `"$@" list m >${socket}`).result,
   ])
   const error = 'quorate-raft: Cannot write the output: EFBIG\n'
   expect(results).toEqual([
     { code: 2, error },
     { code: 1, error },
     { code: 130, error: '' },
+    { code: 2, error: error.replace('EFBIG', 'ECONNRESET') },
+    { code: 1, error: error.replace('EFBIG', 'ECONNRESET') },
   ])
 })
 
