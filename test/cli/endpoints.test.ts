@@ -50,13 +50,13 @@ test('status shows that a member that is down has other credentials', async () =
   }, 30_000)
 })
 
-test('a status request listens for Ctrl-C only while it is pending', async () => {
+test('Ctrl-C ends a status request, and no request leaves a listener behind', async () => {
   const interrupted = new AbortController()
   const client = new Client({}, new Terminal(process, interrupted.signal))
   const endpoint = await freeAddress()
   await client.ask(endpoint)
+  expect(getEventListeners(interrupted.signal, 'abort')).toEqual([])
   const pending = client.ask(endpoint)
-  expect(getEventListeners(interrupted.signal, 'abort')).toHaveLength(1)
   interrupted.abort(new Error('interrupted'))
   await expect(pending).rejects.toThrow('interrupted')
 })
