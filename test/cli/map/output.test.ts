@@ -44,7 +44,10 @@ function shell({ address }: Member, script: string) {
 
 test('a short write or a reset socket fails the command, and a closed pipe ends it silently', async () => {
   const member = await start(1)
-  await using server = createServer((socket) => socket.resetAndDestroy()).listen(0, '127.0.0.1')
+  await using server = createServer((socket) => socket.once('data', () => socket.resetAndDestroy())).listen(
+    0,
+    '127.0.0.1',
+  )
   await once(server, 'listening')
   const socket = `/dev/tcp/127.0.0.1/${(server.address() as AddressInfo).port}`
   // The kernel cuts a write at this limit, as it does on a full disk. `get` writes only once.
@@ -52,8 +55,8 @@ test('a short write or a reset socket fails the command, and a closed pipe ends 
     shell(member, 'ulimit -f 400; "$@" get m k0 --json >"$OUT"').result,
     shell(member, 'ulimit -f 400; "$@" list m >"$OUT"').result,
     shell(member, 'set -o pipefail; "$@" list m | head -c 1').result,
-    shell(member, `"$@" get m k0 --json >${socket}`).result,
-    shell(member, `"$@" list m >${socket}`).result,
+    shell(member, `{ echo; "$@" get m k0 --json; } >${socket}`).result,
+    shell(member, `{ echo; "$@" list m; } >${socket}`).result,
   ])
   const error = 'quorate-raft: Cannot write the output: EFBIG\n'
   expect(results).toEqual([
