@@ -12,6 +12,7 @@ import { TestCa } from '../../../tools/support/certificates.ts'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { freeAddress } from '../../node/nodes.ts'
 import { quorate } from '../../support/command.ts'
+import { skipOn } from '../../support/runtimes.ts'
 
 const utf16 = (text: string) => Buffer.from(`\uFEFF${text}`, 'utf16le').toString()
 
@@ -44,6 +45,7 @@ test.each([
   ['UTF-16', utf16(`${secrets[0]}\r\n`)],
   ['RTF', `{\\rtf1\\ansi\\ansicpg1252\n\\f0\\fs24 ${secrets[0]}}`],
 ])('the command names the cause of a refused secret file: %s', async (cause, text) => {
+  skipOn('Bun', 'Bun refuses `secret`')
   const file = join(temporaryDirectory(), 'secret')
   writeFileSync(file, text)
   const { code, error } = await quorate('status', '--endpoints', await freeAddress(), '--secret-file', file)
