@@ -9,6 +9,7 @@ import { defineMachine, table } from 'quorate-raft/machines'
 import { afterAll, expect, test } from 'vitest'
 import { MachineSet } from '../../../src/machines/machine-set.ts'
 import { retainedBytes } from '../../support/gc.ts'
+import { skipOn } from '../../support/runtimes.ts'
 
 const notes = defineMachine({
   state: () => ({ rows: table<string>() }),
@@ -28,6 +29,7 @@ test.each([
   ['Latin-1 text', 2000, 'é'.repeat(3000)],
   ['text with one character outside Latin-1', 1000, `€${'x'.repeat(3000)}`],
 ])('the estimate is close to the memory of %s', (_, count, text) => {
+  skipOn('Deno', 'on Deno, `process.memoryUsage()` reports no `arrayBuffers`')
   const set = new MachineSet({ notes })
   measuredSets.push(set)
   const before = retainedBytes()

@@ -123,7 +123,7 @@ class RegisteredKey {
       void this.#keepOnly([claim, ...without(this.#claims, replaced)])
       // A listener may compare handles, so the caller must have the new one first. The reason is not
       // `taken-over`, because a listener that answers a takeover by registering again would never stop.
-      if (earlier !== null) this.#context.clock.defer(() => earlier.abort())
+      if (earlier !== null) abortLater(this.#context, earlier)
     } catch (error) {
       const mayBeNeeded = this.#present !== null || this.#pendingCalls > 1
       if (error instanceof OutcomeUnknownError && mayBeNeeded) this.#claims = [claim, ...this.#claims]
@@ -216,6 +216,14 @@ class RegisteredKey {
  */
 function without(claims: readonly Claim[], excluded: readonly Claim[]): Claim[] {
   return claims.filter((claim) => !excluded.includes(claim))
+}
+
+/**
+ * The stack trace of the reason may keep this closure. One in `register` would keep the next registration, so
+ * an application that holds its first signal would hold all later ones.
+ */
+function abortLater({ clock }: ClientContext, controller: AbortController): void {
+  clock.defer(() => controller.abort())
 }
 
 /** Returns an unsupported value as it is, so that the schema of the call reports it. */

@@ -48,7 +48,8 @@ const operations: Record<string, Operation> = {
     const request = machines.locks.acquire('held', { signal: controller.signal })
     await machines.locks.query('held')
     controller.abort()
-    await expect(request).rejects.toBeDefined()
+    // Vitest would keep the reason of `rejects` until the test ends, and on Deno the signal with it.
+    expect(await request.catch((reason: unknown) => reason === controller.signal.reason)).toBe(true)
     return [controller.signal]
   },
   election: async (machines, signal) => {
@@ -84,6 +85,8 @@ test.for(['follower', 'client'] as const)(
       inUse.push(machines, await machines.locks.acquire('held'), await machines.values.register('held', 1))
       inUse.push(await machines.locks.acquire('semaphore', { limit: 2 }))
       for (const [name, operation] of Object.entries(operations)) {
+        // An application may keep its first round, and so may V8, through a getter in a hidden class.
+        inUse.push(await operation(machines, signal))
         const objects: object[] = []
         for (let round = 0; round < 3; round++) objects.push(...(await operation(machines, signal)))
         refs.set(
