@@ -12,7 +12,7 @@ export function deferred<T = void>(): Deferred<T> {
   return resolvers
 }
 
-/** Like `Promise.try`, which settles earlier on Bun and Deno, so that a seed could replay differently there. */
+/** Like `Promise.try`, which settles earlier on Bun and Deno, and could change the replay of a seed there. */
 export function promiseTry<T>(operation: () => T | PromiseLike<T>): Promise<T> {
   return new Promise((resolve) => resolve(operation()))
 }

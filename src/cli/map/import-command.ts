@@ -79,7 +79,7 @@ async function importFile(map: RemoteMap, file: ImportFile, invocation: Invocati
   }
 }
 
-/** Compares the file with one state of the map. It sends only a scan, which no member can take for a change. */
+/** Compares the file with one state of the map. It only sends a scan, so no member can write. */
 async function preview(map: RemoteMap, file: ImportFile, { values }: Invocation): Promise<Outcome> {
   const { changes, origin, omissions } = file
   const missing = new Set(changes.keys())

@@ -30,8 +30,8 @@ interface Applicant {
 }
 
 /**
- * Present if the member's data was unusable and has been set aside (`node/member/repair.ts`). The node then joins in
- * place of its former self, and never bootstraps a cluster.
+ * Present if the member's data was unusable and has been set aside (`node/member/repair.ts`). The node then
+ * joins in place of its former self, and never bootstraps a cluster.
  */
 export interface Rejoin {
   /** Addresses to ask besides those in the options. */

@@ -34,14 +34,14 @@ export interface Observation {
 /**
  * The next {@link Row}, apart from its term and offset. The first case that applies decides:
  *
- * | Case        | Situation                                                | Adds downtime | Steps            |
- * |-------------|----------------------------------------------------------|---------------|------------------|
- * | `first`     | There is no row                                          | No            | None             |
- * | `current`   | The row has this term and offset, and needs no new doubt | No            | Are not written  |
- * | `behind`    | In sum, the clocks have stepped back                     | No            | Sum and doubt    |
- * | `restarted` | The cluster may have stopped since the row               | Yes           | None             |
- * | `ahead`     | In sum, the clocks have stepped forward while it ran     | No            | Sum              |
- * | `level`     | The steps cancel out, or only the term has changed       | No            | None             |
+ * | Case        | Situation                                                | Adds downtime | Steps          |
+ * |-------------|----------------------------------------------------------|---------------|----------------|
+ * | `first`     | There is no row                                          | No            | None           |
+ * | `current`   | The row has this term and offset, and needs no new doubt | No            | Not written    |
+ * | `behind`    | In sum, the clocks have stepped back                     | No            | Sum and doubt  |
+ * | `restarted` | The cluster may have stopped since the row               | Yes           | None           |
+ * | `ahead`     | In sum, the clocks have stepped forward while it ran     | No            | Sum            |
+ * | `level`     | The steps cancel out, or only the term has changed       | No            | None           |
  */
 export interface Decision {
   readonly case: 'first' | 'current' | 'behind' | 'restarted' | 'ahead' | 'level'
