@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { hidePassword } from '../base/errors.ts'
-import { timeoutHint } from '../common/errors.ts'
+import { timeoutHint } from '../common/api/errors.ts'
 import {
   type AdminRequest,
   type AdminRequests,

@@ -1,6 +1,6 @@
 /** The commands for the jobs of a `scheduler`. */
 
-import { escapeControls } from '../common/text.ts'
+import { escapeControls } from '../common/diagnostics/text.ts'
 import { type JobInfo, listAllJobs } from '../machines/built-in/jobs/info.ts'
 import type { Command, Commands, Invocation } from './command.ts'
 import { CommandError } from './errors.ts'

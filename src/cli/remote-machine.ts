@@ -1,6 +1,6 @@
 /** Finds the machines of a running cluster by their kind, and calls their commands and queries. */
 
-import { parseValue, stringifyValue } from '../common/codecs.ts'
+import { parseValue, stringifyValue } from '../common/encoding/codecs.ts'
 import type { Client } from './client.ts'
 import { connectionOptions, type Invocation, type OptionName } from './command.ts'
 import { connect } from './connect.ts'

@@ -36,5 +36,5 @@ export {
   RefusedError,
   ResultCodecError,
   ResultOutdatedError,
-} from '../common/errors.ts'
+} from '../common/api/errors.ts'
 export { TransportError } from '../transport/tcp/errors.ts'

@@ -15,11 +15,11 @@
  * A client that has lost its member is still `serving` while the link looks for another member.
  */
 
-import { deferred, settlesWithin } from '../common/async.ts'
-import { type RefusedError, withoutFix } from '../common/errors.ts'
-import { type StopBudget, stopBudget } from '../common/stop-budget.ts'
-import { StopHooks } from '../common/stop-hooks.ts'
-import type { Cancellation } from '../common/waiters.ts'
+import { type RefusedError, withoutFix } from '../common/api/errors.ts'
+import { deferred, settlesWithin } from '../common/time/async.ts'
+import { type StopBudget, stopBudget } from '../common/time/stop-budget.ts'
+import { StopHooks } from '../common/time/stop-hooks.ts'
+import type { Cancellation } from '../common/time/waiters.ts'
 import type { Calls } from './calls.ts'
 import type { Link } from './link.ts'
 import type { SearchOptions } from './member-search.ts'

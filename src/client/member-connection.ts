@@ -19,11 +19,11 @@
  */
 
 import { InvariantError } from '../base/errors.ts'
-import { type Deferred, deferred } from '../common/async.ts'
-import type { Clock } from '../common/clock.ts'
-import { parseValue } from '../common/codecs.ts'
-import type { Encoded } from '../common/encoded.ts'
-import { RefusedError } from '../common/errors.ts'
+import { RefusedError } from '../common/api/errors.ts'
+import { parseValue } from '../common/encoding/codecs.ts'
+import type { Encoded } from '../common/encoding/encoded.ts'
+import { type Deferred, deferred } from '../common/time/async.ts'
+import type { Clock } from '../common/time/clock.ts'
 import {
   type Channel,
   type ChannelError,

@@ -24,10 +24,10 @@
  * one.
  */
 
-import { type Deferred, deferred, settlesWithin } from '../common/async.ts'
-import type { Clock } from '../common/clock.ts'
-import { RefusedError, withoutFix } from '../common/errors.ts'
-import type { Log } from '../common/logger.ts'
+import { RefusedError, withoutFix } from '../common/api/errors.ts'
+import type { Log } from '../common/diagnostics/logger.ts'
+import { type Deferred, deferred, settlesWithin } from '../common/time/async.ts'
+import type { Clock } from '../common/time/clock.ts'
 import type { Random } from '../core/random.ts'
 import { type ClientTransport, electionGraceMs, MemberConnection } from './member-connection.ts'
 import type { ChannelError, MemberSource, MemberStatus } from './protocol.ts'

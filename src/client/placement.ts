@@ -8,7 +8,7 @@
  * keep their order, and none is sent twice. If no such moment comes, the client stays.
  */
 
-import { RefusedError } from '../common/errors.ts'
+import { RefusedError } from '../common/api/errors.ts'
 import { MemberConnection } from './member-connection.ts'
 import type { SearchOptions } from './member-search.ts'
 import type { MemberStatus, Request } from './protocol.ts'

@@ -6,8 +6,8 @@
  * subscribes again once the application has emptied the queue.
  */
 
-import { onAbort } from '../common/async.ts'
-import type { Clock } from '../common/clock.ts'
+import { onAbort } from '../common/time/async.ts'
+import type { Clock } from '../common/time/clock.ts'
 import { withoutBarrier, type Watched, type WatchOptions } from '../machines/api/watch.ts'
 import { BaseWatcher } from '../machines/watch/base-watcher.ts'
 import { convertEvent, type EventVersions } from '../machines/watch/conversion.ts'

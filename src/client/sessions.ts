@@ -4,8 +4,8 @@
  */
 
 import type { CallOptions } from '../cluster/api/options.ts'
-import type { Clock } from '../common/clock.ts'
-import { RefusedError } from '../common/errors.ts'
+import { RefusedError } from '../common/api/errors.ts'
+import type { Clock } from '../common/time/clock.ts'
 import type { Request } from './protocol.ts'
 
 interface Session {

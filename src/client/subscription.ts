@@ -6,7 +6,7 @@
  * A position identifies an event in the history of a machine, and is the same on every member.
  */
 
-import { detach, type Encoded, fromReference } from '../common/encoded.ts'
+import { detach, type Encoded, fromReference } from '../common/encoding/encoded.ts'
 import { type CallTime, revisionAt } from '../machines/watch/history.ts'
 import type { MemberConnection } from './member-connection.ts'
 import {

@@ -4,7 +4,7 @@
  * would be applied after its caller has given up.
  */
 
-import type { RequestContext } from '../common/waiters.ts'
+import type { RequestContext } from '../common/time/waiters.ts'
 
 /** Covers a pause that earlier responses do not predict, such as a garbage collection. */
 const minShareOfTimeout = 0.1

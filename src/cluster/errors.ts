@@ -18,4 +18,4 @@ export {
   VersionError,
   ShutdownTimeoutError,
   ShutOutError,
-} from '../common/errors.ts'
+} from '../common/api/errors.ts'

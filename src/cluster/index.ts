@@ -35,24 +35,24 @@ export type { Consistency, ProposeOptions, ReadOptions } from './operations/node
 export type { StopOptions } from './operations/call-options.ts'
 export type { CallOptions, AutopilotOptions, RaftNodeOptions, SnapshotPolicy } from './api/options.ts'
 export type { Applied } from './state/command-executor.ts'
-export type { Health } from '../common/health.ts'
+export type { Health } from '../common/api/health.ts'
 export type { ClusterStatus, MemberStatus } from './operations/cluster-status.ts'
 export type { NodeStatus } from './operations/status.ts'
-export type { Logger } from '../common/logger.ts'
-export type { JobMetrics } from '../common/job-metrics.ts'
+export type { Logger } from '../common/diagnostics/logger.ts'
+export type { JobMetrics } from '../common/api/job-metrics.ts'
 export type { FollowerMetrics, Latency, MachineMetrics, Metrics } from './api/metrics.ts'
 export type { Leadership, LeaderTask } from './requests/leader-tasks.ts'
 export type { Member } from './api/members.ts'
 export type { MembershipChange } from './state/membership-change.ts'
 export type { EventStream, NodeEvent, NodeEvents } from './api/events.ts'
-export type { Clock } from '../common/clock.ts'
+export type { Clock } from '../common/time/clock.ts'
 export type {
   ClusterTransport,
   ClusterTransportHandler,
   MinimalClusterTransport,
 } from '../transport/cluster-transport.ts'
 export * from './errors.ts'
-export { bytesCodec, jsonCodec } from '../common/codecs.ts'
+export { bytesCodec, jsonCodec } from '../common/encoding/codecs.ts'
 export type {
   ApplyContext,
   Revision,
@@ -63,4 +63,4 @@ export type {
   SnapshotBytes,
   SnapshotView,
   StateMachine,
-} from '../common/state-machine.ts'
+} from '../common/api/state-machine.ts'

@@ -1,5 +1,5 @@
-import { parseBorrowing } from '../common/codecs.ts'
-import type { Encoded } from '../common/encoded.ts'
+import { parseBorrowing } from '../common/encoding/codecs.ts'
+import type { Encoded } from '../common/encoding/encoded.ts'
 import type { Instance } from './replica/instance.ts'
 
 /**

@@ -30,7 +30,7 @@
 
 export { openNode, type OpenNodeOptions } from './open-node.ts'
 export type { RaftNode } from '../cluster/raft-node.ts'
-export type { StateMachine } from '../common/state-machine.ts'
+export type { StateMachine } from '../common/api/state-machine.ts'
 export type { DirectoryOptions } from './member/directory.ts'
 export type { NetworkOptions } from './member/network.ts'
 export type { ClientPermissions } from './clients/permission-table.ts'

@@ -3,7 +3,7 @@
 import { RaftError } from '../base/errors.ts'
 import type { RaftNode } from '../cluster/raft-node.ts'
 import type { Lifecycle } from '../cluster/runtime/lifecycle.ts'
-import { withoutFix } from '../common/errors.ts'
+import { withoutFix } from '../common/api/errors.ts'
 
 interface Run {
   readonly name: string

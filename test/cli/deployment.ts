@@ -7,7 +7,7 @@ import { rmSync } from 'node:fs'
 import type { TransportMessage } from 'quorate-raft'
 import type { ClusterTransport } from 'quorate-raft/cluster'
 import { expect, onTestFinished, vi } from 'vitest'
-import { systemClock } from '../../src/common/clock.ts'
+import { systemClock } from '../../src/common/time/clock.ts'
 import {
   counter,
   freeAddress,

@@ -2,7 +2,7 @@
 
 import { type MachineNode, scheduler } from 'quorate-raft/machines'
 import { expect, test, vi } from 'vitest'
-import { systemClock } from '../../src/common/clock.ts'
+import { systemClock } from '../../src/common/time/clock.ts'
 import { aborted } from '../machines/cluster.ts'
 import { Member } from '../node/nodes.ts'
 import { quorate } from '../support/command.ts'

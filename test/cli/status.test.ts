@@ -6,7 +6,7 @@ import { diagnose } from '../../src/cli/diagnosis.ts'
 import { fromFailure, toCommandError } from '../../src/cli/errors.ts'
 import { formatStatus } from '../../src/cli/status.ts'
 import type { MemberStatus } from '../../src/cluster/operations/cluster-status.ts'
-import type { Health } from '../../src/common/health.ts'
+import type { Health } from '../../src/common/api/health.ts'
 import { handshakeError } from '../../src/transport/tcp/errors.ts'
 import { sameReleaseFix } from '../../src/transport/tcp/handshake.ts'
 

@@ -4,7 +4,7 @@ import type { NodeId, TransportMessage } from 'quorate-raft'
 import { encodeRequest } from '../../src/cluster/peers/rpc/request-envelope.ts'
 import type { RpcRequest } from '../../src/cluster/peers/rpc/rpc.ts'
 import { encodeEnvelope } from '../../src/cluster/state/envelope.ts'
-import { deferred } from '../../src/common/async.ts'
+import { deferred } from '../../src/common/time/async.ts'
 import { type Host, ListMachine, type NodeCluster, type TestNode } from '../support/node-cluster.ts'
 
 /** Returns `[0, 1, ..., length - 1]`. */

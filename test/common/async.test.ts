@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
-import { settlesWithin } from '../../src/common/async.ts'
-import { type Clock, systemClock } from '../../src/common/clock.ts'
+import { settlesWithin } from '../../src/common/time/async.ts'
+import { type Clock, systemClock } from '../../src/common/time/clock.ts'
 
 test('a wait whose deadline has passed ends without a negative delay', async () => {
   const setTimer = vi.fn<Clock['setTimer']>((_, callback) => {

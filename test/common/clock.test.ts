@@ -1,7 +1,7 @@
 import { MemNetwork, MemStorage, MemTransport } from 'quorate-raft'
 import { RaftNode } from 'quorate-raft/cluster'
 import { expect, onTestFinished, test } from 'vitest'
-import { systemClock } from '../../src/common/clock.ts'
+import { systemClock } from '../../src/common/time/clock.ts'
 import { fill } from '../cluster/helpers.ts'
 import { ListMachine } from '../support/node-cluster.ts'
 

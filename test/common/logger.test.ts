@@ -2,8 +2,8 @@ import { Console } from 'node:console'
 import { PassThrough } from 'node:stream'
 import type { Logger } from 'quorate-raft/cluster'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { OutcomeUnknownError, StateMachineError } from '../../src/common/errors.ts'
-import { createLog } from '../../src/common/logger.ts'
+import { OutcomeUnknownError, StateMachineError } from '../../src/common/api/errors.ts'
+import { createLog } from '../../src/common/diagnostics/logger.ts'
 import { VirtualTime } from '../../tools/sim/common/env/virtual-clock.ts'
 
 const loggerOf = (method: Logger['info']): Logger => ({ info: method, warn: method, error: method })

@@ -6,7 +6,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import type { EventBatch, PushedEvent } from '../../src/client/protocol.ts'
-import { parseValue, stringifyValue } from '../../src/common/codecs.ts'
+import { parseValue, stringifyValue } from '../../src/common/encoding/codecs.ts'
 import { eventOf } from '../../src/machines/watch/history.ts'
 import { accessOf, running } from '../machines/cluster.ts'
 import { clusterTest } from '../support/node-cluster.ts'

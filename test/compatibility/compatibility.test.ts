@@ -10,7 +10,7 @@ import { describe, expect, test } from 'vitest'
 import { decodeMessage as decodeClientMessage } from '../../src/client/protocol.ts'
 import { decodeRequest, encodeRequest } from '../../src/cluster/peers/rpc/request-envelope.ts'
 import { decodeEnvelopes, encodeEnvelope, packEntries } from '../../src/cluster/state/envelope.ts'
-import { systemClock } from '../../src/common/clock.ts'
+import { systemClock } from '../../src/common/time/clock.ts'
 import { encodeHeader, FrameReader, FrameType } from '../../src/transport/tcp/framing.ts'
 import {
   decodeHello,

@@ -16,7 +16,7 @@ import {
   IncompleteChangeError,
   OutcomeUnknownError,
   RefusedError,
-} from '../../src/common/errors.ts'
+} from '../../src/common/api/errors.ts'
 import { MemTransport } from '../../src/transport/mem-transport.ts'
 import { connectTo } from '../client/cluster.ts'
 import { start } from '../machines/cluster.ts'

@@ -26,7 +26,7 @@ test('the error reference has each refusal reason in a row or in the list below 
   const section = page.split('\n## ').find((text) => text.startsWith('Refusal reasons')) ?? ''
   const listed = section.slice(section.indexOf('\n- ')).match(/(?<=`)(?!cause`)[a-z-]+(?=`)/g) ?? []
   const reasons = [...firstColumn(section), ...listed].toSorted()
-  expect(reasons).toEqual(union('src/common/errors.ts', /type RefusalReason =/))
+  expect(reasons).toEqual(union('src/common/api/errors.ts', /type RefusalReason =/))
 })
 
 test.each([
@@ -34,7 +34,7 @@ test.each([
   ['ERR_HANDLER_FAILED', /class HandlerError .*?readonly reason:/],
   ['ERR_JOIN', /class JoinError .*?readonly reason:/],
 ])('the row of %s names each of its reasons', (code, start) => {
-  for (const reason of union('src/common/errors.ts', start))
+  for (const reason of union('src/common/api/errors.ts', start))
     expect(page).toMatch(new RegExp(`${code}.*\`${reason}\``))
 })
 

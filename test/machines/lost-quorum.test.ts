@@ -1,7 +1,7 @@
 import { inspect } from 'node:util'
 import { map } from 'quorate-raft/machines'
 import { expect } from 'vitest'
-import { RefusedError } from '../../src/common/errors.ts'
+import { RefusedError } from '../../src/common/api/errors.ts'
 import { connectTo } from '../client/cluster.ts'
 import { clusterTest } from '../support/node-cluster.ts'
 import { start } from './cluster.ts'

@@ -10,7 +10,7 @@ import { inspectLog, recoverCluster, restoreBackup, verifyBackup } from 'quorate
 import { WalStorage } from 'quorate-raft/wal'
 import { expect, test } from 'vitest'
 import { crc32 } from '../../src/codec/crc32.ts'
-import { encodeUint32 } from '../../src/common/chunks.ts'
+import { encodeUint32 } from '../../src/common/encoding/chunks.ts'
 import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { bootstrapCluster, Member, untilMembers } from './nodes.ts'
 

@@ -4,7 +4,7 @@ import { seededRandom } from 'quorate-raft'
 import { storageSuite } from 'quorate-raft/testing'
 import { describe, expect, test } from 'vitest'
 import { toAsyncStorage } from '../../src/cluster/api/storage-adapter.ts'
-import { deferred } from '../../src/common/async.ts'
+import { deferred } from '../../src/common/time/async.ts'
 import { clusterTest, ListMachine, NodeCluster } from '../support/node-cluster.ts'
 import {
   asynchronousStorage,

@@ -1,7 +1,7 @@
 /** `map export`, which reads a running cluster or a backup. */
 
-import { parseValue } from '../../common/codecs.ts'
-import type { Encoded } from '../../common/encoded.ts'
+import { parseValue } from '../../common/encoding/codecs.ts'
+import type { Encoded } from '../../common/encoding/encoded.ts'
 import { type ScannedKey, scanState } from '../../machines/built-in/map/operations.ts'
 import { readMachines } from '../backup-machines.ts'
 import { type Command, connectionOptions, type Invocation } from '../command.ts'

@@ -1,6 +1,6 @@
 /** The command that imports a file into a map. */
 
-import type { Encoded } from '../../common/encoded.ts'
+import type { Encoded } from '../../common/encoding/encoded.ts'
 import { chooseAction, type ScannedKey } from '../../machines/built-in/map/operations.ts'
 import type { KeyDescription } from '../../machines/built-in/map/types.ts'
 import { type Commands, connectionOptions, type Invocation, type Outcome } from '../command.ts'

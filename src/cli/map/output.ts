@@ -1,6 +1,6 @@
 /** Prints what a command reads from a map. */
 
-import { escapeControls } from '../../common/text.ts'
+import { escapeControls } from '../../common/diagnostics/text.ts'
 import { readTimeoutMs } from '../../transport/tcp/admin-stream.ts'
 import { CommandError, toCommandError } from '../errors.ts'
 import { formatDuration, type Terminal } from '../terminal.ts'

@@ -1,8 +1,8 @@
 /** The commands that read a map. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { parseValue } from '../../common/codecs.ts'
-import type { Encoded } from '../../common/encoded.ts'
+import { parseValue } from '../../common/encoding/codecs.ts'
+import type { Encoded } from '../../common/encoding/encoded.ts'
 import type { ScannedKey } from '../../machines/built-in/map/operations.ts'
 import type { MapEvent } from '../../machines/built-in/map/types.ts'
 import { type Commands, connectionOptions, type Invocation } from '../command.ts'

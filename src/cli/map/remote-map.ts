@@ -1,8 +1,8 @@
 /** Reaches one map of a running cluster, through the operations of machines/built-in/map/operations.ts. */
 
-import { parseValue, serialize } from '../../common/codecs.ts'
-import { toBytes } from '../../common/encoded.ts'
-import { valueLimits } from '../../common/plain-data.ts'
+import { parseValue, serialize } from '../../common/encoding/codecs.ts'
+import { toBytes } from '../../common/encoding/encoded.ts'
+import { valueLimits } from '../../common/encoding/plain-data.ts'
 import type { KeyChange, MapOperations, ScannedKey } from '../../machines/built-in/map/operations.ts'
 import type { KeyDescription } from '../../machines/built-in/map/types.ts'
 import { CallPacker, maxUpdates, unpackEntry, validateValue } from '../../machines/built-in/map/values.ts'

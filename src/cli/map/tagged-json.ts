@@ -5,7 +5,7 @@
  */
 
 import { isObject } from '../../base/validate.ts'
-import { maxBigIntLength, valueLimits } from '../../common/plain-data.ts'
+import { maxBigIntLength, valueLimits } from '../../common/encoding/plain-data.ts'
 import { decodeBase64, InputError } from './input.ts'
 
 type Revive = (content: unknown) => unknown

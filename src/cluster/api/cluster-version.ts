@@ -5,7 +5,7 @@
  */
 
 import { unsupportedFormatError } from '../../base/errors.ts'
-import { VersionError } from '../../common/errors.ts'
+import { VersionError } from '../../common/api/errors.ts'
 
 /**
  * Both numbers start at 1, and either may rise without the other. The format level never decreases, and the

@@ -11,10 +11,10 @@
  *   (`state/command-executor.ts`), and the proposer submits the command again.
  */
 
-import type { Clock } from '../../common/clock.ts'
-import type { Encoded } from '../../common/encoded.ts'
-import type { ApplyContext } from '../../common/state-machine.ts'
-import type { VersionRange } from '../../common/version-range.ts'
+import type { ApplyContext } from '../../common/api/state-machine.ts'
+import type { VersionRange } from '../../common/api/version-range.ts'
+import type { Encoded } from '../../common/encoding/encoded.ts'
+import type { Clock } from '../../common/time/clock.ts'
 import type { Term } from '../../core/types.ts'
 
 /**

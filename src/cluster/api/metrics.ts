@@ -1,7 +1,7 @@
 /** The public types of `RaftNode.metrics`, and the recorders with which the node measures its latencies. */
 
-import type { Clock } from '../../common/clock.ts'
-import type { JobMetrics } from '../../common/job-metrics.ts'
+import type { JobMetrics } from '../../common/api/job-metrics.ts'
+import type { Clock } from '../../common/time/clock.ts'
 import type { LogIndex, NodeId, Term } from '../../core/types.ts'
 
 /** Summarizes the durations of one kind of operation. */

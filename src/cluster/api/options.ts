@@ -1,8 +1,8 @@
 /** The public options of RaftNode. `resolve-options.ts` has their defaults and validation. */
 
-import type { Clock } from '../../common/clock.ts'
-import type { Logger } from '../../common/logger.ts'
-import type { Codec, DurableStateMachine, StateMachine } from '../../common/state-machine.ts'
+import type { Codec, DurableStateMachine, StateMachine } from '../../common/api/state-machine.ts'
+import type { Logger } from '../../common/diagnostics/logger.ts'
+import type { Clock } from '../../common/time/clock.ts'
 import type { RaftOptions } from '../../core/options.ts'
 import type { Random } from '../../core/random.ts'
 import type { NodeId } from '../../core/types.ts'

@@ -10,11 +10,11 @@ import {
   missingMethods,
   withDefaults,
 } from '../../base/validate.ts'
-import { systemClock, systemRandom, ticksPerHeartbeat } from '../../common/clock.ts'
-import { bytesCodec, jsonCodec, pooledBytesCodec, withOwnInput } from '../../common/codecs.ts'
-import { createLog, type Log } from '../../common/logger.ts'
-import { type AnyStateMachine, durableMethods } from '../../common/state-machine.ts'
-import { assertVersion } from '../../common/version-range.ts'
+import { type AnyStateMachine, durableMethods } from '../../common/api/state-machine.ts'
+import { assertVersion } from '../../common/api/version-range.ts'
+import { createLog, type Log } from '../../common/diagnostics/logger.ts'
+import { bytesCodec, jsonCodec, pooledBytesCodec, withOwnInput } from '../../common/encoding/codecs.ts'
+import { systemClock, systemRandom, ticksPerHeartbeat } from '../../common/time/clock.ts'
 import { type RaftOptions, storageMethods } from '../../core/options.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import { type Integration, integrationOf } from './integration.ts'

@@ -4,7 +4,7 @@
 
 import { OptionsError } from '../../base/errors.ts'
 import { missingMethods } from '../../base/validate.ts'
-import { promiseTry } from '../../common/async.ts'
+import { promiseTry } from '../../common/time/async.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 
 const syncWrites = ['append', 'createSnapshot', 'saveConfState', 'saveMetadata']

@@ -4,8 +4,8 @@
  */
 
 import { describeCause } from '../../base/errors.ts'
-import { randomId } from '../../common/clock.ts'
-import { StopHooks } from '../../common/stop-hooks.ts'
+import { randomId } from '../../common/time/clock.ts'
+import { StopHooks } from '../../common/time/stop-hooks.ts'
 import { RawNode } from '../../core/raw-node.ts'
 import { EventQueue } from '../api/events.ts'
 import { Formation } from '../formation/formation.ts'

@@ -9,9 +9,8 @@
 import { describeCause } from '../../base/errors.ts'
 import { isNodeId } from '../../base/validate.ts'
 import { encodeText } from '../../codec/bytes.ts'
-import { promiseTry, settlesWithin } from '../../common/async.ts'
-import { JoinError, timeoutHint, withoutFix } from '../../common/errors.ts'
-import type { Fields } from '../../common/fields.ts'
+import { JoinError, timeoutHint, withoutFix } from '../../common/api/errors.ts'
+import { promiseTry, settlesWithin } from '../../common/time/async.ts'
 import type { NodeId } from '../../core/types.ts'
 import { type InitialMember, isMemberList, type Member } from '../api/members.ts'
 import type { Liveness } from '../peers/health/liveness.ts'
@@ -21,6 +20,7 @@ import {
   isCluster,
   isInitialMembers,
 } from '../peers/identity/cluster-record.ts'
+import type { Fields } from '../peers/identity/fields.ts'
 import type { Identity } from '../peers/identity/identity.ts'
 import { decodeResponse, encodeResponse } from '../peers/rpc/request-envelope.ts'
 import type { Config } from '../runtime/config.ts'

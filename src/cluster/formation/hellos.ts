@@ -8,8 +8,8 @@
  * a peer that is not in this node's membership.
  */
 
-import { promiseTry } from '../../common/async.ts'
-import { RefusedError, wipedError } from '../../common/errors.ts'
+import { RefusedError, wipedError } from '../../common/api/errors.ts'
+import { promiseTry } from '../../common/time/async.ts'
 import { isMember, memberIds } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { Incarnations } from '../peers/health/incarnations.ts'

@@ -9,7 +9,7 @@
  * If either value is unexpected, this node exchanges hellos with the sender, which may resolve the doubt.
  */
 
-import { RefusedError } from '../../common/errors.ts'
+import { RefusedError } from '../../common/api/errors.ts'
 import { isMember } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { TransportMessage } from '../../transport/transport.ts'

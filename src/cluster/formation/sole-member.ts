@@ -9,7 +9,7 @@
  */
 
 import { OptionsError } from '../../base/errors.ts'
-import { JoinError } from '../../common/errors.ts'
+import { JoinError } from '../../common/api/errors.ts'
 import { memberIds } from '../../core/conf-state.ts'
 import type { LogReader } from '../../core/log/log-reader.ts'
 import { RawNode } from '../../core/raw-node.ts'

@@ -11,8 +11,8 @@ import {
   OutcomeUnknownError,
   RefusedError,
   withoutFix,
-} from '../../common/errors.ts'
-import { type Cancellation, type RequestContext, unknownOutcomeError } from '../../common/waiters.ts'
+} from '../../common/api/errors.ts'
+import { type Cancellation, type RequestContext, unknownOutcomeError } from '../../common/time/waiters.ts'
 import { isMember } from '../../core/conf-state.ts'
 import type { LogIndex, NodeId, Term } from '../../core/types.ts'
 import { isMemberName, type Member, withKnownRole } from '../api/members.ts'

@@ -10,9 +10,9 @@
  * change could be committed to undo it.
  */
 
-import { type Deferred, deferred } from '../../common/async.ts'
-import { RefusedError, withoutFix } from '../../common/errors.ts'
-import type { RequestContext } from '../../common/waiters.ts'
+import { RefusedError, withoutFix } from '../../common/api/errors.ts'
+import { type Deferred, deferred } from '../../common/time/async.ts'
+import type { RequestContext } from '../../common/time/waiters.ts'
 import { isMember, memberIds } from '../../core/conf-state.ts'
 import type { ConfState, LogIndex, NodeId } from '../../core/types.ts'
 import type { MemberReport } from '../peers/rpc/member-report.ts'

@@ -2,8 +2,8 @@
 
 import { OptionsError } from '../../base/errors.ts'
 import { assertKnownOptions, assertPositive } from '../../base/validate.ts'
-import { checkSignal } from '../../common/async.ts'
-import { abortCancellation, refusalError, type RequestContext } from '../../common/waiters.ts'
+import { checkSignal } from '../../common/time/async.ts'
+import { abortCancellation, refusalError, type RequestContext } from '../../common/time/waiters.ts'
 import type { CallOptions } from '../api/options.ts'
 import { defaultWriteTimeoutMs } from './shutdown.ts'
 import type { StartedNode } from './start.ts'

@@ -8,7 +8,7 @@
  */
 
 import { InvariantError } from '../../base/errors.ts'
-import { RefusedError, withoutFix } from '../../common/errors.ts'
+import { RefusedError, withoutFix } from '../../common/api/errors.ts'
 import { membersOf } from '../state/membership.ts'
 import type { Admin } from './admin.ts'
 import { awaitClearance, type ClearanceParts } from './clearance.ts'

@@ -4,8 +4,8 @@
  * waits for the end of the joint configuration. After a removal, it waits for the remaining voters.
  */
 
-import { OutcomeUnknownError, RefusedError } from '../../common/errors.ts'
-import { type Cancellation, refusalError, type RequestContext } from '../../common/waiters.ts'
+import { OutcomeUnknownError, RefusedError } from '../../common/api/errors.ts'
+import { type Cancellation, refusalError, type RequestContext } from '../../common/time/waiters.ts'
 import { isJoint, isMember } from '../../core/conf-state.ts'
 import { majoritySize } from '../../core/quorum/majority.ts'
 import type { ConfState, LogIndex, NodeId } from '../../core/types.ts'

@@ -7,8 +7,8 @@
  * - `eviction`: the leader has taken this member out of the configuration.
  */
 
-import { RefusedError } from '../../common/errors.ts'
-import { refusalError, type RequestContext } from '../../common/waiters.ts'
+import { RefusedError } from '../../common/api/errors.ts'
+import { refusalError, type RequestContext } from '../../common/time/waiters.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { Clearance } from '../peers/rpc/rpc.ts'
 import type { Autopilot } from './autopilot.ts'

@@ -1,6 +1,6 @@
 /** Describes all members from the reports that this node has received. This module keeps no state. */
 
-import type { Health } from '../../common/health.ts'
+import type { Health } from '../../common/api/health.ts'
 import { majoritySize } from '../../core/quorum/majority.ts'
 import type { ConfState, LogIndex, NodeId, Term } from '../../core/types.ts'
 import type { Member } from '../api/members.ts'

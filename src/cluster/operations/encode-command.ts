@@ -3,8 +3,8 @@
 import { argumentError, describeCause, unexpectedArgumentError } from '../../base/errors.ts'
 import { isBytes } from '../../base/validate.ts'
 import { encodeText } from '../../codec/bytes.ts'
-import { encodePrivately, isBuiltIn } from '../../common/codecs.ts'
-import { CommandRejectedError } from '../../common/errors.ts'
+import { CommandRejectedError } from '../../common/api/errors.ts'
+import { encodePrivately, isBuiltIn } from '../../common/encoding/codecs.ts'
 import type { Config } from '../runtime/config.ts'
 
 /**

@@ -16,7 +16,7 @@ import {
   type RefusalReason,
   RefusedError,
   withoutFix,
-} from '../../common/errors.ts'
+} from '../../common/api/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { highestOf } from '../api/cluster-version.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'

@@ -3,8 +3,8 @@
  * them. A refusal promises the caller that nothing has changed.
  */
 
-import { type PeerRefusalReason, type RefusalReason, RefusedError } from '../../common/errors.ts'
-import { refusalError, type RequestContext } from '../../common/waiters.ts'
+import { type PeerRefusalReason, type RefusalReason, RefusedError } from '../../common/api/errors.ts'
+import { refusalError, type RequestContext } from '../../common/time/waiters.ts'
 import type { LogIndex, NodeId } from '../../core/types.ts'
 import { growthGuide } from '../formation/sole-member.ts'
 import { findMember } from '../state/membership.ts'

@@ -1,7 +1,7 @@
 /** The leader's side of a request to join (ADR 0016). `join.ts` sends the request. */
 
-import { RefusedError, withoutFix } from '../../common/errors.ts'
-import type { RequestContext } from '../../common/waiters.ts'
+import { RefusedError, withoutFix } from '../../common/api/errors.ts'
+import type { RequestContext } from '../../common/time/waiters.ts'
 import type { NodeId } from '../../core/types.ts'
 import { findMember } from '../state/membership.ts'
 import { anyConfIndex, type LeaderAdmin } from './leader-admin.ts'

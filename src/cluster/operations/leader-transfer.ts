@@ -1,7 +1,7 @@
 /** Transfers leadership, on the leader (thesis §3.10): on request, for the autopilot, or before a stop. */
 
-import { OutcomeUnknownError } from '../../common/errors.ts'
-import { refusalError, type RequestContext, unknownOutcomeError } from '../../common/waiters.ts'
+import { OutcomeUnknownError } from '../../common/api/errors.ts'
+import { refusalError, type RequestContext, unknownOutcomeError } from '../../common/time/waiters.ts'
 import type { NodeId } from '../../core/types.ts'
 import { assertLeader, leaderRefusal } from './leader-checks.ts'
 import type { NodeParts } from './node-parts.ts'

@@ -3,8 +3,8 @@
  * asks the leader to evict it.
  */
 
-import { RefusedError, withoutFix } from '../../common/errors.ts'
-import type { RequestContext } from '../../common/waiters.ts'
+import { RefusedError, withoutFix } from '../../common/api/errors.ts'
+import type { RequestContext } from '../../common/time/waiters.ts'
 import { awaitClearance, type ClearanceParts } from './clearance.ts'
 
 /**

@@ -15,7 +15,7 @@
  */
 
 import { encodeText } from '../../codec/bytes.ts'
-import { RefusedError } from '../../common/errors.ts'
+import { RefusedError } from '../../common/api/errors.ts'
 import { isMember, memberIds } from '../../core/conf-state.ts'
 import type { ConfChangeSingle, ConfChangeV2, ConfState, NodeId } from '../../core/types.ts'
 import type { MembershipChange, RequestedChange } from '../state/membership-change.ts'

@@ -1,8 +1,8 @@
 /** Submits commands and queries, for the public methods of a node and for its machines and clients. */
 
-import { checkCallOptions } from '../../common/call-options.ts'
-import type { VersionRange } from '../../common/version-range.ts'
-import type { RequestContext } from '../../common/waiters.ts'
+import { checkCallOptions } from '../../common/api/call-options.ts'
+import type { VersionRange } from '../../common/api/version-range.ts'
+import type { RequestContext } from '../../common/time/waiters.ts'
 import type { CallOptions } from '../api/options.ts'
 import type { QueryTarget } from '../requests/reads.ts'
 import type { Applied } from '../state/command-executor.ts'

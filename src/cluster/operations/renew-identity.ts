@@ -1,6 +1,6 @@
 /** The step that a restore and a recovery share: a stopped node becomes the only member of a new cluster. */
 
-import { type Clock, randomId } from '../../common/clock.ts'
+import { type Clock, randomId } from '../../common/time/clock.ts'
 import type { Random } from '../../core/random.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import { defaultVoterCount } from '../api/members.ts'

@@ -3,7 +3,7 @@
  * calls `serve`. `peers/rpc/rpc.ts` describes the requests.
  */
 
-import { RefusedError } from '../../common/errors.ts'
+import { RefusedError } from '../../common/api/errors.ts'
 import { isMember } from '../../core/conf-state.ts'
 import type { MsgSnap } from '../../core/messages.ts'
 import type { NodeId, Term } from '../../core/types.ts'

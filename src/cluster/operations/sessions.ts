@@ -4,7 +4,7 @@
  */
 
 import { assertInteger, assertKnownOptions, checkInteger } from '../../base/validate.ts'
-import { randomId } from '../../common/clock.ts'
+import { randomId } from '../../common/time/clock.ts'
 import type { CallOptions } from '../api/options.ts'
 import type { RequestId, SessionId } from '../state/envelope.ts'
 import { beginRequest } from './call-options.ts'

@@ -11,7 +11,7 @@
  */
 
 import { argumentError } from '../../base/errors.ts'
-import type { Clock } from '../../common/clock.ts'
+import type { Clock } from '../../common/time/clock.ts'
 import type { EntryId } from '../../core/types.ts'
 import { indexesPerMs, maxWallTime } from '../peers/time/skip-rate.ts'
 import type { SystemState } from '../state/system-state.ts'

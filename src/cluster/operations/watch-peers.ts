@@ -11,7 +11,7 @@
  * restore or a recovery.
  */
 
-import { splitAdvice, wrongAddressAdvice } from '../../common/errors.ts'
+import { splitAdvice, wrongAddressAdvice } from '../../common/api/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { InitialMember } from '../api/members.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'

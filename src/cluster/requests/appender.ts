@@ -5,8 +5,8 @@
  * membership changes are not changes in this sense. The appender stamps each change with the cluster's time.
  */
 
-import { overloadedError, RefusedError } from '../../common/errors.ts'
-import type { ClusterTime } from '../../common/state-machine.ts'
+import { overloadedError, RefusedError } from '../../common/api/errors.ts'
+import type { ClusterTime } from '../../common/api/state-machine.ts'
 import type { EntryId, LogIndex, Term } from '../../core/types.ts'
 import { CommitLatency } from '../api/metrics.ts'
 import type { Peers } from '../peers/identity/peers.ts'

@@ -17,7 +17,7 @@
  * ```
  */
 
-import { overloadedError } from '../../common/errors.ts'
+import { overloadedError } from '../../common/api/errors.ts'
 import type { MsgApp } from '../../core/messages.ts'
 import type { LogIndex } from '../../core/types.ts'
 import { LatencyRecorder } from '../api/metrics.ts'

@@ -3,7 +3,7 @@
  * Proposals and reads each have an instance, for the requests that they refuse on arrival.
  */
 
-import type { RefusedError } from '../../common/errors.ts'
+import type { RefusedError } from '../../common/api/errors.ts'
 import type { HealthCheck } from '../peers/health/health-check.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Tasks } from '../runtime/tasks.ts'

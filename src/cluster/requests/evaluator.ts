@@ -17,9 +17,9 @@
  */
 
 import { describeCause, invariant } from '../../base/errors.ts'
-import { timeSliceMs } from '../../common/clock.ts'
-import { overloadedError, RefusedError } from '../../common/errors.ts'
-import type { ClusterTime, Revision } from '../../common/state-machine.ts'
+import { overloadedError, RefusedError } from '../../common/api/errors.ts'
+import type { ClusterTime, Revision } from '../../common/api/state-machine.ts'
+import { timeSliceMs } from '../../common/time/clock.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
 import type { Draft, EffectId, Effects } from '../api/effects.ts'
 import { isCommandError, Refusals } from '../peers/rpc/command-refusal.ts'

@@ -14,7 +14,7 @@
  * response.
  */
 
-import { RefusedError } from '../../common/errors.ts'
+import { RefusedError } from '../../common/api/errors.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
 import type { Directories } from '../peers/health/directories.ts'
 import type { Suspension } from '../peers/health/suspension.ts'

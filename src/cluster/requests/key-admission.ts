@@ -7,7 +7,7 @@
  * retry, and a refusal in the applier would let the refused commands fill the log.
  */
 
-import { overloadedError } from '../../common/errors.ts'
+import { overloadedError } from '../../common/api/errors.ts'
 import type { LogIndex } from '../../core/types.ts'
 import type { Timekeeper } from '../peers/time/timekeeper.ts'
 import type { Applier } from '../state/applier.ts'

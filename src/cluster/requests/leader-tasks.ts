@@ -5,9 +5,9 @@
  */
 
 import { describeCause } from '../../base/errors.ts'
-import { detached } from '../../common/async-context.ts'
-import { promiseTry } from '../../common/async.ts'
-import { refuseGenerator } from '../../common/generators.ts'
+import { refuseGenerator } from '../../common/api/generators.ts'
+import { detached } from '../../common/time/async-context.ts'
+import { promiseTry } from '../../common/time/async.ts'
 import type { Term } from '../../core/types.ts'
 import type { Suspension } from '../peers/health/suspension.ts'
 import type { Config } from '../runtime/config.ts'

@@ -19,8 +19,8 @@
  * burst that has plenty of time to finish.
  */
 
-import { overloadedError, type RefusedError } from '../../common/errors.ts'
-import type { RequestContext } from '../../common/waiters.ts'
+import { overloadedError, type RefusedError } from '../../common/api/errors.ts'
+import type { RequestContext } from '../../common/time/waiters.ts'
 import type { Config } from '../runtime/config.ts'
 
 /**

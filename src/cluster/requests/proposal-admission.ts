@@ -14,8 +14,13 @@
  */
 
 import { invariant } from '../../base/errors.ts'
-import { overloadedError, RefusedError } from '../../common/errors.ts'
-import { type Cancellation, refusalError, type RequestContext, type Waiter } from '../../common/waiters.ts'
+import { overloadedError, RefusedError } from '../../common/api/errors.ts'
+import {
+  type Cancellation,
+  refusalError,
+  type RequestContext,
+  type Waiter,
+} from '../../common/time/waiters.ts'
 import type { HealthCheck } from '../peers/health/health-check.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Tasks } from '../runtime/tasks.ts'

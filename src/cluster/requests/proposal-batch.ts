@@ -1,6 +1,6 @@
 /** Chooses the queued proposals for the next submission of `proposals.ts`, and packs them into entries. */
 
-import { timeSliceMs } from '../../common/clock.ts'
+import { timeSliceMs } from '../../common/time/clock.ts'
 import type { Config } from '../runtime/config.ts'
 import { packEntries } from '../state/envelope.ts'
 import type { ProposalAdmission } from './proposal-admission.ts'

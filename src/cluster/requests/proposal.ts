@@ -41,7 +41,7 @@
  */
 
 import { InvariantError } from '../../base/errors.ts'
-import type { Waiter } from '../../common/waiters.ts'
+import type { Waiter } from '../../common/time/waiters.ts'
 import type { LogIndex, NodeId, Term } from '../../core/types.ts'
 import type { Applied } from '../state/command-executor.ts'
 import type { Queued } from './proposal-queue.ts'

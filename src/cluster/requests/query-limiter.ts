@@ -9,8 +9,8 @@
  *    new queries kept overlapping with running queries, the writer would wait forever.
  */
 
-import type { RefusedError } from '../../common/errors.ts'
-import type { RequestContext } from '../../common/waiters.ts'
+import type { RefusedError } from '../../common/api/errors.ts'
+import type { RequestContext } from '../../common/time/waiters.ts'
 import type { Config } from '../runtime/config.ts'
 import { LoadShedder } from './load-shedder.ts'
 import { Window } from './window.ts'

@@ -11,10 +11,15 @@
 
 import { InvariantError } from '../../base/errors.ts'
 import { ByteWriter } from '../../codec/bytes.ts'
-import { randomId, timeSliceMs } from '../../common/clock.ts'
-import { HandlerError, overloadedError, RefusedError } from '../../common/errors.ts'
-import type { Revision } from '../../common/state-machine.ts'
-import { type Cancellation, refusalError, type RequestContext, type Waiter } from '../../common/waiters.ts'
+import { HandlerError, overloadedError, RefusedError } from '../../common/api/errors.ts'
+import type { Revision } from '../../common/api/state-machine.ts'
+import { randomId, timeSliceMs } from '../../common/time/clock.ts'
+import {
+  type Cancellation,
+  refusalError,
+  type RequestContext,
+  type Waiter,
+} from '../../common/time/waiters.ts'
 import type { LogIndex } from '../../core/types.ts'
 import type { HealthCheck } from '../peers/health/health-check.ts'
 import type { Suspension } from '../peers/health/suspension.ts'

@@ -7,8 +7,8 @@
  *   membership change, it answers the simpler question whether it has applied an index (`confirmApplied`).
  */
 
-import { RefusedError } from '../../common/errors.ts'
-import { refusalError } from '../../common/waiters.ts'
+import { RefusedError } from '../../common/api/errors.ts'
+import { refusalError } from '../../common/time/waiters.ts'
 import type { LogIndex, NodeId } from '../../core/types.ts'
 import type { Suspension } from '../peers/health/suspension.ts'
 import type { Peers } from '../peers/identity/peers.ts'

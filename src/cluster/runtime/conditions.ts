@@ -1,6 +1,6 @@
 /** The conditions for which asynchronous code waits. `tasks.ts` evaluates them after each pass. */
 
-import { deferred } from '../../common/async.ts'
+import { deferred } from '../../common/time/async.ts'
 
 export class Conditions {
   /** Each returns true once it has settled its promise. */

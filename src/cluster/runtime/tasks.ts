@@ -3,8 +3,8 @@
  * part waits through this class, so that a stop ends all waits.
  */
 
-import { settlesWithin } from '../../common/async.ts'
-import { type Cancellation, type RequestContext, Waiters } from '../../common/waiters.ts'
+import { settlesWithin } from '../../common/time/async.ts'
+import { type Cancellation, type RequestContext, Waiters } from '../../common/time/waiters.ts'
 import { Conditions } from './conditions.ts'
 import type { Config } from './config.ts'
 import type { Lifecycle } from './lifecycle.ts'

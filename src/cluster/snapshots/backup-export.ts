@@ -4,9 +4,9 @@
  * copy is deleted however the stream ends.
  */
 
-import { onAbort } from '../../common/async.ts'
-import { RefusedError } from '../../common/errors.ts'
-import { type Cancellation, refusalError, type RequestContext } from '../../common/waiters.ts'
+import { RefusedError } from '../../common/api/errors.ts'
+import { onAbort } from '../../common/time/async.ts'
+import { type Cancellation, refusalError, type RequestContext } from '../../common/time/waiters.ts'
 import type { Identity } from '../peers/identity/identity.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Applier } from '../state/applier.ts'

@@ -10,9 +10,9 @@
 
 import { decodeText, encodeText } from '../../codec/bytes.ts'
 import { crc32 } from '../../codec/crc32.ts'
-import { ChunkReader, type Chunks, encodeUint32 } from '../../common/chunks.ts'
-import { BackupError } from '../../common/errors.ts'
-import { assertFormatVersion } from '../../common/format-version.ts'
+import { BackupError } from '../../common/api/errors.ts'
+import { ChunkReader, type Chunks, encodeUint32 } from '../../common/encoding/chunks.ts'
+import { assertFormatVersion } from '../../common/encoding/format-version.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
 
 /** Describes the contents of a backup. */

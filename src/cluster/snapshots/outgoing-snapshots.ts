@@ -7,7 +7,7 @@
  * needs it.
  */
 
-import { RefusedError, withoutFix } from '../../common/errors.ts'
+import { RefusedError, withoutFix } from '../../common/api/errors.ts'
 import type { MsgSnap } from '../../core/messages.ts'
 import type { NodeId, Snapshot } from '../../core/types.ts'
 import type { Peers } from '../peers/identity/peers.ts'

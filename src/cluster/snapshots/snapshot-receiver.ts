@@ -12,8 +12,8 @@
  * 4. `receive` resumes the request that has the following part, and returns, which answers its own request.
  */
 
-import { type Deferred, deferred } from '../../common/async.ts'
-import { RefusedError } from '../../common/errors.ts'
+import { RefusedError } from '../../common/api/errors.ts'
+import { type Deferred, deferred } from '../../common/time/async.ts'
 import type { LogIndex, NodeId, Term } from '../../core/types.ts'
 import type { SnapshotRef, SnapshotStore } from '../../storage/snapshot-store.ts'
 import type { SnapshotRequest } from '../peers/rpc/rpc.ts'

@@ -5,8 +5,8 @@
  * starts again from its first byte.
  */
 
-import { randomId } from '../../common/clock.ts'
-import { Pipeline } from '../../common/pipeline.ts'
+import { randomId } from '../../common/time/clock.ts'
+import { Pipeline } from '../../common/time/pipeline.ts'
 import type { MsgSnap } from '../../core/messages.ts'
 import type { SnapshotStore } from '../../storage/snapshot-store.ts'
 import type { RpcClient } from '../peers/rpc/rpc-client.ts'

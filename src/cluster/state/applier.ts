@@ -11,17 +11,17 @@
 
 import { describeValue, invariant, UsageError } from '../../base/errors.ts'
 import { crc32 } from '../../codec/crc32.ts'
-import { isThenable, runSteps } from '../../common/async.ts'
-import type { Clock } from '../../common/clock.ts'
-import { callStateMachine, StateMachineError } from '../../common/errors.ts'
+import { callStateMachine, StateMachineError } from '../../common/api/errors.ts'
 import {
   type AnyStateMachine,
   type ClusterTime,
   isDurable,
   type Revision,
   type VersionContext,
-} from '../../common/state-machine.ts'
-import { TimeSlice } from '../../common/time-slice.ts'
+} from '../../common/api/state-machine.ts'
+import { isThenable, runSteps } from '../../common/time/async.ts'
+import type { Clock } from '../../common/time/clock.ts'
+import { TimeSlice } from '../../common/time/time-slice.ts'
 import type { Entry, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import { assertSupported, exceeds } from '../api/cluster-version.ts'
 import type { EffectId } from '../api/effects.ts'

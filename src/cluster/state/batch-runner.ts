@@ -6,9 +6,9 @@
  */
 
 import { describeCause, unsupportedFormatError } from '../../base/errors.ts'
-import type { Steps } from '../../common/async.ts'
-import { timeSliceMs } from '../../common/clock.ts'
-import type { Revision } from '../../common/state-machine.ts'
+import type { Revision } from '../../common/api/state-machine.ts'
+import type { Steps } from '../../common/time/async.ts'
+import { timeSliceMs } from '../../common/time/clock.ts'
 import { payloadSize } from '../../core/entry-size.ts'
 import { ConfChangeError } from '../../core/errors.ts'
 import type { ConfChangeEntry, Entry } from '../../core/types.ts'

@@ -1,9 +1,9 @@
 /** Copies the query and the result of a `read`, so that the caller and the state machine share no object. */
 
 import { argumentError } from '../../base/errors.ts'
-import { withoutFix } from '../../common/errors.ts'
-import { copyValue } from '../../common/plain-data.ts'
-import type { AnyStateMachine } from '../../common/state-machine.ts'
+import { withoutFix } from '../../common/api/errors.ts'
+import type { AnyStateMachine } from '../../common/api/state-machine.ts'
+import { copyValue } from '../../common/encoding/plain-data.ts'
 
 /**
  * Copies a query or its result, unless the state machine needs no copies. A query runs later than the call,

@@ -13,8 +13,8 @@
  * acknowledged command would vanish. The first keyed command without the mark copies the keys to `#outcomes`.
  */
 
-import type { Revision } from '../../common/state-machine.ts'
-import type { Pause } from '../../common/time-slice.ts'
+import type { Revision } from '../../common/api/state-machine.ts'
+import type { Pause } from '../../common/time/time-slice.ts'
 import type { Limits } from '../api/internals.ts'
 import { checksumOf, type CommandOperation } from './envelope.ts'
 import { KeyTable, type StoredKey } from './key-table.ts'

@@ -11,8 +11,8 @@
  */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
-import type { Revision } from '../../common/state-machine.ts'
-import type { Pause } from '../../common/time-slice.ts'
+import type { Revision } from '../../common/api/state-machine.ts'
+import type { Pause } from '../../common/time/time-slice.ts'
 import type { Limits } from '../api/internals.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
 

@@ -6,7 +6,7 @@
  */
 
 import { isNodeId, isObject } from '../../base/validate.ts'
-import { RefusedError } from '../../common/errors.ts'
+import { RefusedError } from '../../common/api/errors.ts'
 import { emptyConfState } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import { validateConfState } from '../../core/validate.ts'

@@ -4,9 +4,9 @@
  */
 
 import { isObject } from '../../base/validate.ts'
-import { ChunkReader, concatChunks } from '../../common/chunks.ts'
-import { callStateMachine, StateMachineError } from '../../common/errors.ts'
-import type { AnyStateMachine, VersionContext } from '../../common/state-machine.ts'
+import { callStateMachine, StateMachineError } from '../../common/api/errors.ts'
+import type { AnyStateMachine, VersionContext } from '../../common/api/state-machine.ts'
+import { ChunkReader, concatChunks } from '../../common/encoding/chunks.ts'
 
 /**
  * Calls `load` with a reader of `source`, and then reads the rest of `source`, even if `load` has failed. The

@@ -11,8 +11,8 @@
  */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
-import { idRange } from '../../common/clock.ts'
-import type { Revision } from '../../common/state-machine.ts'
+import type { Revision } from '../../common/api/state-machine.ts'
+import { idRange } from '../../common/time/clock.ts'
 import type { Limits } from '../api/internals.ts'
 import type { RequestId, SessionId } from './envelope.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'

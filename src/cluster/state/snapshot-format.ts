@@ -10,9 +10,9 @@
 
 import { isUnsupportedFormat } from '../../base/errors.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
-import type { ChunkReader } from '../../common/chunks.ts'
-import { assertFormatVersion } from '../../common/format-version.ts'
-import type { Pause } from '../../common/time-slice.ts'
+import type { ChunkReader } from '../../common/encoding/chunks.ts'
+import { assertFormatVersion } from '../../common/encoding/format-version.ts'
+import type { Pause } from '../../common/time/time-slice.ts'
 import { StorageError } from '../../core/errors.ts'
 import type { Snapshot } from '../../core/types.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'

@@ -5,8 +5,8 @@
  */
 
 import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
-import type { Revision } from '../../common/state-machine.ts'
-import type { Pause } from '../../common/time-slice.ts'
+import type { Revision } from '../../common/api/state-machine.ts'
+import type { Pause } from '../../common/time/time-slice.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
 import { type EffectId, noEffect } from '../api/effects.ts'
 import { defaultLimits, type Limits } from '../api/internals.ts'

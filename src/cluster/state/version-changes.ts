@@ -17,8 +17,8 @@
  * value in effect, a stored value and a supported value, but it is never reverted.
  */
 
-import { callStateMachine } from '../../common/errors.ts'
-import type { AnyStateMachine } from '../../common/state-machine.ts'
+import { callStateMachine } from '../../common/api/errors.ts'
+import type { AnyStateMachine } from '../../common/api/state-machine.ts'
 import type { Term } from '../../core/types.ts'
 import { assertSupported, type ClusterVersion, exceeds, highestOf } from '../api/cluster-version.ts'
 import type { Upgrade } from '../api/effects.ts'

@@ -6,8 +6,8 @@
  * of that release.
  */
 
-import { RefusedError } from '../../common/errors.ts'
-import type { RequestContext } from '../../common/waiters.ts'
+import { RefusedError } from '../../common/api/errors.ts'
+import type { RequestContext } from '../../common/time/waiters.ts'
 import { memberIds } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import {

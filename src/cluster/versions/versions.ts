@@ -9,7 +9,7 @@
  */
 
 import { packageVersion } from '../../base/package-version.ts'
-import { promiseTry } from '../../common/async.ts'
+import { promiseTry } from '../../common/time/async.ts'
 import { memberIds } from '../../core/conf-state.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
 import { exceeds, firstClusterVersion, supportedFormatLevel } from '../api/cluster-version.ts'

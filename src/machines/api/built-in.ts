@@ -1,6 +1,6 @@
 /** Defines a built-in machine, which needs more than `defineMachine` offers to applications. */
 
-import type { Encoded } from '../../common/encoded.ts'
+import type { Encoded } from '../../common/encoding/encoded.ts'
 import type {
   Checked,
   CommandContext,

@@ -4,8 +4,8 @@
  * replicated.
  */
 
-import type { Clock } from '../../common/clock.ts'
-import type { Encoded } from '../../common/encoded.ts'
+import type { Encoded } from '../../common/encoding/encoded.ts'
+import type { Clock } from '../../common/time/clock.ts'
 
 /** An event as the history stores it (watch/history.ts). */
 export interface RetainedEvent {

@@ -1,7 +1,7 @@
 /** Refuses asynchronous code, whose changes after an `await` would belong to no transaction. */
 
 import { OptionsError } from '../../base/errors.ts'
-import { isThenable } from '../../common/async.ts'
+import { isThenable } from '../../common/time/async.ts'
 
 const advice =
   'Code after an `await` would run after its transaction has ended. Do asynchronous work before ' +

@@ -1,6 +1,6 @@
 /** The clocks by which things expire: `elapsed`, `elapsed` with downtime, and leader time (ADR 0024). */
 
-import type { ClusterTime } from '../../common/state-machine.ts'
+import type { ClusterTime } from '../../common/api/state-machine.ts'
 import type { Store, Write } from './store.ts'
 
 export type TimeInTerm = ClusterTime & { readonly term: number }

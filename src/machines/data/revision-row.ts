@@ -4,7 +4,7 @@
  */
 
 import { decodeText } from '../../codec/bytes.ts'
-import { type Encoded, prefixed } from '../../common/encoded.ts'
+import { type Encoded, prefixed } from '../../common/encoding/encoded.ts'
 
 /**
  * The revision of a row from version 1.0.0-rc.1, which stored only the value. A replica must not take the

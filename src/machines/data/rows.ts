@@ -4,7 +4,7 @@
  */
 
 import { argumentError, OptionsError } from '../../base/errors.ts'
-import { parseValue, stringifyValue } from '../../common/codecs.ts'
+import { parseValue, stringifyValue } from '../../common/encoding/codecs.ts'
 import { splitRevisionRow } from './revision-row.ts'
 import type { Store } from './store.ts'
 import { BufferedTable, type TableRange } from './table.ts'

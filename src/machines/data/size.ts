@@ -3,7 +3,7 @@
  * replicas agree.
  */
 
-import type { Encoded } from '../../common/encoded.ts'
+import type { Encoded } from '../../common/encoding/encoded.ts'
 
 /**
  * Two string headers with their padding, and a share of the B+ tree. The measured value is 75 to 90 bytes.

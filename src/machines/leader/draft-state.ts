@@ -4,7 +4,7 @@
  */
 
 import type { EvaluationLimits } from '../../cluster/api/effects.ts'
-import type { ApplyContext } from '../../common/state-machine.ts'
+import type { ApplyContext } from '../../common/api/state-machine.ts'
 import { cloneRows, type MachineRows, type Store } from '../data/store.ts'
 import { applyChange } from '../replica/effect.ts'
 import type { Instance, WithWrites } from '../replica/instance.ts'

@@ -4,8 +4,8 @@
  */
 
 import { argumentError, unexpectedArgumentError } from '../../base/errors.ts'
-import type { Encoded } from '../../common/encoded.ts'
-import type { ApplyContext } from '../../common/state-machine.ts'
+import type { ApplyContext } from '../../common/api/state-machine.ts'
+import type { Encoded } from '../../common/encoding/encoded.ts'
 import type { CommandContext } from '../api/definition.ts'
 import { refusePromise } from '../api/synchronous.ts'
 import { Aliases } from '../data/aliases.ts'

@@ -4,7 +4,7 @@
  */
 
 import type { EvaluationLimits } from '../../cluster/api/effects.ts'
-import { HandlerError } from '../../common/errors.ts'
+import { HandlerError } from '../../common/api/errors.ts'
 import { tooSlowError } from '../api/errors.ts'
 import { type Change, encodeEffect, type Outcome } from '../replica/effect.ts'
 import type { Instance } from '../replica/instance.ts'

@@ -9,9 +9,9 @@
  * | `failed`    | Discards the staged copy, and records the failure in the original store |
  */
 
-import { timeSliceMs } from '../../common/clock.ts'
-import { quotaAdvice, RefusedError, withoutFix } from '../../common/errors.ts'
-import type { ApplyContext } from '../../common/state-machine.ts'
+import { quotaAdvice, RefusedError, withoutFix } from '../../common/api/errors.ts'
+import type { ApplyContext } from '../../common/api/state-machine.ts'
+import { timeSliceMs } from '../../common/time/clock.ts'
 import type { VersionedMigration } from '../api/migration.ts'
 import { wouldExceed } from '../data/quota.ts'
 import { usedInitialWrites } from '../releases/declarations.ts'

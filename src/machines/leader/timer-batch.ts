@@ -3,9 +3,9 @@
  * Each handler runs as a transaction of its own, and adds one change to the effect of the batch.
  */
 
-import { timeSliceMs } from '../../common/clock.ts'
-import { withoutFix } from '../../common/errors.ts'
-import type { ApplyContext } from '../../common/state-machine.ts'
+import { withoutFix } from '../../common/api/errors.ts'
+import type { ApplyContext } from '../../common/api/state-machine.ts'
+import { timeSliceMs } from '../../common/time/clock.ts'
 import { needsRevisions } from '../api/call.ts'
 import type { CommandContext } from '../api/definition.ts'
 import { refusePromise } from '../api/synchronous.ts'

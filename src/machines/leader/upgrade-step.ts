@@ -12,7 +12,7 @@
  * | None                                                   | `idle`                            |
  */
 
-import type { ApplyContext } from '../../common/state-machine.ts'
+import type { ApplyContext } from '../../common/api/state-machine.ts'
 import { progressOf, versionWrites } from '../releases/migrations.ts'
 import { dueMigration, needsInitialValues, versionToRecord } from '../replica/due-work.ts'
 import { encodeEffect, toOutcome } from '../replica/effect.ts'

@@ -19,7 +19,7 @@
  * In this file, `initial` is a store with the result of `state()`, and `store` has the machine's data.
  */
 
-import { parseValue } from '../../common/codecs.ts'
+import { parseValue } from '../../common/encoding/codecs.ts'
 import type { Store, Write } from '../data/store.ts'
 import { fieldsOf, hasField, isTable } from '../data/transaction.ts'
 import { hasProperties, outlineOf, undeclaredFields } from './declarations.ts'

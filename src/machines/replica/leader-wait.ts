@@ -12,7 +12,7 @@
  */
 
 import type { NodeEnvironment } from '../../cluster/raft-node.ts'
-import { RefusedError } from '../../common/errors.ts'
+import { RefusedError } from '../../common/api/errors.ts'
 import type { Term } from '../../core/types.ts'
 import { fireTimers, type MachineHandle, upgradeStep } from '../api/call.ts'
 

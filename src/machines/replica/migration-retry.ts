@@ -4,7 +4,7 @@
  * in each attempt.
  */
 
-import type { Clock } from '../../common/clock.ts'
+import type { Clock } from '../../common/time/clock.ts'
 
 const firstDelayMs = 5000
 

@@ -1,6 +1,6 @@
 /** Runs a query of a machine on the applied rows of this replica, for `MachineSet`. */
 
-import { copyValue } from '../../common/plain-data.ts'
+import { copyValue } from '../../common/encoding/plain-data.ts'
 import type { BuiltInQueryContext } from '../api/built-in.ts'
 import type { QueryContext } from '../api/definition.ts'
 import { copyRejection, tooSlowError } from '../api/errors.ts'

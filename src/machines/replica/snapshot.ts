@@ -1,15 +1,22 @@
 /**
  * Writes and reads the snapshot of a set of machines. A snapshot is a sequence of records, each preceded by
  * its length as a uint32. A record is a JSON array, followed by the values that are encoded as bytes, which
- * are its attachments (common/encoded.ts). The `rows`, `staged` and `events` records belong to the `machine`
+ * are its attachments (common/encoding/encoded.ts). The `rows`, `staged` and `events` records belong to the `machine`
  * record before them.
  */
 
 import { describeValue, unsupportedFormatError } from '../../base/errors.ts'
-import { ChunkReader, type Chunks, encodeUint32 } from '../../common/chunks.ts'
-import { attach, detach, fromReference, type Reference, toBytes, toReference } from '../../common/encoded.ts'
-import { assertFormatVersion } from '../../common/format-version.ts'
-import type { TimeSlice } from '../../common/time-slice.ts'
+import { ChunkReader, type Chunks, encodeUint32 } from '../../common/encoding/chunks.ts'
+import {
+  attach,
+  detach,
+  fromReference,
+  type Reference,
+  toBytes,
+  toReference,
+} from '../../common/encoding/encoded.ts'
+import { assertFormatVersion } from '../../common/encoding/format-version.ts'
+import type { TimeSlice } from '../../common/time/time-slice.ts'
 import { type MachineRows, Store } from '../data/store.ts'
 import type { StoredEvent } from '../watch/history.ts'
 import { format, readableFormats } from './effect.ts'

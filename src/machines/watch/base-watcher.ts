@@ -1,6 +1,6 @@
 /** What the watchers of members (watchers.ts) and of clients (client/remote-watcher.ts) have in common. */
 
-import { type Deferred, deferred } from '../../common/async.ts'
+import { type Deferred, deferred } from '../../common/time/async.ts'
 import { errorOfCall } from '../api/errors.ts'
 import type { WatchStream } from '../api/watch.ts'
 

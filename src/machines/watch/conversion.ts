@@ -4,7 +4,7 @@
  */
 
 import { describeCause } from '../../base/errors.ts'
-import { HandlerError, RefusedError } from '../../common/errors.ts'
+import { HandlerError, RefusedError } from '../../common/api/errors.ts'
 import type { ResolvedMachine } from '../api/definition.ts'
 import { refusePromise } from '../api/synchronous.ts'
 import type { Watched } from '../api/watch.ts'

@@ -9,7 +9,7 @@
 import type { CallOptions } from '../../cluster/api/options.ts'
 import { beginRequest } from '../../cluster/operations/call-options.ts'
 import type { StartedNode } from '../../cluster/operations/start.ts'
-import { RefusedError } from '../../common/errors.ts'
+import { RefusedError } from '../../common/api/errors.ts'
 import { revokedError } from '../../transport/tcp/errors.ts'
 
 /**

@@ -1,8 +1,8 @@
 /** Decodes an operator's call of a machine, and describes it for the log. Neither reveals a value. */
 
 import { argumentError } from '../../base/errors.ts'
-import { parseValue } from '../../common/codecs.ts'
-import type { Encoded } from '../../common/encoded.ts'
+import { parseValue } from '../../common/encoding/codecs.ts'
+import type { Encoded } from '../../common/encoding/encoded.ts'
 
 const maxLoggedLength = 1000
 

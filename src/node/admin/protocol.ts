@@ -4,9 +4,9 @@
  */
 
 import type { ClusterStatus } from '../../cluster/operations/cluster-status.ts'
-import { attach, detach, toBytes } from '../../common/encoded.ts'
-import type { Health } from '../../common/health.ts'
-import type { JobMetrics } from '../../common/job-metrics.ts'
+import type { Health } from '../../common/api/health.ts'
+import type { JobMetrics } from '../../common/api/job-metrics.ts'
+import { attach, detach, toBytes } from '../../common/encoding/encoded.ts'
 import type { MachineInfo } from '../../machines/access.ts'
 import type { RowPage, TableInfo } from '../../machines/data/rows.ts'
 import type { TableRange } from '../../machines/data/table.ts'

@@ -10,10 +10,10 @@ import {
   type EventBatch,
   type Progress,
 } from '../../client/protocol.ts'
-import type { Clock } from '../../common/clock.ts'
-import { attach, type Encoded, toReference } from '../../common/encoded.ts'
-import { overloadedError } from '../../common/errors.ts'
-import type { TimeSlice } from '../../common/time-slice.ts'
+import { overloadedError } from '../../common/api/errors.ts'
+import { attach, type Encoded, toReference } from '../../common/encoding/encoded.ts'
+import type { Clock } from '../../common/time/clock.ts'
+import type { TimeSlice } from '../../common/time/time-slice.ts'
 import type { WatchOptions } from '../../machines/api/watch.ts'
 import { assertKnownEvent, type EventVersions } from '../../machines/watch/conversion.ts'
 import { Cursor, type Feed } from '../../machines/watch/cursor.ts'

@@ -13,7 +13,7 @@
  */
 
 import { eventWindow } from '../../client/protocol.ts'
-import type { Clock } from '../../common/clock.ts'
+import type { Clock } from '../../common/time/clock.ts'
 
 const maxSize = 2 ** 23
 /** A grown window holds at most 32 events of this length or more. */

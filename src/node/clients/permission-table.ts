@@ -2,7 +2,7 @@
 
 import { OptionsError, redacted } from '../../base/errors.ts'
 import { isObject } from '../../base/validate.ts'
-import { isPlainObject } from '../../common/plain-data.ts'
+import { isPlainObject } from '../../common/encoding/plain-data.ts'
 
 /**
  * The access of each client to each machine, as in `{ gateway: { flags: 'read', limits: 'write' } }`. `read`

@@ -5,9 +5,9 @@
 
 import { RaftError } from '../../base/errors.ts'
 import type { Request } from '../../client/protocol.ts'
-import type { Clock } from '../../common/clock.ts'
-import { RefusedError } from '../../common/errors.ts'
-import type { Log } from '../../common/logger.ts'
+import { RefusedError } from '../../common/api/errors.ts'
+import type { Log } from '../../common/diagnostics/logger.ts'
+import type { Clock } from '../../common/time/clock.ts'
 import type { MachineAccess } from '../../machines/access.ts'
 import { decodeFence } from '../../machines/api/fence.ts'
 import { handshakeError, type TransportError } from '../../transport/tcp/errors.ts'

@@ -3,7 +3,7 @@
 import { join, resolve } from 'node:path'
 import { OptionsError, redacted } from '../../base/errors.ts'
 import { isObject } from '../../base/validate.ts'
-import { withoutFix } from '../../common/errors.ts'
+import { withoutFix } from '../../common/api/errors.ts'
 import { WalError } from '../../storage/fs/wal-error.ts'
 import { type WalOptions, WalStorage } from '../../storage/wal/index.ts'
 import { checkCluster, checkName } from '../../transport/tcp/options.ts'

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto'
 import { isRaftError } from '../../base/errors.ts'
 import type { ReplacedData } from '../../cluster/api/replaced-data.ts'
-import type { Log } from '../../common/logger.ts'
+import type { Log } from '../../common/diagnostics/logger.ts'
 import type { FileHandle, FileSystem } from '../../storage/fs/file-system.ts'
 import {
   discardFile,

@@ -1,6 +1,6 @@
 /** The interface between the transport and the code that serves clients. */
 
-import type { Encoded } from '../../common/encoded.ts'
+import type { Encoded } from '../../common/encoding/encoded.ts'
 import type { TransportError } from './errors.ts'
 
 export interface Channel {

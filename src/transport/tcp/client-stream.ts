@@ -5,7 +5,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import type { Socket } from 'node:net'
-import type { Encoded } from '../../common/encoded.ts'
+import type { Encoded } from '../../common/encoding/encoded.ts'
 import type { PeerAddress } from './address.ts'
 import type { Channel, Listener, Serve } from './client-handler.ts'
 import { Connection } from './connection.ts'

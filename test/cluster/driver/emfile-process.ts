@@ -5,7 +5,7 @@ import { devNull } from 'node:os'
 import { MemNetwork, MemTransport } from 'quorate-raft'
 import { RaftNode } from 'quorate-raft/cluster'
 import { WalStorage } from 'quorate-raft/wal'
-import { deferred } from '../../../src/common/async.ts'
+import { deferred } from '../../../src/common/time/async.ts'
 
 const directory = process.argv[2]!
 const storage = await WalStorage.open({

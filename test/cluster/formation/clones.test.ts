@@ -2,7 +2,7 @@ import { expect } from 'vitest'
 import { recoverCluster } from '../../../src/cluster/operations/recover.ts'
 import { readMetadata } from '../../../src/cluster/peers/identity/metadata.ts'
 import { encodeRequest } from '../../../src/cluster/peers/rpc/request-envelope.ts'
-import { concatChunks } from '../../../src/common/chunks.ts'
+import { concatChunks } from '../../../src/common/encoding/chunks.ts'
 import { clusterTest, ListMachine, type NodeCluster } from '../../support/node-cluster.ts'
 import { outcomeOf, recordMessages } from '../helpers.ts'
 

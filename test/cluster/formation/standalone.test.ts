@@ -2,7 +2,7 @@
 
 import { expect } from 'vitest'
 import { restoreBackup } from '../../../src/cluster/operations/restore.ts'
-import { concatChunks } from '../../../src/common/chunks.ts'
+import { concatChunks } from '../../../src/common/encoding/chunks.ts'
 import { clusterTest, type NodeCluster, type NodeOptions } from '../../support/node-cluster.ts'
 
 const self = { n1: 'host-1' }

@@ -1,7 +1,7 @@
 import type { NodeId } from 'quorate-raft'
 import type { Health } from 'quorate-raft/cluster'
 import { expect } from 'vitest'
-import { deferred } from '../../../src/common/async.ts'
+import { deferred } from '../../../src/common/time/async.ts'
 import { clusterTest, ListMachine, type NodeCluster } from '../../support/node-cluster.ts'
 import { fill, stallDisk, track } from '../helpers.ts'
 

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { recoverCluster } from '../../../src/cluster/operations/recover.ts'
 import { restoreBackup } from '../../../src/cluster/operations/restore.ts'
-import { concatChunks } from '../../../src/common/chunks.ts'
+import { concatChunks } from '../../../src/common/encoding/chunks.ts'
 import { clusterTest, type NodeOptions, NodeCluster } from '../../support/node-cluster.ts'
 
 const members = { n1: 'host-1', n2: 'host-2', n3: 'host-3' }

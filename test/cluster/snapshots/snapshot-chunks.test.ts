@@ -8,7 +8,7 @@ import { createGzip, gunzipSync } from 'node:zlib'
 import { Minipass } from 'minipass'
 import { describe, expect, test } from 'vitest'
 import { withSnapshotChunks } from '../../../src/cluster/state/snapshot-chunks.ts'
-import type { SnapshotBytes } from '../../../src/common/state-machine.ts'
+import type { SnapshotBytes } from '../../../src/common/api/state-machine.ts'
 
 // These packages have no type declarations.
 const require = createRequire(import.meta.url)

@@ -1,5 +1,5 @@
 import { expect, vi } from 'vitest'
-import { concatChunks } from '../../../src/common/chunks.ts'
+import { concatChunks } from '../../../src/common/encoding/chunks.ts'
 import { clusterTest, ListMachine } from '../../support/node-cluster.ts'
 import { leaveBehind, range, recordRequests } from '../helpers.ts'
 

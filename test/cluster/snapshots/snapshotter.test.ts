@@ -1,5 +1,5 @@
 import { describe, expect } from 'vitest'
-import { deferred } from '../../../src/common/async.ts'
+import { deferred } from '../../../src/common/time/async.ts'
 import { clusterTest, ListMachine, type NodeCluster } from '../../support/node-cluster.ts'
 import { fill, leaveBehind, outcomeOf, range, track } from '../helpers.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect } from 'vitest'
-import { concatChunks } from '../../../src/common/chunks.ts'
+import { concatChunks } from '../../../src/common/encoding/chunks.ts'
 import { clusterTest, type Host, ListMachine, type NodeCluster } from '../../support/node-cluster.ts'
 import { fill } from '../helpers.ts'
 

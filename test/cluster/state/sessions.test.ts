@@ -3,7 +3,7 @@ import { defaultLimits, withInternals } from '../../../src/cluster/api/internals
 import { KeyTable } from '../../../src/cluster/state/key-table.ts'
 import type { RecordChanges, StateRecord } from '../../../src/cluster/state/records.ts'
 import { SessionTable } from '../../../src/cluster/state/session-table.ts'
-import { deferred } from '../../../src/common/async.ts'
+import { deferred } from '../../../src/common/time/async.ts'
 import { callsOf } from '../../support/node-calls.ts'
 import { clusterTest } from '../../support/node-cluster.ts'
 import { outcomeOf, range } from '../helpers.ts'

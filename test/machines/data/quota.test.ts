@@ -10,7 +10,7 @@ import {
   table,
 } from 'quorate-raft/machines'
 import { expect, test } from 'vitest'
-import { systemClock } from '../../../src/common/clock.ts'
+import { systemClock } from '../../../src/common/time/clock.ts'
 import { MachineSet } from '../../../src/machines/machine-set.ts'
 import { History } from '../../../src/machines/watch/history.ts'
 import { defaultMaxDataBytes } from '../../../src/node/member/heap.ts'

@@ -10,7 +10,7 @@ import {
   type TableRange,
 } from 'quorate-raft/machines'
 import { expect, test, vi } from 'vitest'
-import { concatChunks } from '../../../src/common/chunks.ts'
+import { concatChunks } from '../../../src/common/encoding/chunks.ts'
 import { MachineSet } from '../../../src/machines/machine-set.ts'
 import { clusterTest } from '../../support/node-cluster.ts'
 import { start, take, updateAll } from '../cluster.ts'

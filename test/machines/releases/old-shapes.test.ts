@@ -11,7 +11,7 @@ import {
 import { expect, test } from 'vitest'
 import { restoreBackup } from '../../../src/cluster/operations/restore.ts'
 import { packResult, unpackResult } from '../../../src/cluster/state/results.ts'
-import { concatChunks } from '../../../src/common/chunks.ts'
+import { concatChunks } from '../../../src/common/encoding/chunks.ts'
 import { connectTo } from '../../client/cluster.ts'
 import { sessionCommand } from '../../cluster/sessions.ts'
 import { clusterTest, type NodeCluster } from '../../support/node-cluster.ts'

@@ -4,7 +4,7 @@ import { RaftNode, type RaftNodeOptions, type ClusterTransportHandler } from 'qu
 import { WalStorage } from 'quorate-raft/wal'
 import { describe, expect, test, vi } from 'vitest'
 import { recoverCluster } from '../../../src/cluster/operations/recover.ts'
-import { concatChunks } from '../../../src/common/chunks.ts'
+import { concatChunks } from '../../../src/common/encoding/chunks.ts'
 import { MemberDirectory } from '../../../src/node/member/repair.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import { VirtualTime } from '../../../tools/sim/common/env/virtual-clock.ts'

@@ -10,7 +10,7 @@ import { MemNetwork, MemTransport } from 'quorate-raft'
 import { restoreBackup } from 'quorate-raft/node'
 import { WalStorage } from 'quorate-raft/wal'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { concatChunks } from '../../../src/common/chunks.ts'
+import { concatChunks } from '../../../src/common/encoding/chunks.ts'
 import { TestCa } from '../../../tools/support/certificates.ts'
 import { Member, secret } from '../nodes.ts'
 

@@ -1,7 +1,7 @@
 /** Deliberately broken storages that mishandle restarts or power loss. */
 
 import type { ConfState, LogIndex, Snapshot, WriteBatch } from 'quorate-raft'
-import { promiseTry } from '../../../src/common/async.ts'
+import { promiseTry } from '../../../src/common/time/async.ts'
 import { payloadSize } from '../../../src/core/entry-size.ts'
 import { type BrokenStorage, JournalStorage, type JournalRecord } from './journal-storage.ts'
 

@@ -8,7 +8,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { type TcpOptions, TcpTransport } from 'quorate-raft/tcp'
-import { deferred } from '../../../src/common/async.ts'
+import { deferred } from '../../../src/common/time/async.ts'
 
 const port = Number(process.argv[2])
 const options = JSON.parse(process.argv[3] ?? '{}') as Partial<TcpOptions>

@@ -2,9 +2,9 @@
 
 import type { EffectResult } from '../../../src/cluster/api/effects.ts'
 import { integrationOf } from '../../../src/cluster/api/integration.ts'
-import { isThenable } from '../../../src/common/async.ts'
-import { jsonCodec } from '../../../src/common/codecs.ts'
-import type { AnyStateMachine, ApplyContext, Codec } from '../../../src/common/state-machine.ts'
+import type { AnyStateMachine, ApplyContext, Codec } from '../../../src/common/api/state-machine.ts'
+import { jsonCodec } from '../../../src/common/encoding/codecs.ts'
+import { isThenable } from '../../../src/common/time/async.ts'
 import { resultOf } from '../../../src/machines/replica/effect.ts'
 import type { Rng } from '../common/env/rng.ts'
 import type { SimulatedDisk } from './database.ts'

@@ -9,7 +9,7 @@ import {
   HandlerError,
   OutcomeUnknownError,
   RefusedError,
-} from '../../../src/common/errors.ts'
+} from '../../../src/common/api/errors.ts'
 import type { Rng } from '../common/env/rng.ts'
 import { codec } from './application.ts'
 import type { CommandLog, TaggedCommand } from './command-log.ts'

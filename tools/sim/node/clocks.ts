@@ -1,8 +1,8 @@
 /** Makes wall clocks wrong, and checks the time of commands against the true time. */
 
 import { maxClockErrorMs } from '../../../src/cluster/peers/time/agreed-clock.ts'
-import type { Clock } from '../../../src/common/clock.ts'
-import type { ApplyContext } from '../../../src/common/state-machine.ts'
+import type { ApplyContext } from '../../../src/common/api/state-machine.ts'
+import type { Clock } from '../../../src/common/time/clock.ts'
 import type { ConfState, EntryId, LogIndex, Term } from '../../../src/core/types.ts'
 import type { FaultInjector } from '../common/env/faults.ts'
 import type { Rng } from '../common/env/rng.ts'

@@ -5,8 +5,8 @@
  * respects real time, and a sequential model returns the same results for it.
  */
 
-import { CommandRejectedError, HandlerError } from '../../../src/common/errors.ts'
-import { type ApplyContext, isDurable } from '../../../src/common/state-machine.ts'
+import { CommandRejectedError, HandlerError } from '../../../src/common/api/errors.ts'
+import { type ApplyContext, isDurable } from '../../../src/common/api/state-machine.ts'
 import type { EntryId, LogIndex } from '../../../src/core/types.ts'
 import type { MachineCall } from '../../../src/machines/api/call.ts'
 import type { Machines } from '../../../src/machines/api/definition.ts'

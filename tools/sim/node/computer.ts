@@ -1,7 +1,7 @@
 /** A computer has a disk, and a supervisor that restarts its process. */
 
-import type { JoinError } from '../../../src/common/errors.ts'
-import type { Health } from '../../../src/common/health.ts'
+import type { JoinError } from '../../../src/common/api/errors.ts'
+import type { Health } from '../../../src/common/api/health.ts'
 import type { NodeId } from '../../../src/core/types.ts'
 import type { Rng } from '../common/env/rng.ts'
 import { Disk } from './disk.ts'

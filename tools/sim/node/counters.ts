@@ -1,9 +1,9 @@
 /** The built-in application: counters whose values depend on the order of all additions. */
 
 import { decodeText, encodeText } from '../../../src/codec/bytes.ts'
-import { concatChunks } from '../../../src/common/chunks.ts'
-import { CommandRejectedError } from '../../../src/common/errors.ts'
-import type { ApplyContext, Codec } from '../../../src/common/state-machine.ts'
+import { CommandRejectedError } from '../../../src/common/api/errors.ts'
+import type { ApplyContext, Codec } from '../../../src/common/api/state-machine.ts'
+import { concatChunks } from '../../../src/common/encoding/chunks.ts'
 import type { Application, SimulatedClient } from './application.ts'
 import type { Config } from './config.ts'
 import type { SimulatedDisk } from './database.ts'

@@ -2,7 +2,7 @@
 
 import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
-import { CommandRejectedError } from '../../../src/common/errors.ts'
+import { CommandRejectedError } from '../../../src/common/api/errors.ts'
 import type { Status } from '../../../src/core/status.ts'
 
 /**

@@ -1,6 +1,6 @@
 /** The application overwrites the bytes that it owns, so the checkers notice if the node still uses them. */
 
-import type { Codec } from '../../../src/common/state-machine.ts'
+import type { Codec } from '../../../src/common/api/state-machine.ts'
 
 /** Returns a copy of `bytes`, and overwrites their whole ArrayBuffer. */
 export function consume(bytes: Uint8Array): Uint8Array {

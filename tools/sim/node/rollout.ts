@@ -3,7 +3,7 @@
 import type { StateObserver } from '../../../src/cluster/api/internals.ts'
 import { decodeEnvelopes, type Envelope } from '../../../src/cluster/state/envelope.ts'
 import type { SystemState } from '../../../src/cluster/state/system-state.ts'
-import { RefusedError } from '../../../src/common/errors.ts'
+import { RefusedError } from '../../../src/common/api/errors.ts'
 import { memberIds } from '../../../src/core/conf-state.ts'
 import type { Entry, NodeId } from '../../../src/core/types.ts'
 import { type Application, codec, type Machine } from './application.ts'

@@ -1,7 +1,7 @@
 /** Checks who votes: that departures keep the quorum, and that the autopilot completes its work. */
 
 import type { MembershipChange } from '../../../src/cluster/state/membership-change.ts'
-import { ShutdownTimeoutError } from '../../../src/common/errors.ts'
+import { ShutdownTimeoutError } from '../../../src/common/api/errors.ts'
 import { isJoint, isMember } from '../../../src/core/conf-state.ts'
 import type { ConfState, LogIndex, NodeId } from '../../../src/core/types.ts'
 import type { Computer, RunningProcess } from './computer.ts'

@@ -7,7 +7,7 @@
  * membership changes to save the data.
  */
 
-import { RefusedError } from '../../../common/errors.ts'
+import { RefusedError } from '../../../common/api/errors.ts'
 import { memberIds } from '../../../core/conf-state.ts'
 import { jointVote } from '../../../core/quorum/joint.ts'
 import type { NodeId } from '../../../core/types.ts'

@@ -8,7 +8,7 @@
  * - `lagging`: this node has still not applied an index that a peer had applied long ago.
  */
 
-import { type Health, isStale } from '../../../common/health.ts'
+import { type Health, isStale } from '../../../common/api/health.ts'
 import { memberIds } from '../../../core/conf-state.ts'
 import type { LogIndex, NodeId } from '../../../core/types.ts'
 import type { EventQueue } from '../../api/events.ts'

@@ -42,7 +42,7 @@
  * For each hello, `formation/hellos.ts` calls `observe`, and then `merge` if the sender is accepted.
  */
 
-import { ShutOutError } from '../../../common/errors.ts'
+import { ShutOutError } from '../../../common/api/errors.ts'
 import { isMember, isSoleVoter, memberIds } from '../../../core/conf-state.ts'
 import type { LogIndex, NodeId } from '../../../core/types.ts'
 import type { Config } from '../../runtime/config.ts'

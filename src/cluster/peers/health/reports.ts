@@ -9,7 +9,7 @@
  * Nothing is written to the log.
  */
 
-import { settlesWithin } from '../../../common/async.ts'
+import { settlesWithin } from '../../../common/time/async.ts'
 import { isMember, memberIds } from '../../../core/conf-state.ts'
 import type { NodeId } from '../../../core/types.ts'
 import type { Config } from '../../runtime/config.ts'

@@ -3,7 +3,7 @@
  * See `split.ts` and `requests/checksums.ts` for the two reasons.
  */
 
-import { type Cancellation, refusalError } from '../../../common/waiters.ts'
+import { type Cancellation, refusalError } from '../../../common/time/waiters.ts'
 import type { Config } from '../../runtime/config.ts'
 import type { Tasks } from '../../runtime/tasks.ts'
 

@@ -13,7 +13,7 @@
  */
 
 import { isNodeId, isUint } from '../../../base/validate.ts'
-import { idRange } from '../../../common/clock.ts'
+import { idRange } from '../../../common/time/clock.ts'
 import type { NodeId } from '../../../core/types.ts'
 import type { ClusterVersion } from '../../api/cluster-version.ts'
 import { type InitialMember, isMemberName, isVoterCount } from '../../api/members.ts'

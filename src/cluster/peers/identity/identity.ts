@@ -8,8 +8,8 @@
  */
 
 import { invariant, OptionsError } from '../../../base/errors.ts'
-import { randomId } from '../../../common/clock.ts'
-import { wipedError } from '../../../common/errors.ts'
+import { wipedError } from '../../../common/api/errors.ts'
+import { randomId } from '../../../common/time/clock.ts'
 import type { NodeId } from '../../../core/types.ts'
 import { allowedBy, type ClusterVersion } from '../../api/cluster-version.ts'
 import type { InitialMember } from '../../api/members.ts'

@@ -5,8 +5,8 @@
  */
 
 import { isNodeId, isUint } from '../../../base/validate.ts'
-import type { Fields } from '../../../common/fields.ts'
 import type { NodeId } from '../../../core/types.ts'
+import type { Fields } from './fields.ts'
 
 export interface Incarnation {
   /**

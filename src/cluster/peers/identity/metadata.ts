@@ -6,7 +6,7 @@
 import { OptionsError } from '../../../base/errors.ts'
 import { isObject } from '../../../base/validate.ts'
 import { decodeText, encodeText } from '../../../codec/bytes.ts'
-import type { Clock } from '../../../common/clock.ts'
+import type { Clock } from '../../../common/time/clock.ts'
 import { StorageError } from '../../../core/errors.ts'
 import type { NodeId } from '../../../core/types.ts'
 import type { AsyncStorage } from '../../../storage/storage.ts'

@@ -6,7 +6,7 @@
 
 import { argumentError, UsageError } from '../../../base/errors.ts'
 import { isUint } from '../../../base/validate.ts'
-import { HandlerError, type RefusalReason, RefusedError, withoutFix } from '../../../common/errors.ts'
+import { HandlerError, type RefusalReason, RefusedError, withoutFix } from '../../../common/api/errors.ts'
 
 type Issues = UsageError['issues']
 

@@ -1,11 +1,11 @@
 /** What each member periodically tells the others about itself. */
 
 import { isNodeId, isObject, isUint } from '../../../base/validate.ts'
-import type { Fields } from '../../../common/fields.ts'
-import type { Health } from '../../../common/health.ts'
+import type { Health } from '../../../common/api/health.ts'
 import type { LogIndex, NodeId } from '../../../core/types.ts'
 import { isMemberList, isMemberName, type Member, withKnownRole } from '../../api/members.ts'
 import type { Departure } from '../../runtime/lifecycle.ts'
+import type { Fields } from '../identity/fields.ts'
 import { type Incarnation, isIncarnation } from '../identity/incarnation.ts'
 
 export interface MemberReport {

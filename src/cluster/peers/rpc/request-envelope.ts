@@ -9,16 +9,16 @@
 
 import { isUint } from '../../../base/validate.ts'
 import { ByteReader, decodeText, encodeText } from '../../../codec/bytes.ts'
-import { joinParts, toBytes } from '../../../common/encoded.ts'
 import {
   IncompleteChangeError,
   OutcomeUnknownError,
   type RefusalReason,
   RefusedError,
   withoutFix,
-} from '../../../common/errors.ts'
-import type { Fields } from '../../../common/fields.ts'
+} from '../../../common/api/errors.ts'
+import { joinParts, toBytes } from '../../../common/encoding/encoded.ts'
 import { isMemberName } from '../../api/members.ts'
+import type { Fields } from '../identity/fields.ts'
 import { isRequestId, type RpcRequest, validators } from './rpc.ts'
 
 export interface RequestEnvelope<Request> {

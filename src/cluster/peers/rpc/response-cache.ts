@@ -10,7 +10,7 @@
  */
 
 import { decodeText } from '../../../codec/bytes.ts'
-import { RefusedError } from '../../../common/errors.ts'
+import { RefusedError } from '../../../common/api/errors.ts'
 import type { NodeId, Term } from '../../../core/types.ts'
 import type { Config } from '../../runtime/config.ts'
 import type { RequestId, RpcResponses } from './rpc.ts'

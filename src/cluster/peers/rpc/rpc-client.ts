@@ -32,10 +32,10 @@
  */
 
 import { encodeText } from '../../../codec/bytes.ts'
-import { detached } from '../../../common/async-context.ts'
-import { promiseTry } from '../../../common/async.ts'
-import { OutcomeUnknownError, RefusedError, withoutFix } from '../../../common/errors.ts'
-import { unknownOutcomeError } from '../../../common/waiters.ts'
+import { OutcomeUnknownError, RefusedError, withoutFix } from '../../../common/api/errors.ts'
+import { detached } from '../../../common/time/async-context.ts'
+import { promiseTry } from '../../../common/time/async.ts'
+import { unknownOutcomeError } from '../../../common/time/waiters.ts'
 import type { NodeId } from '../../../core/types.ts'
 import type { Config } from '../../runtime/config.ts'
 import type { CoreHandle } from '../../runtime/core-handle.ts'

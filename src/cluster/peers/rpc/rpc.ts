@@ -6,11 +6,11 @@
  */
 
 import { isNodeId, isObject, isUint } from '../../../base/validate.ts'
-import type { Fields } from '../../../common/fields.ts'
 import type { ConfState, LogIndex, NodeId, Term } from '../../../core/types.ts'
 import { validateConfState } from '../../../core/validate.ts'
 import { isMemberList, isMemberName, type Member } from '../../api/members.ts'
 import { isRequestedChange, type RequestedChange } from '../../state/membership-change.ts'
+import type { Fields } from '../identity/fields.ts'
 import { type Hello, isHello } from '../identity/hello.ts'
 import { type EncodedRefusal, isRefusal } from './command-refusal.ts'
 import { isMemberReport, isReportResponse, type MemberReport, type ReportResponse } from './member-report.ts'

@@ -11,7 +11,7 @@
  * this node applies a command of another leader, stamps a command itself, or learns a later time from a peer.
  */
 
-import type { ClusterTime } from '../../../common/state-machine.ts'
+import type { ClusterTime } from '../../../common/api/state-machine.ts'
 import type { LogIndex, Term } from '../../../core/types.ts'
 import type { Config } from '../../runtime/config.ts'
 import type { AppliedTime, Applier } from '../../state/applier.ts'

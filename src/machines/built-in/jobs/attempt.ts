@@ -17,7 +17,7 @@
  */
 
 import { describeCause } from '../../../base/errors.ts'
-import { RefusedError } from '../../../common/errors.ts'
+import { RefusedError } from '../../../common/api/errors.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { checkJobResult, runCallback } from '../shared/callback.ts'
 import { checkOnRead } from '../shared/renewal.ts'

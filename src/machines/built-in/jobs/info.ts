@@ -1,6 +1,6 @@
 /** What the application and its operators see of a job. The scheduler's queries compute it from the row. */
 
-import type { JobMetrics } from '../../../common/job-metrics.ts'
+import type { JobMetrics } from '../../../common/api/job-metrics.ts'
 import type { DeepReadonly } from '../../api/handler-types.ts'
 import type { Job, SlotRecord } from './row.ts'
 

@@ -8,7 +8,7 @@
  */
 
 import { OptionsError } from '../../../base/errors.ts'
-import type { ClusterTime } from '../../../common/state-machine.ts'
+import type { ClusterTime } from '../../../common/api/state-machine.ts'
 import { endedPauses, isAhead, type Job, lastSlotOf, returnedSlot, type Schedule } from './row.ts'
 import { maxSkewMs, type Step } from './table.ts'
 

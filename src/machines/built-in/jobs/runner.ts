@@ -11,7 +11,7 @@
  * 4. The runner polls at once. If another slot is due by now, it continues at 2.
  */
 
-import type { ClusterTime } from '../../../common/state-machine.ts'
+import type { ClusterTime } from '../../../common/api/state-machine.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { makeFence } from '../../api/fence.ts'
 import { defaultLeaseMs, Renewal } from '../shared/renewal.ts'

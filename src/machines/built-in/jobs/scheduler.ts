@@ -5,7 +5,7 @@
  */
 
 import { argumentError } from '../../../base/errors.ts'
-import { CommandRejectedError } from '../../../common/errors.ts'
+import { CommandRejectedError } from '../../../common/api/errors.ts'
 import { type BuiltInNeeds, defineBuiltIn } from '../../api/built-in.ts'
 import type { Machine } from '../../api/definition.ts'
 import { table } from '../../data/table.ts'

@@ -8,7 +8,7 @@
  * changed since.
  */
 
-import { CommandRejectedError } from '../../../common/errors.ts'
+import { CommandRejectedError } from '../../../common/api/errors.ts'
 import type { MachineClient } from '../../api/client.ts'
 import type { CommandContext, QueryContext } from '../../api/definition.ts'
 import type { Table } from '../../data/table.ts'

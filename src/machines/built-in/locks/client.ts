@@ -4,9 +4,9 @@
  */
 
 import { argumentError, OptionsError, redacted } from '../../../base/errors.ts'
-import { encodeRow, jsonCodec } from '../../../common/codecs.ts'
-import { withoutFix } from '../../../common/errors.ts'
-import { copyValue } from '../../../common/plain-data.ts'
+import { withoutFix } from '../../../common/api/errors.ts'
+import { encodeRow, jsonCodec } from '../../../common/encoding/codecs.ts'
+import { copyValue } from '../../../common/encoding/plain-data.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { copyFence } from '../../api/fence.ts'
 import { checkCallback, runCallback } from '../shared/callback.ts'

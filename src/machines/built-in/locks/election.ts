@@ -4,9 +4,9 @@
  */
 
 import { argumentError, describeCause } from '../../../base/errors.ts'
-import { onAbort } from '../../../common/async.ts'
-import { RefusedError } from '../../../common/errors.ts'
-import { refuseGenerator } from '../../../common/generators.ts'
+import { RefusedError } from '../../../common/api/errors.ts'
+import { refuseGenerator } from '../../../common/api/generators.ts'
+import { onAbort } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { LockLostError } from '../../api/errors.ts'
 import { copyFence } from '../../api/fence.ts'

@@ -3,7 +3,7 @@
  * random prefix, and the key of each event starts with the id, so one watcher serves all requests.
  */
 
-import { detached } from '../../../common/async-context.ts'
+import { detached } from '../../../common/time/async-context.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { withoutBarrier } from '../../api/watch.ts'
 import { randomId } from '../shared/random-id.ts'

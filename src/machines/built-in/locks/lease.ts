@@ -5,7 +5,7 @@
  */
 
 import { argumentError } from '../../../base/errors.ts'
-import { settlesWithin } from '../../../common/async.ts'
+import { settlesWithin } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { LockLostError } from '../../api/errors.ts'
 import { makeFence } from '../../api/fence.ts'

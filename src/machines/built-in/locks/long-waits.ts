@@ -3,7 +3,7 @@
  * adds each request. While a lock has waiting requests, one loop polls the holders of that lock.
  */
 
-import { detached } from '../../../common/async-context.ts'
+import { detached } from '../../../common/time/async-context.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { sleep } from '../shared/waiting.ts'
 import type { LockMachine, RequestPage } from './table.ts'

@@ -19,8 +19,8 @@
  *    overtake it, and would queue again in turn. That would not end as long as new calls arrived.
  */
 
-import { detached } from '../../../common/async-context.ts'
-import { type Deferred, deferred, onAbort } from '../../../common/async.ts'
+import { detached } from '../../../common/time/async-context.ts'
+import { type Deferred, deferred, onAbort } from '../../../common/time/async.ts'
 import { onStopping, pause } from '../shared/waiting.ts'
 import type { HeldLock } from './lease.ts'
 import { acquire, type Parts, type RequestOptions, requeueReason } from './request.ts'

@@ -4,8 +4,8 @@
  * caller gives up first, the request is withdrawn from the queue. table.ts defines the terms.
  */
 
-import { deferred } from '../../../common/async.ts'
-import { OutcomeUnknownError } from '../../../common/errors.ts'
+import { OutcomeUnknownError } from '../../../common/api/errors.ts'
+import { deferred } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { LockLostError } from '../../api/errors.ts'
 import { renewalsPerLease } from '../shared/renewal.ts'

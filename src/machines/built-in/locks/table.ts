@@ -15,7 +15,7 @@
  * counted it as one of the holders.
  */
 
-import { CommandRejectedError } from '../../../common/errors.ts'
+import { CommandRejectedError } from '../../../common/api/errors.ts'
 import type { MachineClient } from '../../api/client.ts'
 import type { CommandContext, QueryContext } from '../../api/definition.ts'
 import type { DeepReadonly } from '../../api/handler-types.ts'

@@ -1,6 +1,6 @@
 /** The operations of a map, which `quorate-raft map` calls. Values in their arguments are packed. */
 
-import type { Encoded } from '../../../common/encoded.ts'
+import type { Encoded } from '../../../common/encoding/encoded.ts'
 import type { OperationContext, RetainedEvent } from '../../api/operation.ts'
 import type { MapClient } from './client.ts'
 import { describeKey, type DescribeContext } from './table.ts'

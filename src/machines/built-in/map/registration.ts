@@ -3,10 +3,10 @@
  * (shared-lease.ts) may hold the key for it. Each call sends a new claim, whose lease depends on its `ttlMs`.
  */
 
-import { detached } from '../../../common/async-context.ts'
-import { settlesWithin } from '../../../common/async.ts'
-import { CommandRejectedError, OutcomeUnknownError } from '../../../common/errors.ts'
-import { copyValue } from '../../../common/plain-data.ts'
+import { CommandRejectedError, OutcomeUnknownError } from '../../../common/api/errors.ts'
+import { copyValue } from '../../../common/encoding/plain-data.ts'
+import { detached } from '../../../common/time/async-context.ts'
+import { settlesWithin } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { defaultLeaseMs } from '../shared/renewal.ts'
 import { checkOptions, leaseTime } from '../shared/schemas.ts'

@@ -5,9 +5,9 @@
  * queries treat such a key as missing. values.ts defines stored and packed values.
  */
 
-import { parseValue } from '../../../common/codecs.ts'
-import type { Encoded } from '../../../common/encoded.ts'
-import { CommandRejectedError } from '../../../common/errors.ts'
+import { CommandRejectedError } from '../../../common/api/errors.ts'
+import { parseValue } from '../../../common/encoding/codecs.ts'
+import type { Encoded } from '../../../common/encoding/encoded.ts'
 import type { BuiltInContext, BuiltInQueryContext, Overdue } from '../../api/built-in.ts'
 import { splitRevisionRow, toRevisionRow } from '../../data/revision-row.ts'
 import type { BufferedTable, ReadonlyTable, Table } from '../../data/table.ts'

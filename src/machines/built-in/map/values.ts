@@ -11,17 +11,17 @@
  * a large value              its encoding, as bytes        the same bytes
  * ```
  *
- * A small value whose encoding has an attachment (common/encoded.ts) is treated like a small byte array. A
+ * A small value whose encoding has an attachment (common/encoding/encoded.ts) is treated like a small byte array. A
  * packed value that is a byte array is always an encoding. `pack` and `unpack` convert between the first two
  * forms, and `toStored` and `fromStored` between the last two.
  */
 
 import { argumentError } from '../../../base/errors.ts'
 import { isBytes, isObject } from '../../../base/validate.ts'
-import { encodeRow, largeLength, parseBorrowing, parseValue } from '../../../common/codecs.ts'
-import { type Encoded, isSameEncoding, toBytes } from '../../../common/encoded.ts'
-import { withoutFix } from '../../../common/errors.ts'
-import { PlainData, valueLimits } from '../../../common/plain-data.ts'
+import { withoutFix } from '../../../common/api/errors.ts'
+import { encodeRow, largeLength, parseBorrowing, parseValue } from '../../../common/encoding/codecs.ts'
+import { type Encoded, isSameEncoding, toBytes } from '../../../common/encoding/encoded.ts'
+import { PlainData, valueLimits } from '../../../common/encoding/plain-data.ts'
 
 /** The encodings that `pack` has made in this process. They are valid, so `validateValue` skips them. */
 const packedHere = /* @__PURE__ */ new WeakSet<Uint8Array>()

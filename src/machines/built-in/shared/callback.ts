@@ -5,7 +5,7 @@
 
 import { argumentError } from '../../../base/errors.ts'
 import { isObject } from '../../../base/validate.ts'
-import { assertNoGenerator, callbackAdvice, refuseGenerator } from '../../../common/generators.ts'
+import { assertNoGenerator, callbackAdvice, refuseGenerator } from '../../../common/api/generators.ts'
 import { copyFence } from '../../api/fence.ts'
 
 /**

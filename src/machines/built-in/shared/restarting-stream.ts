@@ -3,8 +3,8 @@
  * locks/observe.ts.
  */
 
-import { onAbort } from '../../../common/async.ts'
-import { RefusedError } from '../../../common/errors.ts'
+import { RefusedError } from '../../../common/api/errors.ts'
+import { onAbort } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { PositionError } from '../../api/errors.ts'
 

@@ -1,7 +1,7 @@
 /** How the clients of the built-in machines wait, retry, and learn that their process stops. */
 
-import { deferred } from '../../../common/async.ts'
-import { OutcomeUnknownError, RefusedError } from '../../../common/errors.ts'
+import { OutcomeUnknownError, RefusedError } from '../../../common/api/errors.ts'
+import { deferred } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
 
 /** The pause before a request is repeated. */

@@ -5,7 +5,7 @@
 
 import { argumentError } from '../../../base/errors.ts'
 import { isObject } from '../../../base/validate.ts'
-import { isPlainObject } from '../../../common/plain-data.ts'
+import { isPlainObject } from '../../../common/encoding/plain-data.ts'
 import { errorOfCall } from '../../api/errors.ts'
 import { machineNameOf } from '../../api/fence.ts'
 

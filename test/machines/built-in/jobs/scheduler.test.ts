@@ -1,7 +1,7 @@
 import { type JobRun, scheduler } from 'quorate-raft/machines'
 import { describe, expect } from 'vitest'
 import { restoreBackup } from '../../../../src/cluster/operations/restore.ts'
-import { concatChunks } from '../../../../src/common/chunks.ts'
+import { concatChunks } from '../../../../src/common/encoding/chunks.ts'
 import { range } from '../../../cluster/helpers.ts'
 import { clusterTest, type NodeCluster } from '../../../support/node-cluster.ts'
 import { callerTest, clientLatencyMs, leaseTimes } from '../../callers.ts'

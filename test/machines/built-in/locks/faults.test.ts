@@ -2,7 +2,7 @@
 
 import { type HeldLock, locks, map } from 'quorate-raft/machines'
 import { describe, expect, vi } from 'vitest'
-import { RefusedError } from '../../../../src/common/errors.ts'
+import { RefusedError } from '../../../../src/common/api/errors.ts'
 import { connectTo, loseNextResult } from '../../../client/cluster.ts'
 import { outcomeOf, range } from '../../../cluster/helpers.ts'
 import { clusterTest, type NodeCluster } from '../../../support/node-cluster.ts'

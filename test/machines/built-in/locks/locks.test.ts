@@ -2,7 +2,7 @@
 
 import { type HeldLock, type Lock, type LockMode, locks, type LocksClient } from 'quorate-raft/machines'
 import { describe, expect, vi } from 'vitest'
-import { RefusedError } from '../../../../src/common/errors.ts'
+import { RefusedError } from '../../../../src/common/api/errors.ts'
 import { outcomeOf, range } from '../../../cluster/helpers.ts'
 import type { NodeCluster } from '../../../support/node-cluster.ts'
 import { callerTest, type StartCallers } from '../../callers.ts'

@@ -1,8 +1,8 @@
 /** The lock requests of one process on virtual time, with a lock table whose behavior a test defines. */
 
 import { RefusedError } from 'quorate-raft/cluster'
-import { stopBudget } from '../../../../src/common/stop-budget.ts'
-import { StopHooks } from '../../../../src/common/stop-hooks.ts'
+import { stopBudget } from '../../../../src/common/time/stop-budget.ts'
+import { StopHooks } from '../../../../src/common/time/stop-hooks.ts'
 import { AbortedRequests } from '../../../../src/machines/built-in/locks/aborted-requests.ts'
 import type { HeldLock } from '../../../../src/machines/built-in/locks/lease.ts'
 import { RequestOrder } from '../../../../src/machines/built-in/locks/request-order.ts'

@@ -5,7 +5,7 @@
 
 import type { ClientTransport } from '../../../../src/client/member-connection.ts'
 import type { Channel, ChannelListener } from '../../../../src/client/protocol.ts'
-import type { Encoded } from '../../../../src/common/encoded.ts'
+import type { Encoded } from '../../../../src/common/encoding/encoded.ts'
 import { ClientConnection, type ServingMember } from '../../../../src/node/clients/service.ts'
 import type { VirtualClock, VirtualTime } from '../../common/env/virtual-clock.ts'
 

@@ -1,6 +1,6 @@
 /** Checks each fenced write against the serial model. */
 
-import { RefusedError } from '../../../../src/common/errors.ts'
+import { RefusedError } from '../../../../src/common/api/errors.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
 import type { World } from '../world.ts'
 import type { MachineData } from './serial-model.ts'

@@ -3,9 +3,9 @@
  * clocks.
  */
 
-import { jsonCodec } from '../../../../src/common/codecs.ts'
-import { CommandRejectedError } from '../../../../src/common/errors.ts'
-import type { AnyStateMachine } from '../../../../src/common/state-machine.ts'
+import { CommandRejectedError } from '../../../../src/common/api/errors.ts'
+import type { AnyStateMachine } from '../../../../src/common/api/state-machine.ts'
+import { jsonCodec } from '../../../../src/common/encoding/codecs.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
 import { defineMachine, type Machine } from '../../../../src/machines/api/definition.ts'
 import { LockLostError } from '../../../../src/machines/api/errors.ts'

@@ -3,7 +3,7 @@
  * random numbers, so that the serial model can check their rollback and their effects.
  */
 
-import { CommandRejectedError } from '../../../../src/common/errors.ts'
+import { CommandRejectedError } from '../../../../src/common/api/errors.ts'
 import type { MachineClient } from '../../../../src/machines/api/client.ts'
 import { type CommandContext, defineMachine, type Machine } from '../../../../src/machines/api/definition.ts'
 import type { Migration } from '../../../../src/machines/api/migration.ts'

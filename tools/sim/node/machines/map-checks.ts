@@ -3,7 +3,7 @@
  * runs the map's own handlers, so it cannot reveal their bugs.
  */
 
-import type { ApplyContext } from '../../../../src/common/state-machine.ts'
+import type { ApplyContext } from '../../../../src/common/api/state-machine.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
 import type { KeyDescription, MapChange, MapPage } from '../../../../src/machines/built-in/map/types.ts'
 import type { Change } from '../../../../src/machines/replica/effect.ts'

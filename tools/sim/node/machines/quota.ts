@@ -4,7 +4,7 @@
  */
 
 import type { Draft } from '../../../../src/cluster/api/effects.ts'
-import { RefusedError } from '../../../../src/common/errors.ts'
+import { RefusedError } from '../../../../src/common/api/errors.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
 import type { World } from '../world.ts'
 

@@ -3,7 +3,7 @@
  * share, and each process checks a key of its own, whose value it changes.
  */
 
-import { CommandRejectedError } from '../../../../src/common/errors.ts'
+import { CommandRejectedError } from '../../../../src/common/api/errors.ts'
 import type { Machine } from '../../../../src/machines/api/definition.ts'
 import type { MapClient } from '../../../../src/machines/built-in/map/client.ts'
 import { isTemporary } from '../../../../src/machines/built-in/shared/waiting.ts'

@@ -6,10 +6,10 @@
  */
 
 import { describeCause } from '../../../../src/base/errors.ts'
-import { jsonCodec, parseValue } from '../../../../src/common/codecs.ts'
-import type { Encoded } from '../../../../src/common/encoded.ts'
-import { CommandRejectedError, HandlerError } from '../../../../src/common/errors.ts'
-import type { ApplyContext } from '../../../../src/common/state-machine.ts'
+import { CommandRejectedError, HandlerError } from '../../../../src/common/api/errors.ts'
+import type { ApplyContext } from '../../../../src/common/api/state-machine.ts'
+import { jsonCodec, parseValue } from '../../../../src/common/encoding/codecs.ts'
+import type { Encoded } from '../../../../src/common/encoding/encoded.ts'
 import type { BuiltInContext } from '../../../../src/machines/api/built-in.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
 import type { CommandContext, Machines, ResolvedMachine } from '../../../../src/machines/api/definition.ts'

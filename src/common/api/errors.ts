@@ -3,9 +3,9 @@
  * is safe to retry, and a request with an unknown outcome is not.
  */
 
-import { describeCause, isRaftError, isUnsupportedFormat, RaftError } from '../base/errors.ts'
-import { LogLostError } from '../core/errors.ts'
-import type { EntryId, LogIndex, NodeId, Term } from '../core/types.ts'
+import { describeCause, isRaftError, isUnsupportedFormat, RaftError } from '../../base/errors.ts'
+import { LogLostError } from '../../core/errors.ts'
+import type { EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
 
 /** The reason for a {@link RefusedError}. */
 export type RefusalReason =

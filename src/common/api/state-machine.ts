@@ -1,7 +1,7 @@
 /** Interfaces that the application implements (§2). */
 
-import { missingMethods } from '../base/validate.ts'
-import type { LogIndex, Term } from '../core/types.ts'
+import { missingMethods } from '../../base/validate.ts'
+import type { LogIndex, Term } from '../../core/types.ts'
 
 /** Tells a state machine which version of the application its state has. */
 export interface VersionContext {

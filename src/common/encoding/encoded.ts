@@ -3,10 +3,10 @@
  * bytes, which are copied without escaping or conversion. A small value is a string, which takes less memory.
  */
 
-import { allocateBody, withHead } from '../base/headroom.ts'
-import { createAllocator } from '../base/slab.ts'
-import { ByteReader, decodeText, encodeText, putBytes, putVarint } from '../codec/bytes.ts'
-import { varintSize } from '../core/entry-size.ts'
+import { allocateBody, withHead } from '../../base/headroom.ts'
+import { createAllocator } from '../../base/slab.ts'
+import { ByteReader, decodeText, encodeText, putBytes, putVarint } from '../../codec/bytes.ts'
+import { varintSize } from '../../core/entry-size.ts'
 
 /** A text, the UTF-8 of a text, or a container of a text and its attachments. The bytes never change. */
 export type Encoded = string | Uint8Array

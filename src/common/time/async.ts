@@ -1,6 +1,6 @@
 /** Promise utilities. */
 
-import { OptionsError } from '../base/errors.ts'
+import { OptionsError } from '../../base/errors.ts'
 import type { Clock } from './clock.ts'
 
 export type Deferred<T> = Readonly<PromiseWithResolvers<T>>

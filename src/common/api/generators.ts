@@ -1,6 +1,6 @@
 /** Refuses a generator as the application's callback, because calling a generator runs none of its code. */
 
-import { argumentError } from '../base/errors.ts'
+import { argumentError } from '../../base/errors.ts'
 
 export const callbackAdvice =
   'Pass an async function with one parameter, and return from it when the work is done'

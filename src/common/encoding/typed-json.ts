@@ -4,7 +4,7 @@
  * A mark is two numbers: the distance from the previous marked value, and the type that the value stands for.
  */
 
-import { isBytes, isObject } from '../base/validate.ts'
+import { isBytes, isObject } from '../../base/validate.ts'
 import { refuse } from './encoded.ts'
 import { maxBigIntLength, toBuffer, valueLimits } from './plain-data.ts'
 

@@ -1,4 +1,4 @@
-import { unsupportedFormatError } from '../base/errors.ts'
+import { unsupportedFormatError } from '../../base/errors.ts'
 
 /** The versions of a stored format that this release reads. It writes only `current`. */
 export interface FormatVersions {

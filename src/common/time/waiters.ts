@@ -1,7 +1,7 @@
 /** Timeouts and cancellation of pending requests. */
 
+import { OutcomeUnknownError, RefusedError } from '../api/errors.ts'
 import { onAbort } from './async.ts'
-import { OutcomeUnknownError, RefusedError } from './errors.ts'
 import { type Link, LinkedList } from './linked-list.ts'
 
 /** Limits how long a request waits. */

@@ -1,11 +1,11 @@
 /** Diagnostic output. */
 
-import { describeValue, InvariantError, isRaftError, OptionsError } from '../base/errors.ts'
-import { isObject } from '../base/validate.ts'
-import { detached } from './async-context.ts'
-import { promiseTry } from './async.ts'
-import type { Clock } from './clock.ts'
-import { StateMachineError } from './errors.ts'
+import { describeValue, InvariantError, isRaftError, OptionsError } from '../../base/errors.ts'
+import { isObject } from '../../base/validate.ts'
+import { StateMachineError } from '../api/errors.ts'
+import { detached } from '../time/async-context.ts'
+import { promiseTry } from '../time/async.ts'
+import type { Clock } from '../time/clock.ts'
 import { escapeControls } from './text.ts'
 
 /** The structured data of a log message. */

@@ -5,14 +5,14 @@
  * JSON. Machines also write a long string as `'` followed by the string (docs/reference/formats.md).
  */
 
-import { unshared } from '../base/headroom.ts'
-import { createAllocator } from '../base/slab.ts'
-import { isObject } from '../base/validate.ts'
+import { unshared } from '../../base/headroom.ts'
+import { createAllocator } from '../../base/slab.ts'
+import { isObject } from '../../base/validate.ts'
+import type { Codec } from '../api/state-machine.ts'
+import { assertSupportedRuntime } from '../diagnostics/runtime.ts'
 import { attach, detach, type Encoded, prefixed, refuse, toBytes } from './encoded.ts'
 import { fromDevalue, toOldText } from './old-values.ts'
 import { PlainData, type ValueLimits, valueLimits } from './plain-data.ts'
-import { assertSupportedRuntime } from './runtime.ts'
-import type { Codec } from './state-machine.ts'
 import { fromTypedJson, toTypedJson } from './typed-json.ts'
 
 /** A separate pool, so that transferring the buffer of a command cannot empty the output of `encode`. */

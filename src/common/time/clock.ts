@@ -1,7 +1,7 @@
 /** Time and randomness. RaftNode receives both as options, so that a simulation can replay a run exactly. */
 
-import { defer } from '../base/defer.ts'
-import type { Random } from '../core/random.ts'
+import { defer } from '../../base/defer.ts'
+import type { Random } from '../../core/random.ts'
 
 /** The source of time and timers for a node. */
 export interface Clock {

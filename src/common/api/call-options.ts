@@ -3,7 +3,7 @@
  * member rejects.
  */
 
-import { OptionsError, redacted } from '../base/errors.ts'
+import { OptionsError, redacted } from '../../base/errors.ts'
 
 const consistencies = /* @__PURE__ */ new Set<unknown>([undefined, 'linearizable', 'lease', 'local'])
 const priorities = /* @__PURE__ */ new Set<unknown>([undefined, 'normal', 'high'])

@@ -1,4 +1,4 @@
-import { OptionsError } from '../base/errors.ts'
+import { OptionsError } from '../../base/errors.ts'
 
 /** The versions of a machine's data that one definition of it understands. */
 export interface VersionRange {

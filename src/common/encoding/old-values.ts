@@ -5,7 +5,7 @@
  */
 
 import { stringify, unflatten } from 'devalue'
-import { isBytes, isObject } from '../base/validate.ts'
+import { isBytes, isObject } from '../../base/validate.ts'
 import { refuse } from './encoded.ts'
 import { maxBigIntLength, PlainData, toBuffer, valueLimits } from './plain-data.ts'
 

@@ -1,6 +1,6 @@
 /** Utilities for streams of byte chunks. */
 
-import { ByteWriter } from '../codec/bytes.ts'
+import { ByteWriter } from '../../codec/bytes.ts'
 
 export type Chunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 

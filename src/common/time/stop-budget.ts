@@ -1,6 +1,6 @@
 /** Divides the time of a graceful stop among its phases. */
 
-import { assertPositive } from '../base/validate.ts'
+import { assertPositive } from '../../base/validate.ts'
 import type { Clock } from './clock.ts'
 
 /** In the order in which they run. A client has no leader tasks, no transfer and no snapshot. */

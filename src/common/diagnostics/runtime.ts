@@ -1,4 +1,4 @@
-import { RaftError } from '../base/errors.ts'
+import { RaftError } from '../../base/errors.ts'
 
 let problem: string | null | undefined
 

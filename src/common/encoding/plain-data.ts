@@ -3,8 +3,8 @@
  * or a Proxy cannot show one value to the check and another to the encoder.
  */
 
-import { argumentError } from '../base/errors.ts'
-import { isBytes } from '../base/validate.ts'
+import { argumentError } from '../../base/errors.ts'
+import { isBytes } from '../../base/validate.ts'
 
 export interface ValueLimits {
   readonly depth: number
