@@ -3,7 +3,7 @@
  * file before it serves the request. Such a client may be hostile, so a field may have any type.
  */
 
-import { RaftError } from '../../base/errors.ts'
+import { argumentError, describeValue, RaftError } from '../../base/errors.ts'
 import type { Request } from '../../client/protocol.ts'
 import { RefusedError } from '../../common/api/errors.ts'
 import type { Log } from '../../common/diagnostics/logger.ts'
@@ -16,6 +16,7 @@ import type { Access, PermissionTable } from './permission-table.ts'
 /**
  * @param argument - the decoded value of the request
  * @throws RaftError (`ERR_PERMISSION_DENIED`), or RefusedError if the member lacks the machine
+ * @throws UsageError if the type of the request is unknown
  */
 export type RequestCheck = (request: Request, argument: unknown) => void
 
@@ -73,8 +74,9 @@ export class Permissions {
     }
 
     return ({ type, condition, idempotencyKey }, argument) => {
-      // service.ts refuses a request of an unknown type.
-      const access = Object.hasOwn(neededAccess, type) ? neededAccess[type] : null
+      if (typeof type !== 'string' || !Object.hasOwn(neededAccess, type))
+        throw argumentError(`Cannot serve a request of the type ${describeValue(type)}`, '', type)
+      const access = neededAccess[type]
       if (access === null) return
       const machine: unknown = Array.isArray(argument) ? argument[0] : undefined
       assertAccess(machine, access)

@@ -176,6 +176,13 @@ clusterTest('the names of the properties of Object are ordinary names', async (c
   }
 })
 
+clusterTest('the check itself refuses a request of an unknown type', async (cluster) => {
+  await start(cluster, machines)
+  const check = memberWith(cluster, levels).admit('write') as RequestCheck
+  for (const type of ['later', 'constructor', ['open'], undefined])
+    expect(() => check({ type } as never, ['flags'])).toThrow('Cannot serve a request of the type')
+})
+
 clusterTest('an unknown machine is reported first, and the access before the versions', async (cluster) => {
   await start(cluster, machines)
   const ask = await memberWith(cluster, { gateway: { flags: 'write' } }).dial(['gateway'])
