@@ -17,6 +17,7 @@ import { listTables, readRows } from '../../machines/data/rows.ts'
 import { accessMachines } from '../../machines/machine-set.ts'
 import type { AdminCall, AdminHandler } from '../../transport/tcp/admin-call.ts'
 import { maxAdminConnections } from '../../transport/tcp/admin-stream.ts'
+import type { MemberHandle } from '../member-handle.ts'
 import { type Access, authorize } from './authorize.ts'
 import { listFailingLinks } from './failing-links.ts'
 import { decodeCall, describeCall } from './machine-call.ts'
@@ -163,23 +164,24 @@ function operationHandler(kind: 'read' | 'change'): Handlers['readMachine'] {
   }
 }
 
+/** What `status` reports about the options with which the member was opened. */
+type SettingFacts = Pick<LocalFacts, 'permissions' | 'warnings'>
+
 export class AdminService {
-  /** `null` until the member has started. */
-  member: Node | null = null
-  /** The internal parts of `member`. They are set before `member`, once the transport has started. */
-  node: StartedNode | null = null
-  readonly warnings: string[] = []
-  permissions: LocalFacts['permissions']
   readonly #name: string
+  readonly #handle: Readonly<MemberHandle>
+  readonly #settings: SettingFacts
   readonly #access: boolean | 'read-only'
   readonly #log: Log
   #openReads = 0
 
   /** @throws OptionsError if `access` is not a value of the `admin` option */
-  constructor(name: string, access: unknown, log: Log) {
+  constructor(name: string, access: unknown, handle: MemberHandle, settings: SettingFacts, log: Log) {
     if (typeof access !== 'boolean' && access !== 'read-only')
       throw new OptionsError('admin', 'true, false or "read-only"', access)
     this.#name = name
+    this.#handle = handle
+    this.#settings = settings
     this.#access = access
     this.#log = log
   }
@@ -188,13 +190,13 @@ export class AdminService {
   get handler(): AdminHandler | null {
     if (this.#access === false) return null
     return {
-      maxRequestBytes: () => (this.node?.config.maxCommandBytes ?? 0) + requestOverhead,
+      maxRequestBytes: () => (this.#handle.node?.config.maxCommandBytes ?? 0) + requestOverhead,
       serve: async (call) => Buffer.from(JSON.stringify(await this.#serve(call))),
     }
   }
 
-  #facts(): LocalFacts {
-    const { applier, config, directories, incarnations, liveness, reports, peers } = this.node as StartedNode
+  #facts(node: StartedNode): LocalFacts {
+    const { applier, config, directories, incarnations, liveness, reports, peers } = node
     const { confIndex, confState, mostVoters = 0 } = applier.membership
     const lastIndex = config.storage.lastIndex()
     const lastTerm = config.storage.term(lastIndex) as number
@@ -211,11 +213,10 @@ export class AdminService {
         .filter((id) => liveness.isAlive(id) && reports.latest(id)?.hasLostDirectory === true)
         .map((id) => peers.nameOf(id)),
       refusesCommands: directories.refusal() !== null,
-      failingLinks: listFailingLinks(this.node as StartedNode),
+      failingLinks: listFailingLinks(node),
       maxDataBytes: config.maxDataBytes === Infinity ? null : config.maxDataBytes,
       maxCommandBytes: config.maxCommandBytes,
-      permissions: this.permissions,
-      warnings: this.warnings,
+      ...this.#settings,
     }
   }
 
@@ -238,24 +239,25 @@ export class AdminService {
           type,
         )
       }
-      if (this.member === null || this.node === null) {
+      const { member, node } = this.#handle
+      if (member === null || node === null) {
         throw new RefusedError(
           'starting',
           `${this.#name} is still loading its data, or joining its cluster, which requires a quorum`,
         )
       }
-      await authorize(this.node, names, accessOf(handler.kind, args), { timeoutMs, signal })
+      await authorize(node, names, accessOf(handler.kind, args), { timeoutMs, signal })
       if (type === 'readMachine') this.#admitRead(call)
 
       // The default logger omits `info`.
       if (action !== null)
         this.#log(handler.kind === 'read' ? 'info' : 'warn', `admin request: ${action}`, { type, caller })
-      const machines = accessMachines(this.member, this.node.config.stateMachine)
+      const machines = accessMachines(member, node.config.stateMachine)
       const result = await handler.run(
-        this.member,
+        member,
         args as never,
         { timeoutMs, signal },
-        { ...call, machines, facts: () => this.#facts() },
+        { ...call, machines, facts: () => this.#facts(node) },
       )
       if (action !== null) this.#log('info', `admin request succeeded: ${action}`, { type, caller })
       return { result }

@@ -5,17 +5,17 @@ import { formatAddress } from '../../transport/tcp/address.ts'
 import type { ClientHandler } from '../../transport/tcp/client-handler.ts'
 import { revokedError, TransportError } from '../../transport/tcp/errors.ts'
 import type { TcpTransport } from '../../transport/tcp/tcp-transport.ts'
-import type { AdminService } from '../admin/service.ts'
+import type { MemberHandle } from '../member-handle.ts'
 import type { Permissions } from './permissions.ts'
 import { ClientConnection, type ServingMember } from './service.ts'
 
 export function serveClients(
-  admin: Pick<AdminService, 'member' | 'node'>,
+  handle: Readonly<MemberHandle>,
   transport: TcpTransport,
   permissions: Permissions | null,
 ): ClientHandler {
   return ({ caller, names, isMember }) => {
-    const { member, node } = admin
+    const { member, node } = handle
     if (member === null || node === null) return 'starting'
     const machines = accessMachines(member, node.config.stateMachine)
     if (machines.instances.size === 0) return 'unsupported'

@@ -28,6 +28,7 @@ import { AdminService } from '../admin/service.ts'
 import { PermissionTable } from '../clients/permission-table.ts'
 import { Permissions } from '../clients/permissions.ts'
 import { serveClients } from '../clients/serve-clients.ts'
+import type { MemberHandle } from '../member-handle.ts'
 import {
   type DirectoryOptions,
   directoryOptionNames,
@@ -66,9 +67,13 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
   const log = createLog(name, clock, logger)
   const table = toPermissionTable(options)
   const permissions = table === null ? null : new Permissions(table, name, clock, log)
-  const admin = new AdminService(name, options.admin ?? true, log)
-  admin.permissions = table?.toJSON()
-  const network = await createNetwork(options, walOptions, log, admin, permissions)
+  const handle: MemberHandle = { member: null, node: null }
+  const settings = { permissions: table?.toJSON(), warnings: [] as string[] }
+  const admin = new AdminService(name, options.admin ?? true, handle, settings, log)
+  const network = await createNetwork(options, walOptions, log, (tcp) => {
+    tcp.setAdminHandler(admin.handler)
+    tcp.setClientHandler(serveClients(handle, tcp, permissions))
+  })
   const { transport } = network
 
   // Invalid options must not leave a directory behind, so they are checked before the log is opened.
@@ -79,7 +84,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
 
   const warning = checkPersistence(options, walOptions, network.isRemote)
   if (warning !== null) {
-    admin.warnings.push(warning)
+    settings.warnings.push(warning)
     log('warn', warning)
   }
 
@@ -129,7 +134,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
       startsRevisionsFromTime: true,
       replacedData: replacedDataIn(dirname(walOptions.directory), fileSystem, log),
       onStarted(node) {
-        admin.node = node
+        handle.node = node
         watchDirectory(node, walOptions.directory, () => hasLostDirectory())
         if (network.tcp !== undefined) reportFailingLinks(node, network.tcp)
         onStarted(node)
@@ -141,9 +146,8 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
   network.watchTls?.(closing.signal)
   try {
     await network.adminPort?.startForAdmin()
-    const member = await data.start(start)
-    admin.member = member
-    return member
+    handle.member = await data.start(start)
+    return handle.member
   } catch (error) {
     const shouldDelete =
       opened !== null &&
@@ -305,8 +309,7 @@ async function createNetwork(
   options: MemberOptions,
   { cluster, directory, fileSystem = nodeFileSystem }: WalOptions,
   log: Log,
-  admin: AdminService,
-  permissions: Permissions | null,
+  attachServices: (transport: TcpTransport) => void,
 ): Promise<Network> {
   const { name, members, listen, advertise, secret, tls, insecure, tcp = {}, transport: custom } = options
   const isReplaced = custom !== undefined && typeof custom !== 'function'
@@ -353,8 +356,7 @@ async function createNetwork(
     const fix = `Pass \`members\` or \`listen\`. For a node that runs alone and opens no port, omit \`${option}\``
     throw new OptionsError(option, 'omitted on a node without any address', redacted, fix)
   }
-  transport.setAdminHandler(admin.handler)
-  transport.setClientHandler(serveClients(admin, transport, permissions))
+  attachServices(transport)
 
   const isRemote = [addresses?.listen, addresses?.advertise].some(isRemoteAddress)
   if (isReplaced)

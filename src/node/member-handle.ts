@@ -1,0 +1,13 @@
+import type { StartedNode } from '../cluster/operations/start.ts'
+import type { RaftNode } from '../cluster/raft-node.ts'
+
+/**
+ * How the services for operators and clients reach their member. They accept connections while the member is
+ * still starting, so they exist before it. Only `openMember` writes to the handle.
+ */
+export interface MemberHandle {
+  /** `null` until the member has started. */
+  member: RaftNode<never, unknown, never, unknown> | null
+  /** The internal parts of `member`. They are set before `member`, once the transport has started. */
+  node: StartedNode | null
+}
