@@ -29,13 +29,15 @@ export interface DirectoryOptions {
   readonly wal?: Omit<WalOptions, 'directory' | 'cluster' | 'node' | 'onWarning'> | undefined
 }
 
+export const defaultCluster = 'quorate'
+
 export const directoryOptionNames: readonly string[] = ['name', 'directory', 'cluster', 'wal']
 
 /** Validates the options without accessing the disk. */
 export function toWalOptions({
   name,
   directory,
-  cluster = 'quorate',
+  cluster = defaultCluster,
   wal = {},
 }: DirectoryOptions): WalOptions {
   checkName(name)

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { type FailedStart, shouldDeleteLog } from '../../../src/node/member/open-member.ts'
+import { type FailedStart, shouldDeleteLog } from '../../../src/node/member/directory-store.ts'
 
 const firstStart: FailedStart = {
   isNewDirectory: true,
