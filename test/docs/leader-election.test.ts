@@ -1,4 +1,4 @@
-/** Runs the programs of the guide to leader election as real processes. */
+/** Runs the programs of the guide to leader election and of `Election` as real processes. */
 
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,7 +13,7 @@ const project = useProject()
 
 /** The shorter lease only saves time. No assertion depends on a leader keeping its lock. */
 function programOf(role: string): string {
-  const { code } = snippets.find(({ file }) => file === `docs/guide/leader-${role}.ts`)!
+  const { code } = snippets.find(({ file }) => file.endsWith(`/leader-${role}.ts`))!
   return ports
     .substitute(code)
     .replace("'consumer')", "'consumer', {})")

@@ -16,7 +16,7 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
   Guide: {
     Start: ['README.md', ...under('docs/guide', 'getting-started concepts guarantees coming-from')],
     'The library': under('docs/guide', 'raw-node storage-and-transport raft-node requests testing'),
-    Machines: under('docs/guide', 'map locks jobs client machines migrations'),
+    Machines: under('docs/guide', 'map locks leader-election jobs client machines migrations'),
     Operations: under('docs/guide', 'deployment operations backup-and-recovery troubleshooting'),
     Recipes: under('docs/recipes', 'nextjs nestjs processes'),
   },
@@ -81,7 +81,7 @@ export const optionGroups: Readonly<Record<string, string>> = {
 /** Queries, with the result that the search must show first. Every error code is checked too. */
 export const searches: Readonly<Record<string, string>> = {
   'remove a member': 'guide/operations.html#removing-a-member',
-  'leader election': 'guide/locks.html#leader-election',
+  'leader election': 'guide/leader-election.html#leader-election',
   lock: 'guide/locks.html#locks',
   snapshot: 'guide/raft-node.html#snapshots',
   semaphore: 'guide/locks.html#semaphores',

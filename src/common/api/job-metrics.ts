@@ -14,8 +14,13 @@ export interface JobMetrics {
    */
   readonly failed: number
   /**
-   * `failed` if the last slot that ended has failed, and `overdue` if a run should have started more than 30
-   * seconds ago. A paused job has no problem. Neither problem affects the health of the node.
+   * `failed` if the last slot that ended has failed, and otherwise `overdue` if a run should have started
+   * more than 30 seconds ago, for example because an earlier slot is still running, or no process has
+   * scheduled the job. A paused job has no problem. Neither problem affects the health of the node, so a
+   * failing job never takes a service out of its load balancer.
+   *
+   * A run that hangs is reported only once another slot is overdue. Without a `timeoutMs`, a weekly job can
+   * therefore hang unnoticed for a week, and a job without a further slot forever.
    */
   readonly problem: 'failed' | 'overdue' | null
   /** The error of the last slot that ended, if that slot has failed. */

@@ -8,8 +8,34 @@
 import { argumentError, OptionsError, redacted } from '../../base/errors.ts'
 
 /**
- * The object that a lock, an election or a job gives to its callback, or a lock from `acquire`. A copy of
- * that object is not a fence.
+ * The object that a lock, an election or a job gives to its callback, or a lock from `acquire`. Pass that
+ * object itself as {@link MachineCallOptions.fence}, because a copy of it or its token is not a fence.
+ *
+ * A command that is refused with `lock-lost` cannot succeed with the same fence. It does not use up its
+ * `idempotencyKey`, so the next holder can send the same key.
+ *
+ * @example
+ * ```ts
+ * import { locks, map, RefusedError } from 'quorate-raft/machines'
+ * import { openNode } from 'quorate-raft/node'
+ *
+ * const machines = { locks: locks(), owners: map<string>() }
+ * const node = await openNode({ name: 'a', directory: 'data/fenced', machines })
+ *
+ * const lock = await node.machines.locks.acquire('controller')
+ * const owners = node.machines.owners.with({ fence: lock })
+ * await owners.set('shard-1', 'worker-a')
+ *
+ * await lock.release()
+ * await owners.set('shard-1', 'worker-b').catch((error: unknown) => {
+ *   if (error instanceof RefusedError) console.log(error.reason)
+ * })
+ * await node.stop()
+ * ```
+ *
+ * ```text
+ * lock-lost
+ * ```
  */
 export interface Fence {
   readonly token: number

@@ -28,8 +28,10 @@ import { maxErrorLength, type Outcome } from './table.ts'
 /** The argument of a job. Pass it as the `fence` of a command that must not outlast the attempt's lease. */
 export interface JobRun {
   /**
-   * The scheduled time, or the time of `trigger`, in milliseconds since the epoch. All attempts at a slot
-   * have the same value, so use the value in an idempotency key, together with the name of the job.
+   * The scheduled time, or the time of `trigger`, in milliseconds since the epoch by the cluster's time. All
+   * attempts at a slot have the same value, so use the value in an idempotency key, together with the name of
+   * the job. Every attempt must then send the same arguments, because the cluster refuses a different command
+   * with the same key.
    */
   readonly slot: number
   /** 1 for the first attempt at this slot, on any member. */

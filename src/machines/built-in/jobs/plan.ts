@@ -30,11 +30,20 @@ export interface SlotOptions {
    * UTC.
    */
   readonly everyMs?: number | undefined
-  /** For example, `new Cron('0 9 * * MON', { timezone: 'Europe/Paris' })`. A `Cron` needs a time zone. */
+  /**
+   * For example, `new Cron('0 9 * * MON', { timezone: 'Europe/Paris' })`. A `Cron` needs `timezone` or
+   * `utcOffset`, because all processes must compute the same slots. Use croner 11 or later: earlier versions
+   * return a past time in the hour that repeats when daylight saving time ends.
+   *
+   * A calendar may have no next slot, like `0 0 30 2 *` or a single date that has passed. `schedule` still
+   * registers the job, so that the service starts, and warns that it `has no next slot`. A job that runs its
+   * last slot logs nothing until the next call. Such a job is neither failed nor overdue. If it has finished,
+   * delete its call to `schedule`, and remove it.
+   */
   readonly cron?: Calendar | undefined
   /**
    * Which slots to run when several are due, after an outage or a slow run. The slots that do not run are
-   * recorded as skipped.
+   * recorded as skipped, with a warning in the log.
    * - `recent`: all due slots if the oldest is at most a minute late, as after a failover, and otherwise only
    *   the latest.
    * - `latest`: only the latest.

@@ -25,22 +25,28 @@ import { contestMs, type JobMachine, maxClaimAgeMs, type Step } from './table.ts
 /** When and how a job runs. Pass either `everyMs` or `cron`. */
 export interface ScheduleOptions extends SlotOptions {
   /**
-   * The time in milliseconds after which an attempt is aborted and has failed, at most 24 days. Until then,
-   * a run that hangs blocks the later slots of its job. Choose a limit well above the longest normal run,
-   * because a function that ignores its `signal` continues, and can overlap with the next attempt.
-   * The limit cannot interrupt synchronous work: a function that blocks and then returns has completed.
+   * The time in milliseconds after which an attempt is aborted and has failed, at most 24 days. Until then, a
+   * run that hangs blocks the later slots of its job. The limit cannot interrupt synchronous work: a function
+   * that blocks and then returns has completed.
+   *
+   * Choose a limit well above the longest normal run. A function that ignores its `signal` continues, and the
+   * next attempt starts beside it after `ttlMs`. If such a function takes 25 minutes and has a limit of 5,
+   * five attempts overlap, and the slot is recorded as failed. Because a short limit does such harm, the
+   * default is the maximum.
    * @defaultValue 2,073,600,000 (24 days)
    */
   readonly timeoutMs?: number | undefined
   /**
-   * The number of attempts after which a slot is recorded as failed. An attempt counts however it ends. After
-   * an error or a timeout, the next attempt waits for a delay that doubles from one second up to one minute.
+   * The number of attempts after which a slot is recorded as failed. An attempt counts however it ends, so a
+   * job that crashes its process also runs out of attempts. After an error or a timeout, the next attempt
+   * waits for a delay that doubles from one second up to one minute.
    * @defaultValue 5
    */
   readonly maxAttempts?: number | undefined
   /**
-   * The time after which another member takes over a run whose member has died. See
-   * {@link LockOptions.ttlMs}.
+   * The time after which another member takes over a run whose member has died or is cut off. A run that
+   * blocks the event loop for too long, as `execSync` can, also loses its lease. Prefer asynchronous work, or
+   * raise this time as {@link LockOptions.ttlMs} describes.
    * @defaultValue 10,000
    */
   readonly ttlMs?: number | undefined

@@ -23,23 +23,29 @@ import { expireAttempt, jobCommands, type JobTable } from './table.ts'
  * A scheduler as `node.machines` exposes it. The methods that change a job apply to all members, and reject
  * with a `CommandRejectedError` (`unknown-job`) if there is no such job. They first wait for a registration
  * that `schedule` has in flight in this process.
+ *
+ * Of these methods, only `remove` ends a run. A run that hangs blocks neither other jobs, nor `stop()` or
+ * `close()`.
  */
 export interface SchedulerClient {
   /**
-   * Runs `job` for each slot after this call, on one of the members that have scheduled this name. Slots run
-   * in order and one at a time, unless a run outlasts its timeout or its lease. A slot has completed when
-   * `job` returns, and is attempted again if `job` throws, so a slot may run more than once. The attempt
-   * has also failed if `job` has taken its `signal`, and returns after that was aborted, or if `job`
-   * returns an Observable, to which nothing would subscribe.
+   * Runs `job` for each slot after this call, on one of the members that have scheduled this name, even if
+   * the cluster has no quorum until later. A run normally starts after a random delay of up to 250 ms, which
+   * spreads the runs over the processes. Slots run in order and one at a time, unless a run outlasts its
+   * timeout or its lease.
    *
-   * If the stored schedule differs, the new schedule replaces the stored schedule and starts from the
-   * present. If a calendar has no next slot, the job is still registered, and a warning is logged. A job
-   * that runs its last slot logs nothing until the next call.
+   * A slot has completed when `job` returns, and is attempted again if `job` throws, so a slot may run more
+   * than once. The attempt has also failed if `job` has taken its `signal`, and returns after that was
+   * aborted, or if `job` returns an Observable, to which nothing would subscribe. Await its end instead.
+   *
+   * If the stored schedule differs, the new schedule replaces it and starts from the present, and a warning
+   * is logged. During a rollout, only the processes with the new schedule run the job. If they are rolled
+   * back or are all down, the old schedule takes effect again within about ten seconds.
    * @param name - 1 to 256 characters
-   * @returns a function after which this member starts no further run of the job
+   * @returns a function after which this member starts no further run of the job. It does not end a run
    * @throws OptionsError if the schedule is invalid, or is a `Cron` without a time zone
-   * @throws UsageError if this member has already scheduled the name, and has not cancelled it, or if
-   * `job` is a generator or has a second parameter such as `done`
+   * @throws UsageError if this member has already scheduled the name, and has not cancelled it, or if `job`
+   * is a generator or has a second parameter such as `done`
    */
   schedule(name: string, options: ScheduleOptions, job: (run: JobRun) => unknown): () => void
   /** Returns all jobs, in the order of their names. The method reads 100 jobs at a time. */
@@ -82,6 +88,16 @@ export interface SchedulerClient {
 
 /**
  * Returns a machine that runs jobs on a schedule, each slot on one member, by the cluster's time.
+ *
+ * Each process reads the state of each of its jobs about once per second, to notice a trigger, a pause or a
+ * jump of the clocks. These reads write nothing. A member reads its own memory, but a client with 300 daily
+ * jobs sends 300 queries per second.
+ *
+ * Jobs follow the majority of the voters' clocks, so one wrong clock of three does not affect them. If most
+ * clocks jump ahead, the slots in between count as missed (see {@link ScheduleOptions.missed}). If most
+ * clocks jump back a little, the job waits for its next slot. If its last slot then lies more than a minute
+ * in the future, the job logs a warning, and runs slots again that have already run. Their idempotency keys
+ * may have expired by then.
  *
  * @example
  * ```ts

@@ -32,8 +32,13 @@ import type { LockMachine, LockMode, RequestPage, Variant } from './table.ts'
 /** Options of a request for a lock. */
 export interface LockOptions {
   /**
-   * Shared requests hold the lock together. A shared request that follows a waiting exclusive request waits
-   * behind the exclusive request.
+   * Shared requests hold the lock together, as readers may, but never together with an exclusive request. A
+   * shared request does not overtake a waiting exclusive request, so readers cannot keep a writer waiting
+   * forever.
+   *
+   * Each shared holder has its own fencing token. Have the resource check every token, but store only those
+   * of exclusive holders. If it stored the token 12 of one reader, it would refuse a reader with the token 7,
+   * although both hold the lock.
    * @defaultValue 'exclusive'
    */
   readonly mode?: LockMode | undefined
@@ -62,8 +67,17 @@ export interface LockOptions {
   readonly ifAvailable?: boolean | undefined
   /**
    * The time after which the lock passes on if its holder stops renewing the lease, from 100 ms to one day.
-   * Keep this time at several election timeouts, so that the holder outlasts a change of the leader. A
-   * waiting request has the same lease, so a process that dies while it waits can block the lock as long.
+   * Raise it in these cases:
+   * - The holder blocks its event loop. In a healthy cluster, a holder keeps its lock through a pause of up
+   *   to 60% of this time. Raise the time for every lock and job of that process.
+   * - The holder is a client on an overloaded host. If its member is cut off, the client must find another
+   *   member before the lease ends.
+   * - You have raised `electionTimeoutMs`. Nobody can renew a lease during an election of the Raft leader, so
+   *   keep this time at several election timeouts, such as 30,000 for a timeout of 3,000.
+   *
+   * A waiting request has the same lease, so a process that dies can block the lock for this time even if it
+   * was only waiting. If the cluster elects a new leader meanwhile, that can take twice as long.
+   * {@link LocksClient.forceRelease} ends the wait.
    * @defaultValue 10,000
    */
   readonly ttlMs?: number | undefined
@@ -112,7 +126,8 @@ export interface LockSnapshot {
 export interface LocksClient {
   /**
    * Waits for the lock, also through outages, and holds it until `callback` has settled. Returns the
-   * callback's result. A warning is logged if the request waits a minute without a change of the holder.
+   * callback's result. One warning is logged if the request waits a minute without a change of the holder.
+   * The candidates of an election do not warn.
    *
    * A callback that has taken its `signal` may have given up at an abort. One that never reads the property
    * `signal` succeeds, as long as its process holds the lock until it returns.
@@ -132,20 +147,25 @@ export interface LocksClient {
   ): Promise<T>
   /**
    * With `ifAvailable`, returns `null` without calling `callback` if the lock is taken. This differs from the
-   * Web Locks API, which calls the callback in that case too.
+   * Web Locks API, which calls the callback in that case too. Test the result with `=== null`, because a
+   * callback that returns nothing gives `undefined`. If the callback can return `null`, use `acquire`.
    */
   request<T>(
     name: string,
     options: LockOptions,
     callback: (lock: Lock) => T | PromiseLike<T>,
   ): Promise<T | null>
-  /** Like `request`, for a lock that outlives a function. The lease is renewed until the lock is released. */
+  /**
+   * Like `request`, for a lock that outlives a function. The lease is renewed until the lock is released,
+   * with {@link HeldLock.release} or by `await using`.
+   */
   acquire(name: string, options?: WaitingLockOptions): Promise<HeldLock>
   /** With `ifAvailable`, returns `null` if the lock is taken. */
   acquire(name: string, options: LockOptions): Promise<HeldLock | null>
   /**
    * Returns the holders and the waiting requests of all locks, or of the named lock. The method reads 1,000
-   * requests at a time, so a larger result is not from a single moment.
+   * requests at a time, so a larger result is not from a single moment. `quorate-raft lock list` shows the
+   * same.
    */
   query(name?: string): Promise<LockSnapshot>
   /**
@@ -188,7 +208,11 @@ export interface LocksClient {
        * @defaultValue 10,000
        */
       readonly ttlMs?: number | undefined
-      /** Withdraws this process from the election, ends its leadership, and ends the streams of `observe`. */
+      /**
+       * Withdraws this process from the election, ends its leadership, and ends the streams of `observe`. The
+       * callback can then take as long as it needs to finish. `stop()` and `close()` also end the election,
+       * but by default give the callback only one second.
+       */
       readonly signal?: AbortSignal | undefined
       /**
        * Published together with each leadership of this process, for `observe` and `query`. The value, such

@@ -18,7 +18,57 @@ import type { Lock } from './lease.ts'
 import type { ObserveOptions } from './observe.ts'
 import type { Leader } from './table.ts'
 
-/** The part of one process in an election, from {@link LocksClient.election}. */
+/**
+ * The part of one process in an election, from {@link LocksClient.election}.
+ *
+ * - **The leader is killed.** Another process takes over after about `ttlMs`. A restart under the same name
+ *   does not shorten the wait.
+ * - **The leader is cut off.** Its `signal` is aborted about a tenth of `ttlMs` before another process takes
+ *   over. It takes part again once it reaches the cluster.
+ * - **The leader is paused for longer than its lease.** Another process takes over. When the paused one
+ *   resumes, `isLeader()` returns `false`, and `signal.aborted` is `true`.
+ * - **A majority of the voters is down.** The leader keeps working until its lease ends, so it can outlast a
+ *   short outage. After a longer one, the next leader starts up to twice `ttlMs` after the majority has
+ *   returned.
+ *
+ * An election differs from `RaftNode.whileLeader`, whose task runs on the cluster's one Raft leader,
+ * and has the `term` as its fencing token. That task moves whenever the Raft leader changes, and is replaced
+ * within a second or two, but may be aborted only after its successor has started. An election has one leader
+ * for each name, whose work continues through a change of the Raft leader.
+ *
+ * To test a failover in a test cluster, pass the leader's {@link Leader.member} to `cluster.network.isolate`,
+ * and advance the clock by well over `ttlMs`. Do not take the name from `cluster.leader()`, which returns the
+ * Raft leader.
+ *
+ * Any number of clients can take part, as in this program. The members need `locks` in their `machines`, but
+ * need not run the election themselves.
+ *
+ * @example
+ * ```ts
+ * // leader-client.ts
+ * import { setTimeout } from 'node:timers/promises'
+ * import { connect } from 'quorate-raft/client'
+ * import { locks } from 'quorate-raft/machines'
+ *
+ * const client = await connect({
+ *   endpoints: ['127.0.0.1:7100', '127.0.0.1:7101', '127.0.0.1:7102'],
+ *   machines: { locks: locks() },
+ * })
+ *
+ * const shutdown = new AbortController()
+ * for (const event of ['SIGINT', 'SIGTERM']) process.once(event, () => shutdown.abort())
+ *
+ * const election = client.machines.locks.election('consumer', { signal: shutdown.signal })
+ * await election.run(async ({ token, signal }) => {
+ *   while (!signal.aborted) {
+ *     console.log(`working with token ${token}`) // Pass the token with each write.
+ *     await setTimeout(1000, null, { signal })
+ *   }
+ * })
+ *
+ * await client.close()
+ * ```
+ */
 export interface Election<Value = unknown> {
   /**
    * Takes part in the election, and calls `callback` each time this process becomes the leader. Resolves once
@@ -28,6 +78,10 @@ export interface Election<Value = unknown> {
    * aborted when the leadership ends. Reading `signal.aborted` checks the lease. If the callback returns, the
    * process remains the leader. If the callback throws, the error is logged, the leadership ends, and the
    * process takes part again after one second. Pass the callback's argument as the `fence` of its commands.
+   * Omit the callback if you only need `isLeader`.
+   *
+   * Once the signal is aborted, the lock passes on as soon as the callback has finished. Without a majority,
+   * releasing the lock takes up to `ttlMs` more. A process cannot lead again until its callback has finished.
    * @throws UsageError if `callback` is not a function, is a generator or has a second parameter, or if
    * `run` has been called before
    * @throws RefusedError if the member is removed or shut out, or if the client can never work again. After
@@ -45,11 +99,34 @@ export interface Election<Value = unknown> {
   /**
    * Streams the present leader, and then each change, without taking part in the election. An item is `null`
    * while there is no leader, as between two leaders. A leader that has died remains until its lease expires.
+   * A holder from `request` or `acquire` is not a leader.
    *
    * The stream waits through outages. If it falls behind the retained history, it continues with the present
    * leader. It ends when its own `signal` or that of the election is aborted, or the process is stopped.
    * @throws OptionsError if an option is unknown or invalid
    * @throws RefusedError, from the stream, like `watch`
+   * @example
+   * ```ts
+   * import { locks } from 'quorate-raft/machines'
+   * import { startTestCluster } from 'quorate-raft/testing'
+   *
+   * const cluster = await startTestCluster({ seed: 1, machines: { locks: locks() } })
+   * const [first, second] = [await cluster.connect(), await cluster.connect()]
+   * const running = first.machines.locks.election('consumer', { value: '10.0.0.1:8080' }).run()
+   * await cluster.advance(1000)
+   *
+   * for await (const leader of second.machines.locks.election<string>('consumer').observe()) {
+   *   console.log(leader === null ? 'no leader' : `${leader.member} at ${leader.value}`)
+   *   break
+   * }
+   *
+   * await cluster.stop()
+   * await running
+   * ```
+   *
+   * ```text
+   * client-1 at 10.0.0.1:8080
+   * ```
    */
   observe(options?: ObserveOptions): AsyncIterableIterator<Leader<Value> | null>
 }

@@ -21,14 +21,16 @@ export interface Lock {
    * The fencing token, which is higher for each later grant. A paused process cannot notice that its lease
    * has ended, so have the protected resource refuse a token lower than the highest token that the resource
    * has seen. Store it as a 64-bit integer, because the tokens of a cluster from `openNode` start from the
-   * time in microseconds.
+   * time in microseconds. They therefore keep increasing if you restore a backup or create the cluster again.
    */
   readonly token: number
   /**
    * Aborted with a {@link LockLostError} before the lease can pass to another request, by this process's
-   * monotonic clock. The signal is also aborted when the lock is released, and when the node is about to
-   * stop. A stopping node keeps renewing the lease while it waits for the release. After a forced release,
-   * the signal is aborted once this member learns of the release.
+   * monotonic clock. The signal is also aborted when the lock is released. After a forced release, it is
+   * aborted once this member learns of the release.
+   *
+   * A node that is about to stop or leave the cluster aborts the signal too, and keeps renewing the lease
+   * while it waits for the release. A holder that takes too long keeps the lock until its lease expires.
    */
   readonly signal: AbortSignal
 }
