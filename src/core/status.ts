@@ -31,6 +31,10 @@ export interface Status {
   readonly vote: NodeId | null
   readonly leader: NodeId | null
   readonly commit: LogIndex
+  /**
+   * The last index that `advance`, or a response of the apply queue, has reported as applied. To answer reads
+   * before that, track the index yourself, and also update it when you restore a snapshot.
+   */
   readonly applied: LogIndex
   readonly firstIndex: LogIndex
   readonly lastIndex: LogIndex
@@ -38,6 +42,9 @@ export interface Status {
    * The configuration as of the last applied change. Between Readys, store it in a snapshot at `applied`,
    * provided that `applied >= confIndex`. After a restart, a configuration from `saveConfState` can be ahead
    * of `applied`.
+   *
+   * A configuration that appears here is durable. After a restart, an earlier one can appear until the node
+   * has applied its committed entries again.
    */
   readonly confState: ConfState
   /** The index of the change, snapshot or saved state from which `confState` comes. */

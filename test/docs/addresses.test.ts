@@ -23,11 +23,8 @@ const serverEdits: readonly (readonly [string | RegExp, string])[] = [
   ['new Counter()', 'withAddresses($&, raw, transport)'],
   ['afterReady: async () => {}', 'afterReady: () => compact(raw, storage, machine)'],
 
-  // An added node has its own port, and starts without a snapshot. The test moves a node with a file.
-  [
-    'ports[id - 1]!',
-    "existsSync(`port-${id}`) ? Number(readFileSync(`port-${id}`, 'utf8')) : ports[0] + id - 1",
-  ],
+  // An added node starts without a snapshot. The test moves a node with a file.
+  [/\d+ \+ id - 1/, "existsSync(`port-${id}`) ? Number(readFileSync(`port-${id}`, 'utf8')) : $&"],
   [/if \(snapshot === .*\n/, "if (snapshot !== 'temporarily-unavailable') "],
 
   // In place of the periodic proposal, the node evaluates each line on stdin, and prints the result.

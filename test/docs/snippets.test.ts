@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { readSource, repository, repositoryFiles } from '../../tools/support/repository.ts'
 import { spawnSync } from '../../tools/support/sync-processes.ts'
 import { runnable, useProject } from './project.ts'
-import { excerpts, snippets } from './snippets.ts'
+import { excerpts, guideProgram, snippets } from './snippets.ts'
 
 const project = useProject()
 
@@ -178,13 +178,12 @@ test.each(['exit.mjs', 'settings.mjs', 'member.mjs', 'web.mjs'])(
   },
 )
 
-test('the RawNode guide lists the Ready loop of the example, which has the property test', () => {
-  const { code } = snippets.find(({ file }) => file === 'docs/guide/ready-loop.ts')!
-  expect(code).toBe(`// ready-loop.ts\n${readSource('examples/raw-service/ready-loop.ts')}`)
+test('the RawNode guide has the Ready loop of the example that has the property test', () => {
+  expect(guideProgram('ready-loop.ts')).toBe(readSource('examples/raw-service/ready-loop.ts'))
 })
 
 test('the rollout property finds the bug that the testing guide plants', () => {
-  const { code } = snippets.find(({ file }) => file === 'docs/guide/rollout.test.ts')!
+  const code = guideProgram('rollout.test.ts')
   const planted = code.replace('version < 2 ? euros : 100 * euros', '100 * euros')
   writeFileSync(join(project, 'planted.ts'), planted.replace('numRuns:', 'seed: 1, endOnFailure: true, $&'))
   const { status, stdout } = runNode(['--test-reporter=tap', runnable(project, 'planted.ts')], project)
@@ -212,12 +211,11 @@ test.each([
     error: 'The last command was applied 0 times',
   },
 ])('the property test of the core finds the mistake of $mistake', ({ mistake, from, to, error }) => {
-  const codeOf = (name: string) => snippets.find(({ file }) => file === `docs/guide/${name}`)!.code
   const name = mistake.replaceAll(' ', '-')
-  const property = codeOf('raw-cluster.test.ts')
+  const property = guideProgram('raw-cluster.test.ts')
     .replace('./raw-cluster.ts', `./${name}-cluster.ts`)
     .replace('numRuns:', 'seed: 1, endOnFailure: true, $&')
-  writeFileSync(join(project, `${name}-cluster.ts`), codeOf('raw-cluster.ts').replace(from, to))
+  writeFileSync(join(project, `${name}-cluster.ts`), guideProgram('raw-cluster.ts').replace(from, to))
   writeFileSync(join(project, `${name}.ts`), property)
   const { status, stdout } = runNode(['--test-reporter=spec', runnable(project, `${name}.ts`)], project)
   expect(stdout).toContain('Counterexample')
@@ -232,6 +230,35 @@ function runBesideGuides(name: string, code: string) {
   return runNode([runnable(project, file)], project)
 }
 
+test.each([
+  ['follower-read.ts', "local []\nconfirmed [ 'x=1' ]\n"],
+  ['disk-restart.ts', '{ total: 5, applied: 3 }\n{ total: 10, applied: 5 }\n{ total: 15, applied: 7 }\n'],
+])('the example %s prints its result', (name, stdout) => {
+  expect(runNode([`docs/guide/${name}`], project)).toEqual({ status: 0, stdout, stderr: '' })
+})
+
+test('the queues of the example for asynchronous writes replicate a command', () => {
+  const code = `
+    import { MemStorage, RawNode } from 'quorate-raft'
+    import { WriteQueues } from './async-writes.ts'
+    const transport = { send: (messages) => messages.forEach((message) => nodes[message.to - 1].raw.step(message)) }
+    const nodes = [1, 2].map((id) => {
+      const storage = MemStorage.bootstrap({ voters: [1, 2] })
+      const raw = new RawNode({ id, storage, asyncStorageWrites: true })
+      return { raw, queues: new WriteQueues(raw, storage, transport, { apply: ([byte]) => console.log(id, byte) }) }
+    })
+    for (const input of [() => nodes[0].raw.campaign(), () => nodes[1].raw.propose(Uint8Array.of(7))]) {
+      input()
+      for (let round = 0; round < 20; round++)
+        for (const { queues } of nodes) {
+          queues.takeReady()
+          for (const work of queues.appends.splice(0)) queues.doAppend(work)
+          for (const work of queues.applies.splice(0)) queues.doApply(work)
+        }
+    }`
+  expect(runBesideGuides('two-queues.ts', code)).toEqual({ status: 0, stdout: '1 7\n2 7\n', stderr: '' })
+})
+
 test('the cluster of the RawNode guide can remove a follower', () => {
   const code = `
     import { createCluster } from './raw-cluster.ts'
@@ -242,7 +269,7 @@ test('the cluster of the RawNode guide can remove a follower', () => {
   expect(runBesideGuides('remove-follower.ts', code)).toEqual({ status: 0, stdout: '1,2\n', stderr: '' })
 })
 
-test('each type of change has the effect that the guide to membership lists', () => {
+test('each type of change has the effect that ConfChangeType describes', () => {
   const code = `
     import { createCluster } from './raw-cluster.ts'
     for (const type of ['AddLearnerNode', 'AddNode', 'RemoveNode', 'UpdateNode']) {
@@ -345,16 +372,18 @@ test('the LeaseNode of the guide uses its lease for local and forwarded reads, e
 })
 
 test('the test of the tutorial fails for a state machine that stores nothing', () => {
-  const codeOf = (name: string) => snippets.find(({ file }) => file === `docs/guide/${name}`)!.code
-  writeFileSync(join(project, 'seats.ts'), codeOf('seats.ts').replace('this.bookings.set(seat, booking)', ''))
-  writeFileSync(join(project, 'seats.test.ts'), codeOf('seats.test.ts'))
+  writeFileSync(
+    join(project, 'seats.ts'),
+    guideProgram('seats.ts').replace('this.bookings.set(seat, booking)', ''),
+  )
+  writeFileSync(join(project, 'seats.test.ts'), guideProgram('seats.test.ts'))
   const { status, stdout } = runNode(['--test-reporter=tap', runnable(project, 'seats.test.ts')], project)
   expect(stdout).toContain('AssertionError')
   expect(status).toBe(1)
 })
 
 test('the on-disk counter repeats commands without the option `applied`, as its guide says', () => {
-  const { code } = snippets.find(({ file }) => file === 'docs/guide/disk-restart.ts')!
+  const code = guideProgram('disk-restart.ts')
   const file = 'docs/guide/without-applied.ts'
   writeFileSync(join(project, file), code.replace(', applied: machine.state.applied', ''))
   const { stdout } = runNode([runnable(project, file)], project)
@@ -362,7 +391,7 @@ test('the on-disk counter repeats commands without the option `applied`, as its 
 })
 
 test('the restoreFrom of the state machine guide accepts chunks of every size', () => {
-  const { code } = snippets.find(({ file }) => file === 'docs/guide/streaming-store.ts')!
+  const code = guideProgram('streaming-store.ts')
   const check = String.raw`
     import { deepStrictEqual } from 'node:assert'
     const [source, target] = [new Store(), new Store()]

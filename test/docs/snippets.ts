@@ -43,6 +43,18 @@ const excerptHeader = /^\/\/ From (\S+)\n/
 
 export const snippets: readonly Snippet[] = blocks.filter(({ code }) => !excerptHeader.test(code))
 
+/** The example programs that a reader of the guides copies beside the code blocks of those guides. */
+export const copiedPrograms: readonly Pick<Snippet, 'file' | 'code'>[] = repositoryFiles(
+  'examples/raw-node/*.ts',
+).map((source) => ({ file: `docs/guide/${posix.basename(source)}`, code: readSource(source) }))
+
+/** Returns the code block or the copied program that has this name in the guides. */
+export function guideProgram(name: string): string {
+  const program = [...snippets, ...copiedPrograms].find(({ file }) => file === `docs/guide/${name}`)
+  if (program === undefined) throw new Error(`The guides have no ${name}`)
+  return program.code
+}
+
 /** The blocks that quote a part of the file `source`. */
 export const excerpts = blocks.flatMap(({ location, code }) => {
   const source = excerptHeader.exec(code)?.[1]

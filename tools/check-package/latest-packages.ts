@@ -112,7 +112,7 @@ const checks: Record<string, (project: ReaderProject) => unknown> = {
   },
   async 'docs/guide/testing.md'(project) {
     const test = 'raw-cluster.test.ts'
-    project.save('raw-cluster.ts', 'docs/guide/raw-node.md')
+    await project.sh('cp node_modules/quorate-raft/examples/raw-node/*.ts .')
     project.save(test)
     await project.checkPropertyTest(test, 'raw-cluster.ts', 'ready.committedEntries', 'ready.entries')
 

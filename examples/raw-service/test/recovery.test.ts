@@ -1,4 +1,4 @@
-/** Follows "Recovering from a lost quorum" in docs/guide/raw-node.md. */
+/** Follows "Recovering from a lost quorum" in docs/guide/raw-membership.md. */
 
 import { rmSync } from 'node:fs'
 import { inspectLog, recoverCluster } from 'quorate-raft/node'
