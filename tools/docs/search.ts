@@ -11,20 +11,9 @@ import { searches } from './contents.ts'
 import { listFiles } from './files.ts'
 import { errorsPage } from './pages.ts'
 
-export const options: Pick<Options, 'extractField' | 'tokenize' | 'processTerm'> = {
-  // The section of a method or a property does not contain its full name, such as `RawNode.propose`.
-  extractField: (section: Record<string, string>, field) => {
-    const [, owner, member] = /\/(?:classes|interfaces)\/(\w+)\.html#(\w+)$/.exec(section['id'] ?? '') ?? []
-    const value = section[field] as string
-    return field === 'text' && owner !== undefined ? `${value} ${owner}.${member}` : value
-  },
-  // An error code or a full name is also a term as a whole, because its words are common. The mark keeps a
-  // search for `RawNode` from matching the name of each method as a prefix.
-  tokenize: (text) => [
-    ...text.split(/[\s\p{P}]+/u),
-    ...(text.match(/\bERR_\w+/gi) ?? []),
-    ...(text.match(/\b[A-Z]\w*\.\w+/g) ?? []).map((name) => `#${name}`),
-  ],
+export const options: Pick<Options, 'tokenize' | 'processTerm'> = {
+  // An error code is also a term as a whole, because its words are common.
+  tokenize: (text) => [...text.split(/[\s\p{P}]+/u), ...(text.match(/\bERR_\w+/gi) ?? [])],
   // Drops filler words and common endings, so that "remove a member" matches "Removing a member".
   processTerm: (term) =>
     /^(a|an|the|to|of|how|do|i)$/i.test(term)
@@ -46,16 +35,20 @@ export const searchOptions: SearchOptions = {
     if (id.includes('/internals/')) return 0.3
 
     const [page = '', anchor = ''] = id.split('#')
-    if (term.startsWith('#')) {
-      const name = `#${/(\w+)\.html$/.exec(page)?.[1]}.${anchor}`.toLowerCase()
-      // The term has lost its ending.
-      return name.startsWith(term) && /^(ing|ed|es|e|s)?$/.test(name.slice(term.length)) ? 100 : 1
-    }
-
     const isTopOfPage = (fields as { titles: string[] }).titles.length === 0
     const isInPageTitle = isTopOfPage && anchor.split('-').some((word) => word.startsWith(term))
     if (/\/(guide|recipes)\//.test(page)) return isInPageTitle ? 5 : 3
     return isInPageTitle && /\/(classes|functions)\//.test(page) ? 4.5 : 1
+  },
+  // A method or a property comes first if the query is its full name, such as `RawNode.propose`, in any case
+  // and with any punctuation. `boostDocument` sees one term at a time, so it cannot tell. MiniSearch sorts
+  // after it filters, which `checkSearch` verifies.
+  filter: (result) => {
+    const name = /\/(?:classes|interfaces)\/(\w+)\.html#(\w+)$/.exec(String(result.id))?.slice(1) ?? []
+    // The terms have lost their endings.
+    const stems = name.map((word) => word.toLowerCase().replace(/(?<=...)(ing|ed|es|e|s)$/, ''))
+    if (stems.join() === result.queryTerms.join()) result.score *= 100
+    return true
   },
 }
 
@@ -87,9 +80,11 @@ export async function checkSearch(outDir: string): Promise<string[]> {
       return check(name, `${page}#${name.toLowerCase()}`, 3)
     }),
     ...exportPages.flatMap((page) =>
-      methodsOf(page).flatMap((method) =>
-        check(`${basename(page, '.html')}.${method}`, `${page}#${method.toLowerCase()}`, 1),
-      ),
+      methodsOf(page).flatMap((method) => {
+        const name = `${basename(page, '.html')}.${method}`
+        const queries = [name, name.toLowerCase(), name.replace('.', ' ')]
+        return queries.flatMap((query) => check(query, `${page}#${method.toLowerCase()}`, 1))
+      }),
     ),
   ]
 }
