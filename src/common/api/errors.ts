@@ -51,7 +51,10 @@ export type RefusalReason =
   | 'undecodable-command'
   /** The leader, or the member of a client, runs a release that lacks the command or its machine. */
   | 'unknown-command'
-  /** The machine was waiting for a migration, or for its initial values, until the request timed out. */
+  /**
+   * The machine was waiting for a migration, or for its initial values, until the request timed out. A query
+   * of a map that meets an expired key may also have waited for a command of the leader.
+   */
   | 'migrating'
   /**
    * The release does not understand the machine's data, and waiting does not change that. This reason is

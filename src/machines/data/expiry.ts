@@ -51,11 +51,6 @@ export interface Decision {
 
 /** The offset varies a little with each comparison of the clocks. A smaller change is not recorded. */
 const toleranceMs = 100
-/**
- * A query regards a timer as overdue once it is this late. A member's estimate of the time may be ahead of
- * the leader's, and a command must not find a key that an earlier query has reported as missing.
- */
-const overdueMs = 1000
 
 /**
  * Reads the {@link TimerClock} of one machine. **Downtime** is what `elapsed` omits: after a restart of all
@@ -84,11 +79,6 @@ export class ExpiryClock {
     return this.#clock === 'elapsed-with-downtime' && store.rows('timers').size > 0
   }
 
-  /** Returns whether the leader of `term` has yet to record its time for such timers. */
-  lacksRecord(store: Store, term: number): boolean {
-    return this.needsDowntime(store) && readRow(store)?.[0] !== term
-  }
-
   /**
    * Returns the time, and the write that records its downtime, unless the row is current.
    * @param setsTimer - whether the write may accompany a new timer
@@ -106,14 +96,10 @@ export class ExpiryClock {
     return { elapsed, writes: [['meta', 'downtime', JSON.stringify(row)]] }
   }
 
-  /** Returns the time of a query, and the time up to which it regards timers as overdue. */
-  readForQuery(
-    store: Store,
-    estimateTime: () => TimeInTerm | null,
-  ): { elapsed: number; overdueUpTo: number } {
+  /** Returns this member's estimate of the time, or `-Infinity` if no timer needs it or there is none. */
+  estimate(store: Store, estimateTime: () => TimeInTerm | null): number {
     const now = this.needsDowntime(store) ? estimateTime() : null
-    const elapsed = now === null ? -Infinity : this.read(store, now).elapsed
-    return { elapsed, overdueUpTo: elapsed - overdueMs }
+    return now === null ? -Infinity : this.read(store, now).elapsed
   }
 }
 

@@ -1,5 +1,6 @@
 /** Runs a query of a machine on the applied rows of this replica, for `MachineSet`. */
 
+import { RefusedError } from '../../common/api/errors.ts'
 import { copyValue } from '../../common/encoding/plain-data.ts'
 import type { BuiltInQueryContext } from '../api/built-in.ts'
 import type { QueryContext } from '../api/definition.ts'
@@ -8,19 +9,34 @@ import { validateArguments } from '../api/schema.ts'
 import { refusePromise } from '../api/synchronous.ts'
 import { recordedDowntime } from '../data/expiry.ts'
 import type { Store } from '../data/store.ts'
-import { firstDueAt, isDue, remainingMs } from '../data/timers.ts'
+import { isDue, remainingMs } from '../data/timers.ts'
 import { storedVersion } from '../releases/migrations.ts'
 import type { History } from '../watch/history.ts'
 import type { Instance } from './instance.ts'
+import type { LogTime } from './log-time.ts'
+
+/**
+ * A query regards a timer as overdue once it is this late. The leader usually fires the timer before that, so
+ * a query seldom waits for the time in the log, and a local query seldom omits a key that the leader has.
+ */
+const overdueMs = 1000
 
 /**
  * Returns a copy of the result, which refers to the tables only if the machine borrows bytes.
  * @param version - the version in effect
+ * @param logTime - decides which timers are overdue. Without it, this member's estimate of the time does
+ * @throws RefusedError if the query must wait for `logTime`
  * @throws UsageError if a schema rejects an argument
  * @throws CommandRejectedError if the query throws a rejection, and HandlerError if the query fails in any
  * other way
  */
-export function runQuery(instance: Instance, method: string, input: unknown[], version: number): unknown {
+export function runQuery(
+  instance: Instance,
+  method: string,
+  input: unknown[],
+  version: number,
+  logTime?: LogTime,
+): unknown {
   const { clock, maxCommandMs } = instance.owner.queryLimits()
   const deadline = clock.now() + maxCommandMs
   const assertInTime = (): void => {
@@ -33,7 +49,7 @@ export function runQuery(instance: Instance, method: string, input: unknown[], v
     const store = instance.view(version)
     const transaction = instance.begin(store, assertInTime)
     const context = new LazyQueryContext(transaction.state, storedVersion(store), instance.history)
-    if (instance.machine.isBuiltIn) Object.assign(context, readTimers(instance, store))
+    if (instance.machine.isBuiltIn) Object.assign(context, readTimers(instance, store, logTime))
     try {
       const result = copyValue(refusePromise(query(context, ...args)), !instance.machine.borrowsBytes)
       // The application may have caught the exception of a table.
@@ -43,6 +59,7 @@ export function runQuery(instance: Instance, method: string, input: unknown[], v
       transaction.close()
     }
   } catch (error) {
+    if (instance.machine.isBuiltIn && error instanceof RefusedError) throw error
     const label = `The query ${instance.name}.${method}`
     if (clock.now() > deadline) throw tooSlowError(label, maxCommandMs)
     throw copyRejection(error) ?? instance.reportException(label, error)
@@ -63,20 +80,22 @@ export function captureContext(instance: Instance): BuiltInQueryContext<unknown>
   }
 }
 
-/** Returns whether a query would now regard any timer as overdue. */
-export function hasOverdueTimer({ clock, store, owner }: Instance): boolean {
-  const { overdueUpTo } = clock.readForQuery(store, owner.now)
-  return firstDueAt(store, 'elapsed', Infinity) + recordedDowntime(store) <= overdueUpTo
-}
-
 function readTimers(
   instance: Instance,
   store: Store,
+  logTime?: LogTime,
 ): Pick<BuiltInQueryContext<unknown>, 'isOverdue' | 'remainingMs'> {
-  const { elapsed, overdueUpTo } = instance.clock.readForQuery(store, instance.owner.now)
+  const estimate = instance.clock.estimate(store, instance.owner.now)
+  const isOverdueAt = (key: string, time: number): boolean => isDue(store, key, time - overdueMs)
   return {
-    isOverdue: (key) => isDue(store, key, overdueUpTo),
-    remainingMs: (key) => remainingMs(store, key, elapsed),
+    isOverdue(key) {
+      // The estimate continues from the applied log, so it is never the earlier of the two times.
+      if (!isOverdueAt(key, estimate)) return false
+      if (logTime === undefined || isOverdueAt(key, logTime.elapsed + recordedDowntime(store))) return true
+      logTime.assertRecent()
+      return false
+    },
+    remainingMs: (key) => remainingMs(store, key, estimate),
   }
 }
 

@@ -54,8 +54,8 @@ export const nodeExemptions = [
   'clocks: current time and jobs not checked with skew',
   // Elapsed time is measured by the leader's clock.
   'clocks: elapsed time lost during a slowdown',
-  // The node runs the query again (src/machines/replica/leader-wait.ts).
-  'clocks: query waited for the time of a new leader',
+  // The node runs the query again (src/machines/replica/log-time.ts).
+  'clocks: query waited for the time in the log',
   // Leases need clocks that run at about the same rate (guide/locks.md#leases).
   'clocks: lock or job outlasted its lease',
 

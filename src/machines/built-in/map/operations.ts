@@ -69,9 +69,12 @@ const maxPageItems = 1000
 const maxPageBytes = 2 ** 18
 const positionIntervalMs = 1000
 
-/** The query makes the state linearizable, and fails if this member must not serve it. */
+/**
+ * The query makes the state linearizable, and fails if this member must not serve it. Its range is empty,
+ * because a query that meets an overdue key needs a command, and an export must work while commands fail.
+ */
 async function captureLatest({ call, capture }: Context): Promise<ReturnType<Context['capture']>> {
-  await call('getEntry', '')
+  await call('list', { before: '' })
   return capture()
 }
 

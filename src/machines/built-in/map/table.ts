@@ -2,7 +2,8 @@
  * Reads and writes the keys of a map for the handlers in map.ts, with their revisions, events and timers.
  *
  * A key is **overdue** if its time to live has ended, but its timer has not removed it yet. Commands and
- * queries treat such a key as missing. values.ts defines stored and packed values.
+ * queries treat such a key as missing, queries only after a margin (replica/query.ts). values.ts defines
+ * stored and packed values.
  */
 
 import { CommandRejectedError } from '../../../common/api/errors.ts'

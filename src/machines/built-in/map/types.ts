@@ -5,6 +5,11 @@ export interface SetOptions {
   /**
    * Deletes the key after this many milliseconds, never earlier. The time also passes while the cluster is
    * down. A later write replaces or removes the limit.
+   *
+   * A key that a linearizable or `lease` read has reported as missing stays missing. If such a read meets a
+   * key that should have been deleted over a second ago, it waits for a command of the leader. While commands
+   * fail, it is refused with `migrating`. A `local` read never waits. It omits the key by its member's clock,
+   * as do the later pages that `follow` reads, so after a change of leader the key can be found again.
    */
   readonly ttlMs?: number | undefined
 }

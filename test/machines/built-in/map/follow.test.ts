@@ -227,23 +227,21 @@ clusterTest('a client outlasts a member that lacks the map, unless it has failIf
 
 clusterTest('skips the expiry of a key that its read has omitted, but no other', async (cluster) => {
   const on = await startMembers(cluster, { values: map<number>() }, { timeoutMs: 30_000 })
+  // Only a local read, as of the second page, omits a key before the leader has committed a command.
+  const firstPage = Array.from({ length: 1001 }, (_, i) => ({ key: `key ${i}`, value: 1 }))
+  await updateAll(on(1).values, firstPage)
   await on(1).values.set('overdue', 1, { ttlMs: 2000 })
   await on(1).values.set('later', 1, { ttlMs: 15_000 })
-  await cluster.sleep(500)
-  cluster.partition([1], [2, 3])
-  cluster.partition([2], [3])
+  const { position } = await on(1).values.list({ limit: 1 })
+  cluster.filter = (message) => message.type !== 'MsgApp' || message.entries.length === 0
   await cluster.sleep(4000)
-  // Only the next leader reads before the key's timer has fired.
-  const reads = cluster.ids.map((id) => {
-    const stream = on(id).values.follow()
-    return { id, stream, first: next(stream), page: on(id).values.list() }
-  })
-  cluster.network.heal()
-  const leader = await cluster.leader()
-  const { stream, first, page } = reads.find(({ id }) => cluster.node(id) === leader)!
-  expect(await first).toEqual([{ later: 1 }, null])
-  expect(await next(stream)).toEqual([{}, 'expire'])
-  const events = on(1).values.watch({ after: (await page).position })
+
+  const stream = on(1).values.follow()
+  const { entries } = (await stream.next()).value as Followed<number>
+  expect([entries.has('overdue'), entries.has('later')]).toEqual([false, true])
+  cluster.filter = () => true
+  expect((await stream.next()).value).toMatchObject({ change: { type: 'expire', key: 'later' } })
+  const events = on(1).values.watch({ after: position })
   expect((await events.next()).value).toMatchObject({ event: { type: 'expire', key: 'overdue' } })
 })
 

@@ -1,0 +1,55 @@
+/**
+ * Makes a query wait until the leader has stored the initial values of its machine, at most once per term.
+ * The member proposes that command itself. If each member used its own initial values, a random value such as
+ * a signing key would differ between linearizable reads.
+ *
+ * If a field is still missing after the command, the leader's release lacks that field, and the member uses
+ * its own initial value for that term.
+ */
+
+import type { NodeEnvironment } from '../../cluster/raft-node.ts'
+import { RefusedError } from '../../common/api/errors.ts'
+import type { Term } from '../../core/types.ts'
+import { type MachineHandle, upgradeStep } from '../api/call.ts'
+
+export class InitialValuesWait {
+  readonly #node: MachineHandle
+  readonly #environment: NodeEnvironment
+  /** For each machine, the latest term whose leader has responded. */
+  readonly #answeredTerms = new Map<string, Term>()
+  /** The machines for which the leader's response is outstanding. */
+  readonly #pending = new Set<string>()
+
+  constructor(node: MachineHandle, environment: NodeEnvironment) {
+    this.#node = node
+    this.#environment = environment
+  }
+
+  /**
+   * Lets a query run if the leader of this term has responded. Otherwise asks the leader.
+   * @throws RefusedError (`migrating`) if the query must wait. The node runs it again after the response
+   */
+  admitQuery(name: string): void {
+    const { term } = this.#environment.applier
+    if (this.#answeredTerms.get(name) === term) return
+    if (!this.#pending.has(name)) void this.#ask(name, term)
+    throw new RefusedError('migrating', `The leader has not stored the initial values of ${name} yet`)
+  }
+
+  async #ask(name: string, term: Term): Promise<void> {
+    const { config, reads } = this.#environment
+    this.#pending.add(name)
+    // The proposal is deferred, because the query runs within a pass of the node.
+    await new Promise<void>((resolve) => config.clock.defer(resolve))
+    try {
+      await this.#node.propose(upgradeStep(name), { priority: 'high' })
+      this.#answeredTerms.set(name, term)
+    } catch (error) {
+      // `unknown-command` means that the leader lacks the machine. After any other error, a query asks again.
+      if (error instanceof RefusedError && error.reason === 'unknown-command')
+        this.#answeredTerms.set(name, term)
+    }
+    this.#pending.delete(name)
+    reads.retryWaiting()
+  }
+}
