@@ -13,6 +13,7 @@ import { InvariantError } from '../../base/errors.ts'
 import { ByteWriter } from '../../codec/bytes.ts'
 import { HandlerError, overloadedError, RefusedError } from '../../common/api/errors.ts'
 import type { Revision } from '../../common/api/state-machine.ts'
+import { isThenable } from '../../common/time/async.ts'
 import { randomId, timeSliceMs } from '../../common/time/clock.ts'
 import {
   type Cancellation,
@@ -355,7 +356,8 @@ export class Reads {
     }
     try {
       const result = this.#parts.applier.query(read.query)
-      if (result instanceof Promise) return resolveRead(read, this.#awaitQuery(result, read.context))
+      if (isThenable(result))
+        return resolveRead(read, this.#awaitQuery(Promise.resolve(result), read.context))
       resolveRead(read, result)
     } catch (error) {
       this.#retryOrReject(read, error)

@@ -259,7 +259,7 @@ export class Applier {
     this.#mode = 'applying'
     const steps = this.#runner.run(this.#queue, this.#state)
     const result = runSteps(this.database?.transaction(steps, this.#state) ?? steps)
-    if (result instanceof Promise) return result.then((batch) => void (this.#completed = batch))
+    if (isThenable(result)) return result.then((batch) => void (this.#completed = batch))
     return this.#finishBatch(result)
   }
 

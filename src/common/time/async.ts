@@ -33,7 +33,7 @@ export function settlesWithin(clock: Clock, ms: number, promise: Promise<unknown
   })
 }
 
-/** Recognizes the promises of other realms and libraries too. */
+/** Unlike `instanceof Promise`, this works across realms, and after zone.js has replaced the global. */
 export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === 'function'
 }

@@ -11,6 +11,7 @@
 
 import { decodeText } from '../../../codec/bytes.ts'
 import { RefusedError } from '../../../common/api/errors.ts'
+import { isThenable } from '../../../common/time/async.ts'
 import type { NodeId, Term } from '../../../core/types.ts'
 import type { Config } from '../../runtime/config.ts'
 import type { RequestId, RpcResponses } from './rpc.ts'
@@ -89,7 +90,7 @@ export class ResponseCache {
     const [, sequence] = id
     const sender = this.#prepareSender(peer, id, deduplication)
     const request = sender.requests.get(sequence)
-    if (request instanceof Promise) return 'pending'
+    if (isThenable(request)) return 'pending'
     if (request === 'cancelled') return 'cancelled'
     if (request !== undefined) return { response: decodeText(request) }
     // Only a pinned record proves that the request was not executed. Other records may have been evicted.
@@ -112,7 +113,7 @@ export class ResponseCache {
     for (const [sequence, request] of requests) {
       const isAwaited = sequence >= oldestPending
       if (isAwaited && requests.size <= this.#options.limits.maxCachedResponses) break
-      if (isAwaited && request instanceof Promise) continue
+      if (isAwaited && isThenable(request)) continue
       requests.delete(sequence)
       sender.floor = Math.max(sender.floor, sequence + 1)
     }
