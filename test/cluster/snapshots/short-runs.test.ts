@@ -2,7 +2,13 @@
 
 import { expect } from 'vitest'
 import { DiskMachine } from '../../support/disk-machine.ts'
-import { clusterTest, ListMachine, type NodeCluster, type NodeOptions } from '../../support/node-cluster.ts'
+import {
+  clusterTest,
+  ListMachine,
+  type NodeCluster,
+  type NodeOptions,
+  type TestNode,
+} from '../../support/node-cluster.ts'
 import { range } from '../helpers.ts'
 
 const snapshots = { everyEntries: 10, trailingEntries: 0, minRatio: 0 }
@@ -100,4 +106,32 @@ clusterTest('a stop does not wait for a snapshot that fails, or if snapshots are
   const machine = () => Object.assign(new ListMachine(), { snapshot: () => Promise.reject(new Error('bug')) })
   expect(await run(cluster, { snapshots, machine }, ['a'])).toBeLessThan(100)
   expect(await run(cluster, { snapshots: false }, ['b'])).toBeLessThan(100)
+})
+
+/** Starts three members whose logs are overdue for a snapshot that takes 5 s. Returns the leader. */
+async function startOverdue(cluster: NodeCluster): Promise<TestNode> {
+  const first = await cluster.bootstrap(3, { snapshots: false })
+  for (const i of range(30)) await first.propose(i)
+  await cluster.converged()
+  for (const id of [1, 2, 3]) await cluster.stop(id)
+  const options = { snapshots, machine: () => slowMachine(cluster, 5000) }
+  await Promise.all([1, 2, 3].map((id) => cluster.start(id, options)))
+  const leader = await cluster.leader()
+  await leader.propose('a')
+  return leader
+}
+
+clusterTest('a node that still leads other voters does not wait for its snapshot', async (cluster) => {
+  const leader = await startOverdue(cluster)
+  const startedAt = cluster.time.now
+  await leader.stop({ transfer: false })
+  expect(cluster.time.now - startedAt).toBeLessThan(500)
+})
+
+clusterTest('a leader that has transferred its leadership finishes its snapshot', async (cluster) => {
+  await startOverdue(cluster)
+  await cluster.elect(1)
+  await cluster.node(1).stop()
+  await cluster.stop(1)
+  expect(await logLength(cluster)).toBeLessThan(10)
 })
