@@ -4,7 +4,7 @@ import { argumentError, describeCause, unexpectedArgumentError } from '../../bas
 import { isBytes } from '../../base/validate.ts'
 import { encodeText } from '../../codec/bytes.ts'
 import { CommandRejectedError } from '../../common/api/errors.ts'
-import { encodePrivately, isBuiltIn } from '../../common/encoding/codecs.ts'
+import { encodeInput, isBuiltIn } from '../../common/encoding/codecs.ts'
 import type { Config } from '../runtime/config.ts'
 
 /**
@@ -24,7 +24,7 @@ export function encodeCommand(
 
   const codec = codecs.command
   const advice = 'Check the command and the codec'
-  const bytes: unknown = encodePrivately(codec, command)
+  const bytes: unknown = encodeInput(codec, command)
   if (!isBytes(bytes)) throw unexpectedArgumentError('codecs.command.encode()', 'a Uint8Array', advice, bytes)
   const size = bytes.length + (condition === undefined ? 0 : encodeText(condition).length)
   if (size > maxCommandBytes + extraBytes) {

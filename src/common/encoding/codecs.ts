@@ -12,7 +12,7 @@ import type { Codec } from '../api/state-machine.ts'
 import { assertSupportedRuntime } from '../diagnostics/runtime.ts'
 import { attach, detach, type Encoded, prefixed, refuse, toBytes } from './encoded.ts'
 import { fromDevalue, toOldText } from './old-values.ts'
-import { PlainData, type ValueLimits, valueLimits } from './plain-data.ts'
+import { PlainData, replayLimits, type ValueLimits, valueLimits } from './plain-data.ts'
 import { fromTypedJson, toTypedJson } from './typed-json.ts'
 
 /** A separate pool, so that transferring the buffer of a command cannot empty the output of `encode`. */
@@ -55,6 +55,10 @@ export const pooledBytesCodec: Codec<Uint8Array> = {
  * instance of another class, a circular reference, more than 200 levels of nesting or a BigInt of more than
  * 4,096 bits.
  *
+ * A result of `JSON.rawJSON` is refused in commands, queries and machines. In a result of `apply`, and in a
+ * direct call of `encode`, it becomes an object with the property `rawJSON`, because a log must always replay
+ * to the same state.
+ *
  * @example
  * ```ts
  * import { jsonCodec } from 'quorate-raft/cluster'
@@ -85,20 +89,31 @@ export function withOwnInput(codec: Codec<unknown>): Codec<unknown> {
   return { encode: (value) => codec.encode(value), decode: (bytes) => codec.decode(new Uint8Array(bytes)) }
 }
 
-/** The form that the default codec writes. Only {@link withOldEncoding} changes it. */
-let toDefaultForm: (value: unknown) => Encoded = withAttachments
+/** The form that the default codec writes. Only {@link withForm} changes it. */
+let toDefaultForm = (value: unknown): Encoded => withAttachments(value, replayLimits)
 
 /**
- * Makes the default codec write the form of 1.0.0-rc.1 during the synchronous call of `encode`. Passing
- * another codec instead would miss an application's codec that is built on the default one.
+ * Changes what the default codec writes during the synchronous call of `encode`. Passing another codec
+ * instead would miss an application's codec that is built on the default one.
  */
-export function withOldEncoding<T>(encode: () => T): T {
-  toDefaultForm = toOldText
+function withForm<T>(form: typeof toDefaultForm, encode: () => T): T {
+  const previous = toDefaultForm
+  toDefaultForm = form
   try {
     return encode()
   } finally {
-    toDefaultForm = withAttachments
+    toDefaultForm = previous
   }
+}
+
+/** Makes the default codec write the form of 1.0.0-rc.1 during the call of `encode`. */
+export function withOldEncoding<T>(encode: () => T): T {
+  return withForm(toOldText, encode)
+}
+
+/** Like {@link encodePrivately}, for a caller's command, which may be refused because it is not in a log. */
+export function encodeInput(codec: Codec<unknown>, value: unknown): Uint8Array {
+  return withForm(withAttachments, () => encodePrivately(codec, value))
 }
 
 /** Like `codec.encode`, for bytes that the application never gets, which therefore need no copy. */

@@ -7,7 +7,7 @@
 import { stringify, unflatten } from 'devalue'
 import { isBytes, isObject } from '../../base/validate.ts'
 import { refuse } from './encoded.ts'
-import { maxBigIntLength, PlainData, toBuffer, valueLimits } from './plain-data.ts'
+import { maxBigIntLength, PlainData, replayLimits, toBuffer, valueLimits } from './plain-data.ts'
 
 /** The types that devalue would change or refuse. */
 const reducers = {
@@ -48,7 +48,7 @@ const withoutSharing = { operations: { identify: () => ({}) } }
 export function toOldText(value: unknown): string {
   // devalue writes the whole buffer of a byte array, so each needs its own.
   const copiesBytes = true
-  const data = new PlainData(value, valueLimits.any, copiesBytes)
+  const data = new PlainData(value, replayLimits, copiesBytes)
   return data.isJson ? JSON.stringify(data.value) : `~${stringify(data.value, reducers, withoutSharing)}`
 }
 

@@ -11,6 +11,8 @@ export interface ValueLimits {
   /** Counts the characters, the bytes and 32 for each value, as often as they are referred to. */
   readonly size: number
   readonly allowsNaN: boolean
+  /** Whether `JSON.rawJSON('1')` counts as the object `{ rawJSON: '1' }`. */
+  readonly allowsRawJson?: boolean
 }
 
 /**
@@ -23,6 +25,9 @@ export const valueLimits: Readonly<Record<'row' | 'event' | 'any', ValueLimits>>
   event: { depth: 160, size: 1.5 * 2 ** 26, allowsNaN: true },
   any: { depth: 200, size: 2 ** 27, allowsNaN: true },
 }
+
+/** For what a state machine's `apply` encodes or returns. An old log must replay to the same state. */
+export const replayLimits: ValueLimits = { ...valueLimits.any, allowsRawJson: true }
 
 /** The time to convert a BigInt to or from text grows faster than its length. */
 const bigIntLimit = 2n ** 4096n
@@ -92,6 +97,7 @@ export class PlainData {
       copy[key] = this.#copyAt(key, copy[key])
     }
     if (prototype !== null) return copy
+    if (isRawJson(value) && this.#limits.allowsRawJson !== true) this.#refuse('a result of JSON.rawJSON')
     this.isJson = false
     return Object.setPrototypeOf(copy, null) as object
   }
@@ -177,6 +183,10 @@ export function toBuffer(bytes: Uint8Array): Uint8Array {
     readonly Buffer?: { from(buffer: ArrayBufferLike, offset: number, length: number): Uint8Array }
   }
   return Buffer?.from(bytes.buffer, bytes.byteOffset, bytes.length) ?? bytes
+}
+
+function isRawJson(value: object): boolean {
+  return (JSON as JSON & { isRawJSON(value: unknown): boolean }).isRawJSON(value)
 }
 
 function classNameOf({ constructor }: object): string {
