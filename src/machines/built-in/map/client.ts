@@ -80,8 +80,12 @@ export interface MapClient<Value> extends MapMethods<Value> {
    * or the client deletes the key at once. If the key expires while the process is cut off, the process sets
    * it again when it returns, unless the key exists.
    *
-   * Any later write, deletion or registration of the key ends this registration. The call fails like `set`,
-   * or with a `RefusedError` (`stopped`) if a stop begins first. The key is then not kept.
+   * Any later write, deletion or registration of the key ends this registration. To change the value, call
+   * `register` again. Until the registration ends, this node or client refuses to increment the key, or to
+   * write it without `ttlMs`, with `ERR_INVALID_ARGUMENT`, because the key would outlive the process.
+   *
+   * The call fails like `set`, or with a `RefusedError` (`stopped`) if a stop begins first. The key is then
+   * not kept.
    * @throws OptionsError if an option is unknown or invalid
    *
    * @example
@@ -152,6 +156,8 @@ export function createMapClient<Value>(machine: object, context: ClientContext):
 
 type AllCalls<Value> = MapMethods<Value> & LeaseCalls
 
+type Change = SetOptions & { readonly key: string; readonly value?: unknown; readonly delete?: unknown }
+
 type PackedCalls<Value> = AllCalls<Value> & { readonly incrementWithTtl: MapMethods<Value>['increment'] }
 
 interface CommonCalls<Calls, Value> {
@@ -185,8 +191,12 @@ function withPacking<Value>(
   keys: RegisteredKeys,
 ): AllCalls<Value> {
   const packer = (): CallPacker => new CallPacker(context.maxCallBytes())
-  function writeTo<Result>(key: string, result: Promise<Result>): Promise<Result> {
-    keys.get(key)?.observeWrite(result)
+  /** Sends a call that may take registered keys of this process. */
+  function write<Result>(changes: readonly Change[], send: () => Promise<Result>): Promise<Result> {
+    for (const { key, delete: isDeleted, ttlMs } of changes)
+      if (isDeleted !== true && ttlMs === undefined) keys.get(key)?.refusePermanentWrite()
+    const result = send()
+    for (const { key } of changes) keys.get(key)?.observeWrite(result)
     return result
   }
   return {
@@ -200,24 +210,29 @@ function withPacking<Value>(
       return page
     },
     set: guardWrite(machine, ['set', 3, optionsFix], (key, value, options) =>
-      writeTo(key, calls.set(key, packer().pack(value), options)),
+      write([{ key, ttlMs: options?.ttlMs }], () => calls.set(key, packer().pack(value), options)),
     ),
-    delete: guardWrite(machine, ['delete', 1, deleteFix], (key) => calls.delete(key)),
+    delete: guardWrite(machine, ['delete', 1, deleteFix], (key) =>
+      write([{ key, delete: true }], () => calls.delete(key)),
+    ),
     compareAndSet: guardWrite(machine, ['compareAndSet', 4, optionsFix], (key, expected, value, options) => {
       const both = packer()
-      return writeTo(key, calls.compareAndSet(key, both.pack(expected), both.pack(value), options))
+      return write([{ key, ttlMs: options?.ttlMs }], () =>
+        calls.compareAndSet(key, both.pack(expected), both.pack(value), options),
+      )
     }),
     update: guardWrite(machine, ['update', 1, updateFix], (updates, ...rest) => {
-      const result = calls.update(packer().packUpdates(updates), ...rest)
+      const packedUpdates = packer().packUpdates(updates)
       // Malformed updates are left for the schema to report.
-      const list: readonly (MapUpdate<Value> | null)[] = Array.isArray(updates) ? updates : []
-      for (const one of list) if (one?.value !== undefined) keys.get(one.key)?.observeWrite(result)
-      return result
+      const list: readonly (Change | null)[] = Array.isArray(updates) ? updates : []
+      const changes = list.filter((one) => one?.value !== undefined || one?.delete === true) as Change[]
+      return write(changes, () => calls.update(packedUpdates, ...rest))
     }),
     increment: guardWrite(machine, ['increment', 3, optionsFix], (key, by, options) => {
       checkSetOptions(options)
       const hasTtl = options?.ttlMs !== undefined
-      return writeTo(key, hasTtl ? incrementWithTtl(key, by, options) : calls.increment(key, by))
+      // A registered key exists, so it would not get the time to live.
+      return write([{ key }], () => (hasTtl ? incrementWithTtl(key, by, options) : calls.increment(key, by)))
     }),
     register: guardWrite(machine, ['register', 5, ''], (key, value, ...rest) =>
       calls.register(key, packer().pack(value), ...rest),

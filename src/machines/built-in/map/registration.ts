@@ -3,6 +3,7 @@
  * (shared-lease.ts) may hold the key for it. Each call sends a new claim, whose lease depends on its `ttlMs`.
  */
 
+import { argumentError } from '../../../base/errors.ts'
 import { CommandRejectedError, OutcomeUnknownError } from '../../../common/api/errors.ts'
 import { copyValue } from '../../../common/encoding/plain-data.ts'
 import { detached } from '../../../common/time/async-context.ts'
@@ -29,9 +30,10 @@ export interface Registration extends AsyncDisposable {
    * Aborted when the registration ends: by `unregister`, by a stop, by a takeover of the key, or because this
    * process has registered the key again. An expiry does not end the registration.
    *
-   * After a takeover, the reason is a `CommandRejectedError` (`taken-over`). The abort follows the next
-   * renewal, which is due four times per `ttlMs`. If this process registers the key again, the abort directly
-   * follows the resolution of that call, and has the default reason, an `AbortError`, as after `unregister`.
+   * After a takeover, the reason is a `CommandRejectedError` (`taken-over`). If another process took the
+   * key, the abort follows the next renewal, which is due four times per `ttlMs`. If this process registers
+   * the key again, the abort directly follows the resolution of that call, and has the default reason, an
+   * `AbortError`, as after `unregister`.
    */
   readonly signal: AbortSignal
   /**
@@ -92,8 +94,6 @@ class RegisteredKey {
   #pendingCalls = 0
   /** Whether a check has begun, or was put off, and has not found the holder. */
   #isCheckDue = false
-  /** The `#callCount` at the latest warning. */
-  #warnedAt = 0
 
   constructor(key: string, reads: Reads, context: ClientContext, keys: RegisteredKeys) {
     this.#key = key
@@ -141,9 +141,33 @@ class RegisteredKey {
     return { signal: controller.signal, unregister, [Symbol.asyncDispose]: unregister }
   }
 
-  /** Warns as soon as a write of this process has succeeded, because it may stop before its next renewal. */
+  /** @throws UsageError if a write without a time to live would make this process's registration permanent */
+  refusePermanentWrite(): void {
+    if (this.#present === null) return
+    const summary =
+      'Cannot write a key that this process has registered, because it would outlive the process'
+    throw argumentError(
+      summary,
+      'To change its value, call register() again. Otherwise, first unregister() it',
+      undefined,
+    )
+  }
+
+  /**
+   * Ends the registration as soon as a write or a deletion of this process has taken the key. Until the next
+   * renewal, further writes would otherwise be refused.
+   */
   observeWrite(result: Promise<unknown>): void {
-    void result.then((isWritten) => isWritten !== false && this.#warn()).catch(() => {})
+    const claims = this.#claims
+    const end = (isWritten: unknown): void => {
+      if (isWritten !== false && !this.#isOutdated(claims)) void this.#end(takenOverError())
+    }
+    void result.then(end, () => {})
+  }
+
+  /** Returns whether a call may have taken the key from these claims. */
+  #isOutdated(claims: readonly Claim[]): boolean {
+    return this.#pendingCalls > 0 || this.#claims !== claims
   }
 
   #afterCalls(): void {
@@ -162,14 +186,13 @@ class RegisteredKey {
    */
   async #check(): Promise<void> {
     const claims = this.#claims
-    // A pending call may have taken the key from these claims. `#afterCalls` then repeats the check.
-    const isOutdated = (): boolean => this.#pendingCalls > 0 || this.#claims !== claims
+    // If the claims are outdated, `#afterCalls` repeats the check.
     this.#isCheckDue = true
-    if (isOutdated() || this.#present === null) return
+    if (this.#isOutdated(claims) || this.#present === null) return
 
     for (const claim of claims) {
       const isHeld = await claim.send({ ifMissing: true })
-      if (isOutdated()) return
+      if (this.#isOutdated(claims)) return
       if (!isHeld) continue
       this.#isCheckDue = false
       return void this.#keepOnly([claim])
@@ -198,12 +221,7 @@ class RegisteredKey {
   /** A deletion, or the registration of another process, leaves nothing behind and needs no warning. */
   async #warnIfWritten(): Promise<void> {
     const entry = await this.#reads.describe(this.#key)
-    if (entry?.isRegistered === false) this.#warn()
-  }
-
-  #warn(): void {
-    if (this.#warnedAt === this.#callCount) return
-    this.#warnedAt = this.#callCount
+    if (entry?.isRegistered !== false) return
     const message =
       'a write has taken over a registered key, which may now outlive this process; to change the value of a registered key, call register() again'
     this.#context.log('warn', message, { key: this.#key })

@@ -346,35 +346,85 @@ const takeovers: [string, boolean, (values: MapClient<unknown>) => Promise<unkno
   ['delete', false, (values) => values.delete('a')],
   ['register', false, (values) => values.register('a', 2)],
 ]
-for (const [method, warns, write] of takeovers) {
-  for (const isOwn of [true, false]) {
-    const title = `${warns ? 'warns' : 'does not warn'} of ${isOwn ? 'its own' : "another process's"} ${method}`
-    clusterTest(title, async (cluster) => {
-      const on = await startMembers(cluster, machines)
-      const { client, warnings } = await connectTo(cluster, machines)
-      const { signal } = await client.machines.values.register('a', 1)
-      await write((isOwn ? client.machines : on(1)).values)
-      await cluster.sleep(3000)
-      expect(signal.reason).toMatchObject(isOwn && method === 'register' ? withoutReason : takenOver)
-      expect(warnings).toEqual(warns ? [expect.stringContaining('taken over a registered key')] : [])
-    })
-  }
-}
-
-for (const [method, warns, write] of [
-  ...takeovers,
-  ['compareAndSet', true, (values) => values.compareAndSet('a', 1, 2)],
-  ['failed compareAndSet', false, (values) => values.compareAndSet('a', 0, 2)],
-  ['update that only checks the key', false, (values) => values.update([{ key: 'a', expected: 1 }])],
-] satisfies typeof takeovers)
-  clusterTest(`${warns ? 'warns' : 'does not warn'} of its own ${method} before a stop`, async (cluster) => {
-    await cluster.bootstrap(1, running(machines))
-    const { client, warnings } = await connectTo(cluster, machines, [1])
-    await client.machines.values.register('a', 1)
-    await write(client.machines.values)
-    await client.close()
+for (const [method, warns, write] of takeovers)
+  clusterTest(`${warns ? 'warns' : 'does not warn'} of another process's ${method}`, async (cluster) => {
+    const on = await startMembers(cluster, machines)
+    const { client, warnings } = await connectTo(cluster, machines)
+    const { signal } = await client.machines.values.register('a', 1)
+    await write(on(1).values)
+    await cluster.sleep(3000)
+    expect(signal.reason).toMatchObject(takenOver)
     expect(warnings).toEqual(warns ? [expect.stringContaining('taken over a registered key')] : [])
   })
+
+callerTest('refuses a write that would make its own key permanent', async (cluster, start) => {
+  const [caller, other] = await start(machines)
+  const { values } = caller.machines
+  const { signal } = await values.register('a', 1)
+  for (const write of [
+    () => values.set('a', 2),
+    () => values.with({ timeoutMs: 1000 }).set('a', 2, {}),
+    () => values.compareAndSet('a', 1, 2),
+    () => values.increment('a'),
+    () => values.increment('a', 1, { ttlMs: 1000 }),
+    () =>
+      values.update([
+        { key: 'b', value: 2 },
+        { key: 'a', value: 2 },
+      ]),
+  ])
+    await expect(write()).rejects.toMatchObject({
+      code: 'ERR_INVALID_ARGUMENT',
+      message: expect.stringContaining('call register() again') as string,
+    })
+  await cluster.sleep(3000)
+  expect(signal.aborted).toBe(false)
+  expect((await other.machines.values.list()).entries).toEqual([['a', 1]])
+
+  await values.register('a', 2)
+  expect(await other.machines.values.describe('a')).toMatchObject({ value: 2, isRegistered: true })
+})
+
+callerTest('may write its own key as soon as it has given the key up', async (cluster, start) => {
+  const [caller, other] = await start(machines)
+  const { values } = caller.machines
+  const endings: Record<string, (key: string) => Promise<unknown>> = {
+    delete: (key) => values.delete(key),
+    deleteByUpdate: (key) => values.update([{ key, delete: true }]),
+    set: (key) => values.set(key, 2, { ttlMs: 1000 }),
+    compareAndSet: (key) => values.compareAndSet(key, 1, 2, { ttlMs: 1000 }),
+    update: (key) => values.update([{ key, value: 2, ttlMs: 1000 }]),
+  }
+  for (const [key, end] of Object.entries(endings)) {
+    const { signal } = await values.register(key, 1)
+    await end(key)
+    expect(signal.reason).toMatchObject(takenOver)
+    await values.set(key, 3)
+  }
+  await (await values.register('unregistered', 1)).unregister()
+  await values.set('unregistered', 3)
+  await cluster.sleep(15_000)
+  expect((await other.machines.values.list()).entries.map(([, value]) => value)).toEqual([3, 3, 3, 3, 3, 3])
+})
+
+callerTest('keeps a registration that its own write has not taken', async (cluster, start) => {
+  const [caller, other] = await start(machines)
+  const { values } = caller.machines
+  const { signal } = await values.register('a', 1)
+  expect(await values.compareAndSet('a', 0, 2, { ttlMs: 1000 })).toBe(false)
+  expect(
+    await values.update([
+      { key: 'a', expected: 1 },
+      { key: 'b', value: 1 },
+    ]),
+  ).toBe(true)
+  expect(signal.aborted).toBe(false)
+
+  const [, next] = await Promise.all([values.delete('a'), values.register('a', 2)])
+  await cluster.sleep(15_000)
+  expect(next.signal.aborted).toBe(false)
+  expect(await other.machines.values.get('a')).toBe(2)
+})
 
 callerTest('any later write takes a key over', async (cluster, start) => {
   const [caller, other] = await start(machines)
