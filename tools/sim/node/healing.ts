@@ -12,6 +12,7 @@ import { haveSameIdentity, type History } from './history.ts'
 import { endFaults } from './nemesis.ts'
 import type { Operator } from './operator.ts'
 import type { Orchestrator } from './orchestrator.ts'
+import type { Placement } from './process.ts'
 import { awaitRepairs, missVolume, replaceOldData } from './repair.ts'
 import { firstPort } from './transport.ts'
 import { limitMs, type World } from './world.ts'
@@ -336,10 +337,23 @@ export class Healing {
       computer.leaveHistory()
       computer.disk.wipe()
     }
+    for (const computer of joining) this.#correctJoin(computer, history)
     if (!(await this.#world.waitFor(() => joining.every(hasJoined))))
       this.#deployment.failLiveness(
         `node ${joining.find((computer) => !hasJoined(computer))?.number} does not join`,
       )
+  }
+
+  /** Restarts a joining node with the new addresses, if all members in its `join` option have moved. */
+  #correctJoin(computer: Computer, history: History): void {
+    const members = this.#membersOf(history)
+    const listsMember = (join: Placement['join']): boolean =>
+      members.some(({ address }) => join?.includes(address) === true)
+    const { process, placement } = computer
+    if (process === null || listsMember(process.join) || !listsMember(placement.join)) return
+    this.#world.exempt('mistake: initial members or contacts corrected')
+    this.#world.note(`the operator gives node ${computer.number} the new addresses of the members`)
+    computer.kill('crash')
   }
 
   /** A named node must record its address. */
