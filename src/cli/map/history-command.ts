@@ -41,7 +41,7 @@ function toChange(event: RetainedEvent): Change {
     : { timestamp, revision, type, key }
 }
 
-/** Prints one JSON object, with a line for each change, so that the command need not hold them all. */
+/** Prints one JSON object, with a line for each change, because all of them may not fit into one string. */
 async function printObject(
   reach: HistoryReach,
   pages: Pages<RetainedEvent>,

@@ -1,5 +1,6 @@
 /** Prints what a command reads from a map. */
 
+import { setImmediate } from 'node:timers/promises'
 import { escapeControls } from '../../common/diagnostics/text.ts'
 import { readTimeoutMs } from '../../transport/tcp/admin-stream.ts'
 import { CommandError, toCommandError } from '../errors.ts'
@@ -11,7 +12,10 @@ export function jsonText(value: unknown): string {
   return escapeControls(JSON.stringify(value))
 }
 
-/** Prints the pages no faster than the output is read, and returns the number of their items. */
+/**
+ * Prints the pages, and returns the number of their items. It does not wait for the reader of the output,
+ * because the member keeps an old state until the last page is read. The command holds the unread output.
+ */
 export async function printPages<Item>(
   pages: Pages<Item>,
   terminal: Terminal,
@@ -25,13 +29,15 @@ export async function printPages<Item>(
       count += page.length
       const start = performance.now()
       terminal.print(lines)
-      await terminal.drained()
+      // A write blocks if it goes to a paused terminal, or to a pipe on Windows.
       waitedMs += performance.now() - start
+      // The pages of a backup involve no I/O, during which a signal could arrive.
+      await setImmediate(null, { signal: terminal.signal })
     }
     return count
   } catch (error) {
-    // A member cannot send its reason over a connection that is full. None waits less than `readTimeoutMs`,
-    // but its timer may start a little before this one.
+    // A member cannot send its reason over a connection that is full. Its timer may start a little
+    // before this one.
     const { code, message } = toCommandError(error)
     if (code !== 'ERR_TRANSPORT_REQUEST_FAILED' || waitedMs < 0.9 * readTimeoutMs) throw error
     const cause = `The command has waited ${formatDuration(waitedMs)} for the reader of its output, and a member disconnects a reader that is too slow`

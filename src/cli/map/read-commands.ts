@@ -97,7 +97,7 @@ function taggedValueOf({ value }: ScannedKey): unknown {
   return toTaggedJson(parseValue(value as Encoded))
 }
 
-/** Prints one JSON array, with a line for each key, so that the command need not hold them all. */
+/** Prints one JSON array, with a line for each key, because all of them may not fit into one string. */
 async function printArray(pages: AsyncIterable<ScannedKey[]>, { terminal }: Invocation): Promise<void> {
   const count = await printPages(pages, terminal, (page, isFirst) =>
     page.map(

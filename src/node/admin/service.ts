@@ -36,11 +36,6 @@ type Node = RaftNode<never, unknown, never, unknown>
 const requestOverhead = 4096
 /** A watch holds its connection for days, so some connections are left for `status` and for changes. */
 const maxOpenReads = maxAdminConnections - 4
-/**
- * A person may read a list in a pager. There is a limit because the member keeps the state at which the list
- * began.
- */
-const maxReadPauseMs = 3_600_000
 
 type Handlers = {
   readonly [Type in AdminType]: {
@@ -272,13 +267,12 @@ export class AdminService {
   }
 
   /** A read counts until its connection closes, because a paused reader holds that beyond the response. */
-  #admitRead({ signal, setReadTimeout }: AdminCall): void {
+  #admitRead({ signal }: AdminCall): void {
     signal.throwIfAborted()
     if (this.#openReads >= maxOpenReads)
       throw overloadedError(`${this.#name} already serves ${maxOpenReads} watches, lists and exports`)
     this.#openReads++
     signal.addEventListener('abort', () => this.#openReads--)
-    setReadTimeout(maxReadPauseMs)
   }
 }
 

@@ -11,8 +11,6 @@ export interface AdminCall {
   readonly signal: AbortSignal
   /** Sends a part of a download, and waits until the dialer has made room for more. */
   readonly send: (data: Uint8Array) => Promise<void>
-  /** Sets how long the dialer may read nothing before it is disconnected. The default is `readTimeoutMs`. */
-  readonly setReadTimeout: (ms: number) => void
 }
 
 export interface AdminHandler {

@@ -22,8 +22,8 @@ export const maxAdminConnections = 16
 const maxResponseBytes = 64 * 2 ** 20
 
 /**
- * A dialer that reads nothing for this long is disconnected, so that it does not keep a staged backup
- * forever.
+ * A dialer that reads nothing for this long is disconnected, so that it does not keep a staged backup, or
+ * the state at which a list began, forever.
  */
 export const readTimeoutMs = 60_000
 
@@ -49,18 +49,16 @@ export function serveAdminStream(
     if (isRevoked() && type !== FrameType.response) socket.destroy()
     return socket.write(Buffer.concat([encodeHeader(type, [payload]), payload]))
   }
-  let maxPauseMs = readTimeoutMs
-  const setReadTimeout = (ms: number): void => void (maxPauseMs = ms)
   const closeStalled = (): void => {
     socket.destroy()
-    const problem = `Closed the admin connection of ${caller}, which has not read the response for ${maxPauseMs / 1000} s`
+    const problem = `Closed the admin connection of ${caller}, which has not read the response for ${readTimeoutMs / 1000} s`
     context.report(connectionError(problem, 'The reader of its output may be slow or paused'), null)
   }
   const send = async (data: Uint8Array): Promise<void> => {
     signal.throwIfAborted()
     const canWriteMore = write(FrameType.data, data)
     if (canWriteMore) return
-    const stalled = setTimeout(closeStalled, maxPauseMs)
+    const stalled = setTimeout(closeStalled, readTimeoutMs)
     await once(socket, 'drain', { signal }).finally(() => clearTimeout(stalled))
   }
 
@@ -71,13 +69,13 @@ export function serveAdminStream(
     clearTimeout(timer)
     if (isRevoked()) return void socket.destroy()
     timer = setInterval(() => write(FrameType.pong, Buffer.alloc(4)), options.pingIntervalMs)
-    const response = await handler.serve({ request, caller, names, signal, send, setReadTimeout })
+    const response = await handler.serve({ request, caller, names, signal, send })
     clearInterval(timer)
     write(FrameType.response, response)
     // The dialer closes the connection. If this end did, the kernel would discard the unread rest of a
     // download after a few minutes.
     socket.end()
-    if (!socket.destroyed) timer = setTimeout(closeStalled, maxPauseMs)
+    if (!socket.destroyed) timer = setTimeout(closeStalled, readTimeoutMs)
   }
 
   let hasRequest = false

@@ -8,7 +8,10 @@ import { PassThrough } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { type MachineNode, map } from 'quorate-raft/machines'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { CommandError } from '../../../src/cli/errors.ts'
+import { printPages } from '../../../src/cli/map/output.ts'
 import { run } from '../../../src/cli/run.ts'
+import { Terminal } from '../../../src/cli/terminal.ts'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { Member } from '../../node/nodes.ts'
 
@@ -80,28 +83,32 @@ test('SIGTERM ends a command whose pipe is full', async () => {
   expect(await Promise.all(codes)).toEqual([130, 130])
 })
 
-test('a member waits an hour for a reader, and then the error and the log name the cause', async () => {
+test('a paused reader holds nothing on the member, and gets everything later', async () => {
   // This is more than the buffers of a connection hold.
-  const member = await start(60)
-  const timers = vi.spyOn(globalThis, 'setTimeout')
-  const clearing = vi.spyOn(globalThis, 'clearTimeout')
-  onTestFinished(() => void vi.restoreAllMocks())
-  const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()]
+  const member = await start(30)
   const env = { QUORATE_ENDPOINTS: member.address, QUORATE_TIMEOUT: '30' }
-  const code = run(['map', 'export', 'm'], { stdin, stdout, stderr, env }, new AbortController().signal)
+  for (const [i, command] of ['export', 'list', 'history'].entries()) {
+    const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()]
+    const code = run(['map', command, 'm'], { stdin, stdout, stderr, env }, new AbortController().signal)
+    const finished = () => member.logs.info.filter((line) => line.includes('succeeded: readMachine'))
+    await vi.waitFor(() => expect(finished()).toHaveLength(i + 1), 30_000)
+    expect(stdout.writableNeedDrain).toBe(true)
 
-  const [expire] = await vi.waitFor(() => {
-    const i = timers.mock.calls.findLastIndex(([, ms]) => ms === 3_600_000)
-    expect([i >= 0, stdout.writableNeedDrain]).toEqual([true, true])
-    expect(clearing.mock.calls.some(([timer]) => timer === timers.mock.results[i]!.value)).toBe(false)
-    return timers.mock.calls[i]!
-  }, 30_000)
-  const now = performance.now.bind(performance)
-  vi.spyOn(performance, 'now').mockImplementation(() => now() + 3_600_000)
-  expire()
-  stdout.resume()
+    const output = text(stdout)
+    expect(await code).toBe(0)
+    stdout.end()
+    expect((await output).match(/k\d+/g)).toHaveLength(30)
+  }
+})
 
-  expect(await code).toBe(1)
-  expect(String(stderr.read())).toContain('has waited 60 min for the reader of its output')
-  expect(member.logs.warn.join()).toContain('has not read the response for 3600 s')
+test('if a blocking output has cost the connection, the error names that cause', async () => {
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(0)
+  onTestFinished(() => clock.mockRestore())
+  const stdout = { write: () => clock.mockReturnValue(120_000) }
+  const terminal = new Terminal({ stdout } as never, new AbortController().signal)
+  function* pages() {
+    yield ['line']
+    throw new CommandError('ERR_TRANSPORT_REQUEST_FAILED', 'The connection failed')
+  }
+  await expect(printPages(pages(), terminal, (page) => page)).rejects.toThrow('has waited 2 min for the reader')
 })
