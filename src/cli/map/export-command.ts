@@ -5,6 +5,7 @@ import type { Encoded } from '../../common/encoding/encoded.ts'
 import { type ScannedKey, scanState } from '../../machines/built-in/map/operations.ts'
 import { readMachines } from '../backup-machines.ts'
 import { type Command, connectionOptions, type Invocation } from '../command.ts'
+import { usageError } from '../errors.ts'
 import { formatTime, plural } from '../terminal.ts'
 import { restoredMap } from './backup-map.ts'
 import { entryLine, firstLine, lastLine } from './export-format.ts'
@@ -20,6 +21,8 @@ export const exportCommand: Command = {
   example: 'map export flags > flags.jsonl',
   async run(invocation) {
     const { args, values, terminal } = invocation
+    // The prefix may be an unset variable of a script, and `map import --prune` would then prune all keys.
+    if (values.prefix === '') throw usageError('The prefix is empty. To export all keys, omit --prefix')
     const { prefix = '' } = values
     const { pages, origin } = await openSource(invocation, prefix)
     terminal.print([firstLine(args[0], prefix)])

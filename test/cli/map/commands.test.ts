@@ -299,6 +299,16 @@ describe('export', () => {
     expect((await cluster.maps.copy.describe('a/1'))?.expiresInMs).toBeCloseTo(3_600_000, -5)
   })
 
+  test('refuses an empty prefix, and has all keys without the option', async () => {
+    for (const key of ['', 'a']) await cluster.maps.flags.set(key, 1)
+    for (const args of ['--prefix=', '--prefix= --backup none', '--prefix= --json']) {
+      const { code, out, error } = await cluster.run(`export flags ${args}`)
+      expect([code, error]).toEqual([2, expect.stringContaining('omit --prefix')])
+      await cluster.error(2, 'import copy - --overwrite --prune --yes', { input: out })
+    }
+    expect(await cluster.out('export flags')).toContain('"count":2')
+  })
+
   test('comes from one state, although the map changes while it is read', async () => {
     const { flags } = cluster.maps
     await Promise.all(Array.from({ length: 200 }, (_, i) => flags.set(`m${i}`, 'x'.repeat(90_000))))
