@@ -17,7 +17,7 @@ export const mapImportCommand: Commands = {
     options: ['overwrite', 'prune', 'dry-run', 'as', 'yes', ...connectionOptions],
     summary: 'Add the keys of an export, of etcd or of Consul to a map',
     details:
-      'FILE has the output of `map export`, `etcdctl get "" --prefix -w json` or `consul kv export`, and - is standard input. For etcd and Consul, pass --as. The whole file is checked before the first write. A key that exists with another value is kept, and the command then exits with 1. --prune needs --overwrite and one complete export. It lists the keys to delete and asks, and deletes no registered key. The import is not atomic. After an interruption, repeat the command.',
+      'FILE has the output of `map export`, `etcdctl get "" --prefix -w json` or `consul kv export`, and - is standard input. For etcd and Consul, pass --as. The whole file is checked before the first write. A key that exists with another value is kept, and the command then exits with 1. --prune needs --overwrite and one complete export. It lists the keys to delete, asks, and deletes them first, except registered keys. The import is not atomic. After an interruption, repeat the command.',
     example: 'map import flags flags.jsonl --overwrite --prune --dry-run',
     async run(invocation) {
       const { values } = invocation
@@ -56,14 +56,9 @@ async function importFile(map: RemoteMap, file: ImportFile, invocation: Invocati
   const changes = Array.from(file.changes.values(), (change) =>
     takenOver.has(change.key) ? { ...change, takesOver: true } : change,
   )
-  const imported = await write(map, 'import', changes, { mayReplace }, terminal)
-  const pruned = await write(
-    map,
-    'delete',
-    deletions,
-    { mayReplace, hasBegun: imported.changed > 0 },
-    terminal,
-  )
+  // The deletions come first, because the keys to delete may fill the quota.
+  const pruned = await write(map, 'delete', deletions, { mayReplace }, terminal)
+  const imported = await write(map, 'import', changes, { mayReplace, hasBegun: pruned.changed > 0 }, terminal)
   const { changed, unchanged } = imported
   const kept = [...imported.kept, ...pruned.kept]
   const reason = mayReplace ? 'that became registered meanwhile' : 'with another value (see --overwrite)'

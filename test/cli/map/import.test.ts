@@ -6,7 +6,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { RemoteMap } from '../../../src/cli/map/remote-map.ts'
 import { anyValue, text } from '../../machines/any-value.ts'
 import { Member } from '../../node/nodes.ts'
-import { MapCluster } from './cluster.ts'
+import { MapCluster, maxCommandBytes } from './cluster.ts'
 
 const cluster = new MapCluster()
 
@@ -160,6 +160,19 @@ describe('--prune', () => {
     expect(await contents()).toEqual({ a: 1, late: 0, owned: 'address' })
   })
 
+  test('undoes a flood that has filled the quota', async () => {
+    const member = await Member.create('a')
+    await member.open({ stateMachine: undefined, machines: { flags: map() }, maxDataBytes: 1_000_000 } as never)
+    const out = (args: string, input = '') => cluster.out(`${args} --endpoints ${member.address}`, { input })
+    const value = 'x'.repeat(400_000)
+    await out('import flags -', lines({ key: 'a', value }, { key: 'b', value }))
+    const input = await out('export flags')
+    await out('delete flags --all --yes')
+    await out('import flags -', lines({ key: 'c', value }, { key: 'd', value }))
+    expect(await out(`${prune} --yes`, input)).toMatch(/Imported 2 keys.*Deleted 2 keys/s)
+    expect((await out('export flags')) === input).toBe(true)
+  })
+
   const loose = lines({ key: 'b', value: 1 })
   test.each([
     ['loose entries', loose, 'not exactly one'],
@@ -168,6 +181,7 @@ describe('--prune', () => {
     ['joined exports', exportOf(['a']) + exportOf(['b']), 'not exactly one'],
     ['an export without a prefix', exportOf(['a'], { prefix: undefined }), 'not exactly one'],
     ['an export that was cut short', exportOf(['a']).replace(/\{"end.*/, ''), 'cut short'],
+    ['a last value that is too large', exportOf(['a', 'b']).replace(/1(?=\}\n\{"end)/, `"${'x'.repeat(maxCommandBytes)}"`), 'maxCommandBytes'],
     ['an export without keys', exportOf([]), 'has no keys'],
     ['a key outside the prefix', exportOf(['a/1', 'b'], { prefix: 'a/' }), 'key b lacks its prefix a/'],
     ['a dump', JSON.stringify([{ key: 'a', value: base64('1') }]), 'not the output of `map export`'],
