@@ -7,7 +7,7 @@ import { eventOf } from '../../machines/watch/history.ts'
 import { type Command, connectionOptions } from '../command.ts'
 import { formatTime, plural, printable, table, type Terminal } from '../terminal.ts'
 import { integerOption, keySelection } from './options.ts'
-import { jsonText, type Pages, printPages } from './output.ts'
+import { jsonText, type Pages, printableJson, printPages } from './output.ts'
 import { RemoteMap } from './remote-map.ts'
 import { toTaggedJson } from './tagged-json.ts'
 
@@ -19,7 +19,7 @@ export const historyCommand: Command = {
   options: ['prefix', 'limit', ...connectionOptions],
   summary: 'Print the recent changes of a map',
   details:
-    'Prints the changes that a member still retains for watchers, oldest first, or only the latest ones with --limit. The values are printed as by `map get`. How far back the history reaches goes to standard error, except with --json.',
+    'Prints the changes that a member still retains for watchers, oldest first, or only the latest ones with --limit. The values are those of `map get`, quoted for a shell. How far back the history reaches goes to standard error, except with --json.',
   example: 'map history flags dark-mode --limit 5',
   async run(invocation) {
     const { values, terminal } = invocation
@@ -67,7 +67,7 @@ async function printTable(
         String(revision),
         type,
         printable(key),
-        type === 'set' ? jsonText(value) : '',
+        type === 'set' ? printableJson(value) : '',
       ])
     return table([['TIME', 'REVISION', 'TYPE', 'KEY', 'VALUE'], ...rows]).slice(isFirst ? 0 : 1)
   })

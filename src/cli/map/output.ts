@@ -4,12 +4,17 @@ import { setImmediate } from 'node:timers/promises'
 import { escapeControls } from '../../common/diagnostics/text.ts'
 import { readTimeoutMs } from '../../transport/tcp/admin-stream.ts'
 import { CommandError, toCommandError } from '../errors.ts'
-import { formatDuration, type Terminal } from '../terminal.ts'
+import { formatDuration, printable, type Terminal } from '../terminal.ts'
 
 export type Pages<Item> = AsyncIterable<Item[]> | Iterable<Item[]>
 
 export function jsonText(value: unknown): string {
   return escapeControls(JSON.stringify(value))
+}
+
+/** Formats a value so that `map set` receives its JSON unchanged if it is pasted into a shell. */
+export function printableJson(value: unknown): string {
+  return printable(jsonText(value))
 }
 
 /**

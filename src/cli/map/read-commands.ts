@@ -11,7 +11,7 @@ import { formatDuration, printable, table } from '../terminal.ts'
 import { exportCommand } from './export-command.ts'
 import { historyCommand } from './history-command.ts'
 import { keySelection } from './options.ts'
-import { jsonText, printPages } from './output.ts'
+import { jsonText, printableJson, printPages } from './output.ts'
 import { RemoteMap } from './remote-map.ts'
 import { toTaggedJson } from './tagged-json.ts'
 
@@ -42,7 +42,7 @@ export const mapReadCommands: Commands = {
     options: ['prefix', ...connectionOptions],
     summary: 'List the keys of a map',
     details:
-      'Prints any number of keys in their order, all from one state of the map. TTL is the remaining time to live. The values are printed as by `map get`.',
+      'Prints any number of keys in their order, all from one state of the map. TTL is the remaining time to live. The values are those of `map get`, quoted for a shell.',
     example: 'map list flags --prefix beta/',
     async run(invocation) {
       const { values, terminal } = invocation
@@ -114,7 +114,7 @@ async function printTable(pages: AsyncIterable<ScannedKey[]>, { terminal }: Invo
       String(entry.revision),
       entry.expiresInMs === null ? '-' : formatDuration(entry.expiresInMs),
       entry.isRegistered ? 'yes' : 'no',
-      jsonText(taggedValueOf(entry)),
+      printableJson(taggedValueOf(entry)),
     ])
     return table([['KEY', 'REVISION', 'TTL', 'REGISTERED', 'VALUE'], ...rows]).slice(isFirst ? 0 : 1)
   })
@@ -160,6 +160,6 @@ function printChange({ event, revision }: MapEvent<unknown>, { values, terminal 
   const { type, key } = event
   const value = type === 'set' ? toTaggedJson(event.value) : undefined
   if (values.json === true) return terminal.printJson({ type, key, value, revision })
-  const suffix = value === undefined ? '' : ` ${jsonText(value)}`
+  const suffix = value === undefined ? '' : ` ${printableJson(value)}`
   terminal.print([`${revision} ${type} ${printable(key)}${suffix}`])
 }

@@ -70,9 +70,20 @@ describe('get, list and set', () => {
     ])
     expect(await json('get flags b')).toEqual(listed[2])
     expect(await cluster.out('list flags --prefix a/')).toMatch(
-      /^KEY +REVISION +TTL +REGISTERED +VALUE\na\/plain +\d+ +- +no +\{.*\}\na\/short +\d+ +\d+ min +no +5\n$/,
+      /^KEY +REVISION +TTL +REGISTERED +VALUE\na\/plain +\d+ +- +no +'\{.*\}'\na\/short +\d+ +\d+ min +no +5\n$/,
     )
     expect(await json('list flags --prefix none')).toEqual([])
+  })
+
+  test('only the lines for people quote a value for a shell', async () => {
+    const watcher = await watch('flags')
+    await cluster.maps.flags.set('key', '$a')
+    await vi.waitFor(() => expect(watcher.output).toContain(` set key '"$a"'\n`), 30_000)
+    await watcher.stop()
+    expect(await cluster.out('list flags')).toContain(` '"$a"'\n`)
+    expect(await cluster.out('get flags key')).toBe('"$a"\n')
+    for (const args of ['export flags', 'list flags --json', 'history flags key --limit 1 --json'])
+      expect(await cluster.out(args)).toContain('"value":"$a"')
   })
 
   test('list does not pad every row to one long key', async () => {

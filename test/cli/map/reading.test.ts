@@ -1,6 +1,7 @@
 /** `map history`, and how the commands that read a map behave if a member cannot serve them. */
 
 import { deepStrictEqual } from 'node:assert'
+import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect } from 'quorate-raft/client'
@@ -65,7 +66,7 @@ describe('history', () => {
     ).toEqual([
       ['TIME', 'REVISION', 'TYPE', 'KEY', 'VALUE'],
       ['*', 'set', 'h/a', '1'],
-      ['*', 'set', "'h/a b'", String.raw`"\u001b[31m"`],
+      ['*', 'set', "'h/a b'", String.raw`'"'\\'u001b[31m"'`],
       ['*', 'expire', "'h/a b'"],
       ['*', 'set', 'h/a', 'null'],
       ['*', 'delete', 'h/a'],
@@ -90,15 +91,18 @@ describe('history', () => {
     expect(cluster.logs.join()).not.toContain('[31m')
   })
 
-  test('prints values that set accepts', async () => {
+  test('prints values that a shell passes to set unchanged', async () => {
     const { flags } = cluster.maps
-    const values = Object.values(storedValues)
+    const texts = ['false', '1.10', '{"price":"US$5"}', '$(echo ran)', '`echo ran`', "it's \\ *", '\u001B\n']
+    const values = [...Object.values(storedValues), ...texts]
     for (const value of values) await flags.set('any', value)
     const [, ...rows] = (await cluster.out('history flags any')).trimEnd().split('\n')
     expect(rows).toHaveLength(values.length)
-    for (const [i, row] of rows.entries()) {
-      await cluster.out(['set', 'flags', 'again', row.replace(/^.*? any +/, '')])
-      deepStrictEqual(await flags.get('again'), values[i])
+    const cells = rows.map((row) => row.replace(/^.*? any +/, ''))
+    const pasted = execFileSync('sh', { input: `printf '%s\\0' ${cells.join(' ')}`, encoding: 'utf8' }).split('\0')
+    for (const [i, value] of values.entries()) {
+      await cluster.out(['set', 'flags', 'again', '--', pasted[i]!])
+      deepStrictEqual(await flags.get('again'), value)
     }
   })
 
