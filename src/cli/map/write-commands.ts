@@ -12,6 +12,7 @@ import { RemoteMap } from './remote-map.ts'
 import { fromTaggedJson } from './tagged-json.ts'
 
 const maxValueFileBytes = 2 ** 28
+const maxSetAttempts = 5
 const ttlOptionNames = ['ttl-ms', 'keep-ttl', 'no-ttl'] as const
 
 export const mapWriteCommands: Commands = {
@@ -23,40 +24,23 @@ export const mapWriteCommands: Commands = {
       'The value is JSON, with the tags that `map get` prints, unless --as is given. Other users of the host can read the arguments of a process, so pass a secret with --file. Empty input from --file is refused. Without --ttl-ms, --keep-ttl or --no-ttl, asks before the key loses its time to live. Also asks before it takes over a registered key.',
     example: `map set flags theme '"dark"' --ttl-ms 60000`,
     async run(invocation) {
-      const { args, values, terminal } = invocation
+      const { args, values } = invocation
       const [name, key] = args
-      const ttlOptions = ttlOptionNames.filter((option) => values[option] !== undefined)
-      if (ttlOptions.length > 1) throw usageError('Pass only one of --ttl-ms, --keep-ttl and --no-ttl')
-      const newTtlMs = integerOption(values, 'ttl-ms', 1)
-      const expectedRevision = integerOption(values, 'expected-revision', 0)
-      const value = await readValue(invocation)
-      const map = await RemoteMap.open(invocation)
-      const current = await map.describe(key)
-      if (values['keep-ttl'] === true && current === undefined) throw missingKeyError(name, key)
-      const { expiresInMs = null, isRegistered = false, revision } = current ?? {}
-      // A key whose time has just ended is still part of the state, and a time to live must be positive.
-      const ttlMs = values['keep-ttl'] === true && expiresInMs !== null ? Math.max(1, expiresInMs) : newTtlMs
-      const change = reading(
-        () => 'The value',
-        () => map.prepare({ key, value, ttlMs }),
-      )
-      if (isRegistered) await confirmTakeover(1, invocation)
-      // With another revision, the command fails below and the key loses nothing.
-      const isExpected = expectedRevision === undefined || expectedRevision === revision
-      if (expiresInMs !== null && ttlOptions.length === 0 && isExpected)
-        await terminal.confirm(describeTtlLoss(key, expiresInMs), values.yes === true)
-
-      const takesOver = isRegistered || values.yes === true
-      if (await map.change('set', [{ ...change, takesOver }], expectedRevision))
-        return { json: { key }, lines: [`Set ${printable(key)} in ${printable(name)}.`] }
-      if (expectedRevision === undefined) {
-        const summary = `The key ${printable(key)} became registered meanwhile`
-        throw new CommandError('ERR_REFUSED', `${summary}. Nothing has changed. Repeat the command`)
+      if (ttlOptionNames.filter((option) => values[option] !== undefined).length > 1)
+        throw usageError('Pass only one of --ttl-ms, --keep-ttl and --no-ttl')
+      const request = {
+        newTtlMs: integerOption(values, 'ttl-ms', 1),
+        expectedRevision: integerOption(values, 'expected-revision', 0),
+        value: await readValue(invocation),
       }
-      const problem = expectedRevision === 0 ? 'exists' : `does not have the revision ${expectedRevision}`
+      const map = await RemoteMap.open(invocation)
+      for (let attempt = 0; attempt < maxSetAttempts; attempt++) {
+        if (await trySet(map, request, invocation))
+          return { json: { key }, lines: [`Set ${printable(key)} in ${printable(name)}.`] }
+      }
       throw new CommandError(
-        'ERR_REVISION_MISMATCH',
-        `The key ${printable(key)} ${problem}. Nothing has changed`,
+        'ERR_REFUSED',
+        `The key ${printable(key)} was not set, because others wrote it during each of ${maxSetAttempts} attempts. To set it regardless, pass --ttl-ms or --no-ttl, without --keep-ttl`,
       )
     },
   },
@@ -92,6 +76,48 @@ export const mapWriteCommands: Commands = {
       }
     },
   },
+}
+
+interface SetRequest {
+  readonly value: unknown
+  readonly newTtlMs: number | undefined
+  readonly expectedRevision: number | undefined
+}
+
+/**
+ * Reads the key, asks what is necessary, and writes it.
+ * @returns false if the key has changed in between, so that the write might not do what the operator expects
+ */
+async function trySet(map: RemoteMap, request: SetRequest, invocation: Invocation): Promise<boolean> {
+  const { value, newTtlMs, expectedRevision } = request
+  const { args, values, terminal } = invocation
+  const [name, key] = args
+  const keepsTtl = values['keep-ttl'] === true
+  const isConfirmed = values.yes === true
+  const current = await map.describe(key)
+  if (keepsTtl && current === undefined) throw missingKeyError(name, key)
+  const { expiresInMs = null, isRegistered = false, revision = 0 } = current ?? {}
+  // A key whose time has just ended is still part of the state, and a time to live must be positive.
+  const ttlMs = keepsTtl && expiresInMs !== null ? Math.max(1, expiresInMs) : newTtlMs
+  const change = reading(
+    () => 'The value',
+    () => map.prepare({ key, value, ttlMs }),
+  )
+  if (expectedRevision !== undefined && expectedRevision !== revision) throw mismatchError(key, expectedRevision)
+  if (isRegistered) await confirmTakeover(1, invocation)
+  const hasTtlOption = ttlOptionNames.some((option) => values[option] !== undefined)
+  if (expiresInMs !== null && !hasTtlOption) await terminal.confirm(describeTtlLoss(key, expiresInMs), isConfirmed)
+
+  const dependsOnRead = keepsTtl || (!hasTtlOption && !isConfirmed)
+  const condition = dependsOnRead ? revision : expectedRevision
+  if (await map.change('set', [{ ...change, takesOver: isRegistered || isConfirmed }], condition)) return true
+  if (expectedRevision !== undefined) throw mismatchError(key, expectedRevision)
+  return false
+}
+
+function mismatchError(key: string, expectedRevision: number): CommandError {
+  const problem = expectedRevision === 0 ? 'exists' : `does not have the revision ${expectedRevision}`
+  return new CommandError('ERR_REVISION_MISMATCH', `The key ${printable(key)} ${problem}. Nothing has changed`)
 }
 
 async function readValue({ args, values, terminal }: Invocation): Promise<unknown> {

@@ -198,7 +198,6 @@ describe('a key that changes just before the command is evaluated', () => {
   }
   const input = lines({ key: 'key', value: 1 })
   const commands: [string, unknown][] = [
-    ['set flags key 1', 1],
     ['delete flags key', undefined],
     ['delete flags --prefix k --yes', undefined],
     ['import flags - --overwrite', 1],
@@ -210,6 +209,54 @@ describe('a key that changes just before the command is evaluated', () => {
     const { code, out, error } = await cluster.run(command, { input })
     expect([code, out + error]).toEqual([1, expect.stringContaining('became registered meanwhile')])
     expect(await cluster.maps.flags.describe('key')).toMatchObject({ value: 'address', isRegistered: true })
+  })
+
+  test.each(['', ' --no-ttl'])('is not taken over by set%s', async (option) => {
+    beforeEachCommand(() => register('key'))
+    expect(await cluster.error(2, `set flags key 1${option}`)).toContain('takes over 1 registered key')
+    expect(await cluster.maps.flags.describe('key')).toMatchObject({ value: 'address', isRegistered: true })
+  })
+
+  const ttlMs = 3_600_000
+
+  test.each([0, undefined])('does not lose a new time to live to set, if it was %s', async (value) => {
+    if (value !== undefined) await cluster.maps.flags.set('key', value)
+    beforeEachCommand(() => cluster.maps.flags.set('key', 5, { ttlMs }))
+    expect(await cluster.error(2, 'set flags key 1')).toContain('lose its time to live')
+    expect(await cluster.maps.flags.get('key')).toBe(5)
+  })
+
+  test('is not revived by set --keep-ttl', async () => {
+    await cluster.maps.flags.set('key', 0, { ttlMs })
+    beforeEachCommand(() => cluster.maps.flags.delete('key'))
+    expect(await cluster.error(1, 'set flags key 1 --keep-ttl --yes')).toContain('has no key')
+    expect(await cluster.entries('flags')).toEqual([])
+  })
+
+  test('is read again by set, unless the operator has passed a revision', async () => {
+    const { flags } = cluster.maps
+    await flags.set('key', 0)
+    const action = vi.fn(async () => {}).mockImplementationOnce(() => flags.set('key', 5, { ttlMs }))
+    beforeEachCommand(action)
+    await cluster.out('set flags key 1 --keep-ttl')
+    const { revision, ...rest } = (await flags.describe('key'))!
+    expect(rest).toMatchObject({ value: 1, expiresInMs: expect.closeTo(ttlMs, -5) as number })
+
+    action.mockClear().mockImplementationOnce(() => flags.set('key', 5))
+    const error = await cluster.error(1, `set flags key 2 --keep-ttl --expected-revision ${revision}`)
+    expect(error).toContain('does not have the revision')
+    expect([action.mock.calls.length, await flags.get('key')]).toEqual([1, 5])
+  })
+
+  test('can be set as advised if it is a busy counter', async () => {
+    await cluster.maps.flags.set('key', 10)
+    beforeEachCommand(() => cluster.maps.flags.increment('key'))
+    for (const option of ['', ' --keep-ttl'])
+      expect(await cluster.error(1, `set flags key 1${option}`)).toContain('pass --ttl-ms or --no-ttl')
+    for (const option of ['--ttl-ms 3600000', '--no-ttl', '--yes']) {
+      await cluster.out(`set flags key 1 ${option}`)
+      expect(await cluster.maps.flags.get('key')).toBe(1)
+    }
   })
 
   test('is taken over by set --yes', async () => {
