@@ -47,7 +47,7 @@ export function readDump(bytes: Buffer, { name, type, add, onEmptyValues }: Dump
   const text = reading(subject, () => decodeFile(bytes))
   const dump = reading(subject, () => parseDump(text))
   const isConsul = Array.isArray(dump)
-  const entries: unknown[] = isConsul ? dump : reading(subject, () => etcdEntries(dump as object))
+  const entries: unknown[] = isConsul ? dump : reading(subject, () => etcdEntries(dump as Record<string, unknown>))
   if (isConsul)
     reading(
       () => `The array in ${name}`,
@@ -111,18 +111,12 @@ function isKeyWithoutValue(entry: unknown): boolean {
   return isRecord(entry) && 'key' in entry && (entry['value'] ?? '') === ''
 }
 
-function etcdEntries({
-  kvs = [],
-  more,
-  count,
-}: {
-  kvs?: unknown
-  more?: unknown
-  count?: unknown
-}): unknown[] {
+function etcdEntries({ kvs = [], more, count, ...others }: Record<string, unknown>): unknown[] {
   if (more === true)
     throw new InputError('has `more: true`, so it lacks keys. Run `etcdctl get` without --limit')
-  if (!Array.isArray(kvs) || (kvs.length === 0 && Number(count) > 0))
+  // etcd omits an empty `kvs`. Its other responses, such as that of `txn`, have their keys elsewhere.
+  const mayHaveKeys = Number(count) > 0 || Object.keys(others).some((property) => property !== 'header')
+  if (!Array.isArray(kvs) || (kvs.length === 0 && mayHaveKeys))
     throw new InputError('has no array `kvs`. Run `etcdctl get "" --prefix -w json`')
   return kvs
 }

@@ -15,10 +15,11 @@ export interface FileEntry {
 /** Receives each entry of a file. It may throw an `InputError`, which is reported with the entry's line. */
 export type AddEntry = (entry: FileEntry) => void
 
-/** What the first line of an export says about its keys. */
+/** What the first lines of the exports in a file say about its keys. */
 export interface Origin {
-  readonly map: string
-  readonly prefix: string
+  readonly maps: ReadonlySet<string>
+  /** Present only if the file is exactly one export. */
+  readonly prefix: string | undefined
 }
 
 const format = 'quorate-map'
@@ -45,28 +46,28 @@ function toLine(record: object): string {
 /**
  * Reads an export, or entries alone, as another program may have written them.
  * @param name - names the file in errors
- * @returns the origin, if the file is exactly one export
  * @throws CommandError that names the line
  */
-export function readExport(bytes: Buffer, name: string, add: AddEntry): Origin | undefined {
+export function readExport(bytes: Buffer, name: string, add: AddEntry): Origin {
   /** The number of entries since the first line of an export, or `null` outside of an export. */
   let count = null as number | null
   let isEmpty = true as boolean
-  let origin: Origin | undefined
+  const maps = new Set<string>()
+  let prefix: string | undefined
 
   function readLine(text: string): void {
     if (text.trim() === '') return
     const isFirst = isEmpty
     isEmpty = false
-    if (count === null) origin = undefined
+    if (count === null) prefix = undefined
     const record = parseJson(text, '. Each line must be one complete object, and end with LF or CRLF')
     if (!isRecord(record)) throw new InputError('is not an object')
     if ('format' in record) {
       if (count !== null) throw new InputError('begins an export, but the previous one was cut short')
       if (record['format'] !== format || record['version'] !== version)
         throw new InputError('names a format that this release of quorate cannot read')
-      const { map, prefix } = record
-      if (isFirst && typeof map === 'string' && typeof prefix === 'string') origin = { map, prefix }
+      if (typeof record['map'] === 'string') maps.add(record['map'])
+      if (isFirst && maps.size === 1 && typeof record['prefix'] === 'string') prefix = record['prefix']
       count = 0
     } else if ('end' in record) {
       if (count === null) throw new InputError('ends an export whose first line is missing')
@@ -93,7 +94,7 @@ export function readExport(bytes: Buffer, name: string, add: AddEntry): Origin |
   if (isEmpty) throw usageError(`Cannot import ${name}, because it is empty. Its export may have failed`)
   if (count !== null)
     throw usageError(`The export in ${name} was cut short after line ${line}. Export the map again`)
-  return origin
+  return { maps, prefix }
 }
 
 /** The lines are split before they are decoded, because a large file does not fit into one string. */

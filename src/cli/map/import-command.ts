@@ -17,7 +17,7 @@ export const mapImportCommand: Commands = {
     options: ['overwrite', 'prune', 'dry-run', 'as', 'yes', ...connectionOptions],
     summary: 'Add the keys of an export, of etcd or of Consul to a map',
     details:
-      'FILE has the output of `map export`, `etcdctl get "" --prefix -w json` or `consul kv export`, and - is standard input. For etcd and Consul, pass --as. The whole file is checked before the first write. A key that exists with another value is kept, and the command then exits with 1. --prune needs --overwrite and one complete export. It lists the keys to delete, asks, and deletes them first, except registered keys. The import is not atomic. After an interruption, repeat the command.',
+      'FILE has the output of `map export`, `etcdctl get "" --prefix -w json` or `consul kv export`, and - is standard input. For etcd and Consul, pass --as. The whole file is checked before the first write. A key that exists with another value is kept, and the command then exits with 1. --overwrite asks if the file is an export of another map. --prune needs --overwrite and one complete export. It lists the keys to delete, asks, and deletes them first, except registered keys. The import is not atomic. After an interruption, repeat the command.',
     example: 'map import flags flags.jsonl --overwrite --prune --dry-run',
     async run(invocation) {
       const { values } = invocation
@@ -29,16 +29,16 @@ export const mapImportCommand: Commands = {
   },
 }
 
-function isPruned({ key, isRegistered }: ScannedKey, { changes, origin }: ImportFile): boolean {
-  return origin !== undefined && !isRegistered && !changes.has(key)
+function isPruned({ key, isRegistered }: ScannedKey, { changes, prunedPrefix }: ImportFile): boolean {
+  return prunedPrefix !== undefined && !isRegistered && !changes.has(key)
 }
 
 async function importFile(map: RemoteMap, file: ImportFile, invocation: Invocation): Promise<Outcome> {
   const { values, terminal } = invocation
-  const { origin, omissions } = file
+  const { prunedPrefix, omissions } = file
   const mayReplace = values.overwrite === true
-  const selection = origin === undefined ? 'registered-keys' : 'keys'
-  const existing = mayReplace ? await map.keys(origin?.prefix ?? '', selection) : []
+  const selection = prunedPrefix === undefined ? 'registered-keys' : 'keys'
+  const existing = mayReplace ? await map.keys(prunedPrefix ?? '', selection) : []
   const deletions = existing.filter((entry) => isPruned(entry, file)).map(toDeletion)
   const takenOver = new Set(
     existing.filter(({ key, isRegistered }) => isRegistered && file.changes.has(key)).map(({ key }) => key),
@@ -66,7 +66,7 @@ async function importFile(map: RemoteMap, file: ImportFile, invocation: Invocati
     json: { imported: changed, unchanged, deleted: pruned.changed, kept, ...omissions },
     lines: [
       `Imported ${plural(changed, 'key')}. ${plural(unchanged, 'key')} already had the same value.`,
-      ...(origin === undefined ? [] : [`Deleted ${plural(pruned.changed, 'key')}.`]),
+      ...(prunedPrefix === undefined ? [] : [`Deleted ${plural(pruned.changed, 'key')}.`]),
       ...describeOmissions(omissions),
       ...describeKept(kept, reason),
     ],
@@ -76,14 +76,14 @@ async function importFile(map: RemoteMap, file: ImportFile, invocation: Invocati
 
 /** Compares the file with one state of the map. It only sends a scan, so no member can write. */
 async function preview(map: RemoteMap, file: ImportFile, { values }: Invocation): Promise<Outcome> {
-  const { changes, origin, omissions } = file
+  const { changes, prunedPrefix, omissions } = file
   const missing = new Set(changes.keys())
   const changed: string[] = []
   const deleted: string[] = []
   const kept: string[] = []
   const takenOver: string[] = []
   let unchanged = 0
-  for await (const page of map.read('scan', origin?.prefix ?? '', 'entries')) {
+  for await (const page of map.read('scan', prunedPrefix ?? '', 'entries')) {
     for (const entry of page) {
       const { key, isRegistered } = entry
       if (isPruned(entry, file)) deleted.push(key)
@@ -115,11 +115,9 @@ async function preview(map: RemoteMap, file: ImportFile, { values }: Invocation)
   }
 }
 
-function describeRisks({ name }: RemoteMap, { origin }: ImportFile, takeovers: number): string[] {
+function describeRisks({ name }: RemoteMap, { otherMaps }: ImportFile, takeovers: number): string[] {
   return [
-    ...(origin === undefined || origin.map === name
-      ? []
-      : [`The file is an export of the map ${printable(origin.map)}, not of ${printable(name)}.`]),
+    ...otherMaps.map((other) => `The file is an export of the map ${printable(other)}, not of ${printable(name)}.`),
     ...(takeovers === 0 ? [] : [describeTakeover(takeovers)]),
   ]
 }

@@ -5,7 +5,7 @@ import type { Invocation } from '../command.ts'
 import { usageError } from '../errors.ts'
 import { printable } from '../terminal.ts'
 import { isDump, type Omissions, readDump } from './dump-formats.ts'
-import { type AddEntry, type Origin, readExport } from './export-format.ts'
+import { type AddEntry, readExport } from './export-format.ts'
 import { describeFile, InputError, readInput } from './input.ts'
 import { valueTypeOption } from './options.ts'
 import type { PendingChange, RemoteMap } from './remote-map.ts'
@@ -13,8 +13,10 @@ import type { PendingChange, RemoteMap } from './remote-map.ts'
 export interface ImportFile {
   readonly changes: ReadonlyMap<string, PendingChange>
   readonly omissions: Omissions
+  /** The other maps from which the file was exported. Empty without `--overwrite`, which alone can lose data. */
+  readonly otherMaps: readonly string[]
   /** Present only for `--prune`. The file then has all keys that the map is to have under this prefix. */
-  readonly origin: Origin | undefined
+  readonly prunedPrefix?: string
 }
 
 const maxImportBytes = 2 ** 31
@@ -41,26 +43,27 @@ export async function readImportFile(map: RemoteMap, invocation: Invocation): Pr
       if (values.overwrite !== true) return terminal.note(`${finding}.`)
       throw usageError(`${finding}. With --overwrite, the import would erase the values of the map`)
     }
-    return { changes, omissions: readDump(bytes, { name, type, add, onEmptyValues }), origin: undefined }
+    return { changes, omissions: readDump(bytes, { name, type, add, onEmptyValues }), otherMaps: [] }
   }
 
-  const origin = readExport(bytes, name, add)
+  const { maps, prefix } = readExport(bytes, name, add)
   if (type !== undefined)
     throw usageError(
       `The values in ${name} have their types. Pass --as only for the output of etcd or Consul`,
     )
   const omissions = { leased: 0, folders: 0, droppedFlags: 0 }
-  if (values.prune !== true) return { changes, omissions, origin: undefined }
+  const otherMaps = values.overwrite === true ? [...maps].filter((other) => other !== map.name) : []
+  if (values.prune !== true) return { changes, omissions, otherMaps }
 
-  if (origin === undefined) refusePruning(name, 'it is not exactly one complete output of `map export`')
+  if (prefix === undefined) refusePruning(name, 'it is not exactly one complete output of `map export`')
   if (changes.size === 0) {
-    const option = origin.prefix === '' ? '--all' : `--prefix=${printable(origin.prefix)}`
+    const option = prefix === '' ? '--all' : `--prefix=${printable(prefix)}`
     refusePruning(name, `it has no keys. To delete the keys that it lacks, use \`map delete\` with ${option}`)
   }
-  const outside = changes.keys().find((key) => !key.startsWith(origin.prefix))
+  const outside = changes.keys().find((key) => !key.startsWith(prefix))
   if (outside !== undefined)
-    refusePruning(name, `its key ${printable(outside)} lacks its prefix ${printable(origin.prefix)}`)
-  return { changes, omissions, origin }
+    refusePruning(name, `its key ${printable(outside)} lacks its prefix ${printable(prefix)}`)
+  return { changes, omissions, otherMaps, prunedPrefix: prefix }
 }
 
 function refusePruning(name: string, reason: string): never {

@@ -96,6 +96,28 @@ test('--overwrite restores a Buffer that has become a Uint8Array, and ignores th
   expect(await contents()).toStrictEqual(original)
 })
 
+describe('the export of another map', () => {
+  const input = exportOf(['a'], { map: 'staging' })
+  const both = /map staging, not of flags/
+
+  test('overwrites only after a question, and deletes nothing without --prune', async () => {
+    await fill({ a: 0, b: 0 })
+    expect(await cluster.out('import flags - --overwrite --dry-run', { input })).toMatch(both)
+    for (const file of [input, exportOf(['c']) + input])
+      expect(await cluster.error(2, 'import flags - --overwrite', { input: file })).toMatch(both)
+    expect(await contents()).toEqual({ a: 0, b: 0 })
+    await cluster.out('import flags - --overwrite --yes', { input })
+    expect(await contents()).toEqual({ a: 1, b: 0 })
+  })
+
+  test('is added without a question, and so is an export of the same map with --overwrite', async () => {
+    expect(await cluster.run('import flags -', { input })).toMatchObject({ code: 0, error: '' })
+    const same = { input: exportOf(['b']) }
+    expect(await cluster.run('import flags - --overwrite', same)).toMatchObject({ code: 0, error: '' })
+    expect(await contents()).toEqual({ a: 1, b: 1 })
+  })
+})
+
 describe('--dry-run', () => {
   test('lists the keys without their values, and neither asks nor writes', async () => {
     await fill({ same: 1, other: 'hunter2', 'extra\u001B': 'hunter2' })
@@ -225,6 +247,17 @@ describe('a dump', () => {
     expect(
       await cluster.error(2, 'import flags - --as text --overwrite', { input: consul({ value: '' }) }),
     ).not.toContain('etcd')
+  })
+
+  test('of etcd may be empty, but must not have its keys outside `kvs`', async () => {
+    const kvs = [{ key: base64('k'), value: base64('1') }]
+    const txn = { succeeded: true, responses: [{ Response: { ResponseRange: { kvs } } }] }
+    for (const response of [txn, { deleted: 1, prev_kvs: kvs }, { prev_kv: kvs[0] }]) {
+      const input = lines({ header: {}, ...response })
+      expect(await cluster.error(2, 'import flags - --as text', { input })).toContain('Run `etcdctl get')
+    }
+    const empty = { input: lines({ header: { revision: 1 } }) }
+    expect(await cluster.out('import flags - --as text', empty)).toContain('Imported 0 keys')
   })
 
   test('with some empty values is imported without a warning', async () => {
