@@ -74,6 +74,7 @@ test("an operator's certificate administers until it is revoked, and never speak
   const node = await member.open()
   const run = ({ ca, cert, key }: TlsFiles, line: string) =>
     quorate(...line.split(' '), ...at(member), '--ca', ca, '--cert', cert, '--key', key)
+  expect((await run(alice, 'member revoke bob')).error).toMatch(/named bob\. Check .* operator or a client/)
   expect(await run(alice, 'member revoke bob --yes')).toMatchObject({ code: 0 })
   expect(member.logs.warn.join()).toContain('revoke {"name":"bob"} from alice (127.0.0.1)')
   expect((await run(await write('quorate-admin://other/alice'), 'health')).error).toContain(
@@ -103,6 +104,30 @@ test("an operator's certificate administers until it is revoked, and never speak
     code: 2,
     error: expect.stringContaining('alice has been revoked') as string,
   })
+})
+
+test('names the files if --key does not belong to --cert', async () => {
+  const authority = await TestCa.create()
+  const { ca, cert } = await issueFiles(authority, 'quorate-admin://quorate/alice')
+  const { key } = await issueFiles(authority, 'quorate-admin://quorate/bob')
+  const member = await Member.create('a')
+  const { code, error } = await quorate('status', ...at(member), '--ca', ca, '--cert', cert, '--key', key)
+  expect([code, error]).toEqual([2, expect.stringContaining(`${key} matches the first certificate in ${cert}`)])
+  expect(error).not.toContain('PRIVATE KEY')
+})
+
+test('member revoke says whether `permissions` lists the name, and can revoke any name', async () => {
+  const tls = await issueFiles(await TestCa.create(), 'quorate://quorate/a')
+  const member = await Member.create('a', { tls })
+  const options = { stateMachine: undefined, machines: { flags: map() }, permissions: { gateway: {} } }
+  const node = await member.open(options as never)
+  const revoke = (...args: string[]) =>
+    quorate('member', 'revoke', ...args, ...at(member), '--ca', tls.ca, '--cert', tls.cert, '--key', tls.key)
+  expect((await revoke('gateway')).error).toMatch(/`permissions` lists a client gateway\. .* operator and client/)
+  for (const name of ['Gateway', 'constructor'])
+    expect((await revoke(name)).error).toContain(`does not list a client ${name}. Check`)
+  expect(await revoke('alice', '--yes')).toMatchObject({ code: 0 })
+  expect(node.clusterStatus().revoked).toEqual(['alice'])
 })
 
 test('beside another transport, the port serves only the command', async () => {
