@@ -14,12 +14,16 @@ import { toTaggedJson } from './tagged-json.ts'
 /** The value is tagged JSON. */
 type Change = MapChange<unknown> & Pick<RetainedEvent, 'timestamp' | 'revision'>
 
+/** An import of that export would also restore the other keys with the prefix, such as user/10 for user/1. */
+const olderValueAdvice =
+  'A value that was written before then is not shown. Find it with `quorate-raft map export NAME --backup FILE --prefix KEY`, and write it with `map set`.'
+
 export const historyCommand: Command = {
   args: ['NAME', '[KEY]'],
   options: ['prefix', 'limit', ...connectionOptions],
   summary: 'Print the recent changes of a map',
   details:
-    'Prints the changes that a member still retains for watchers, oldest first, or only the latest ones with --limit. The values are those of `map get`, quoted for a shell. How far back the history reaches goes to standard error, except with --json.',
+    'Prints the changes that a member still retains for watchers, oldest first, or only the latest ones with --limit. The values are those of `map get`, quoted for a shell. No time to live is shown. How far back the history reaches goes to standard error, except with --json. A value that was written before that is missing, even if it was replaced later.',
   example: 'map history flags dark-mode --limit 5',
   async run(invocation) {
     const { values, terminal } = invocation
@@ -73,6 +77,8 @@ async function printTable(
   })
   const omitted = reach.omitted === 0 ? '' : `, and --limit has left out ${reach.omitted} before that`
   terminal.note(`${plural(count, 'change')}${omitted}. ${describeReach(reach)}`)
+  if (count > 0) terminal.note('The history shows no time to live.')
+  if (!reach.isComplete) terminal.note(olderValueAdvice)
 }
 
 function describeReach({ isComplete, oldest }: HistoryReach): string {

@@ -72,7 +72,7 @@ describe('history', () => {
       ['*', 'delete', 'h/a'],
       [''],
     ])
-    expect(error).toMatch(/^5 changes\. The history reaches back to .*, the first change of the map\.\n$/)
+    expect(error).toMatch(/^5 changes\. The history reaches back to .*, the first change of the map\.\n.*no time to live\.\n$/)
 
     const timestamp = expect.closeTo(Date.now(), -6) as number
     expect((await history('copy h/a')).changes[0]).toEqual({
@@ -122,7 +122,7 @@ describe('history', () => {
     expect(await cluster.run('history flags early')).toEqual({
       code: 0,
       out: '',
-      error: expect.stringMatching(/^0 changes\. .* back to 2.* no longer retained\.\n$/) as string,
+      error: expect.stringMatching(/^0 changes\. .* back to 2.* no longer retained\.\n.*--backup FILE --prefix KEY.*\n$/) as string,
     })
     // One command at a time would be slow.
     await Promise.all(['flags', 'copy'].map((name) => cluster.out(`delete ${name} --all --yes`)))
