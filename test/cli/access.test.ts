@@ -112,7 +112,10 @@ test('names the files if --key does not belong to --cert', async () => {
   const { key } = await issueFiles(authority, 'quorate-admin://quorate/bob')
   const member = await Member.create('a')
   const { code, error } = await quorate('status', ...at(member), '--ca', ca, '--cert', cert, '--key', key)
-  expect([code, error]).toEqual([2, expect.stringContaining(`${key} matches the first certificate in ${cert}`)])
+  expect([code, error]).toEqual([
+    2,
+    expect.stringContaining(`${key} matches the first certificate in ${cert}`),
+  ])
   expect(error).not.toContain('PRIVATE KEY')
 })
 
@@ -123,7 +126,9 @@ test('member revoke says whether `permissions` lists the name, and can revoke an
   const node = await member.open(options as never)
   const revoke = (...args: string[]) =>
     quorate('member', 'revoke', ...args, ...at(member), '--ca', tls.ca, '--cert', tls.cert, '--key', tls.key)
-  expect((await revoke('gateway')).error).toMatch(/`permissions` lists a client gateway\. .* operator and client/)
+  expect((await revoke('gateway')).error).toMatch(
+    /`permissions` lists a client gateway\. .* operator and client/,
+  )
   for (const name of ['Gateway', 'constructor'])
     expect((await revoke(name)).error).toContain(`does not list a client ${name}. Check`)
   expect(await revoke('alice', '--yes')).toMatchObject({ code: 0 })

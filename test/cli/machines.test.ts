@@ -131,7 +131,7 @@ test('prints the same tables and rows from a running cluster and from its backup
       /^MACHINE +TABLE +ROWS\n[^]*^flags +state.values +4$/m,
     )
     expect((await run(`machine rows flags state.values --prefix b --limit 2${source}`)).out).toBe(
-      'KEY  VALUE\nb1   {"i":1}\nb2   {"i":2}\n\nThere are more rows. Continue with --after b2\n',
+      `KEY  VALUE\nb1   '{"i":1}'\nb2   '{"i":2}'\n\nThere are more rows. Continue with --after b2\n`,
     )
     expect(await json(`machine rows flags state.values --after b2${source}`)).toEqual({
       rows: [{ key: 'b3', value: { i: 3 } }],

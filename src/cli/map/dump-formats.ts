@@ -47,7 +47,9 @@ export function readDump(bytes: Buffer, { name, type, add, onEmptyValues }: Dump
   const text = reading(subject, () => decodeFile(bytes))
   const dump = reading(subject, () => parseDump(text))
   const isConsul = Array.isArray(dump)
-  const entries: unknown[] = isConsul ? dump : reading(subject, () => etcdEntries(dump as Record<string, unknown>))
+  const entries: unknown[] = isConsul
+    ? dump
+    : reading(subject, () => etcdEntries(dump as Record<string, unknown>))
   if (isConsul)
     reading(
       () => `The array in ${name}`,

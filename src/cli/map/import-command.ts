@@ -117,7 +117,9 @@ async function preview(map: RemoteMap, file: ImportFile, { values }: Invocation)
 
 function describeRisks({ name }: RemoteMap, { otherMaps }: ImportFile, takeovers: number): string[] {
   return [
-    ...otherMaps.map((other) => `The file is an export of the map ${printable(other)}, not of ${printable(name)}.`),
+    ...otherMaps.map(
+      (other) => `The file is an export of the map ${printable(other)}, not of ${printable(name)}.`,
+    ),
     ...(takeovers === 0 ? [] : [describeTakeover(takeovers)]),
   ]
 }

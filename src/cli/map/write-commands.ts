@@ -103,10 +103,12 @@ async function trySet(map: RemoteMap, request: SetRequest, invocation: Invocatio
     () => 'The value',
     () => map.prepare({ key, value, ttlMs }),
   )
-  if (expectedRevision !== undefined && expectedRevision !== revision) throw mismatchError(key, expectedRevision)
+  if (expectedRevision !== undefined && expectedRevision !== revision)
+    throw mismatchError(key, expectedRevision)
   if (isRegistered) await confirmTakeover(1, invocation)
   const hasTtlOption = ttlOptionNames.some((option) => values[option] !== undefined)
-  if (expiresInMs !== null && !hasTtlOption) await terminal.confirm(describeTtlLoss(key, expiresInMs), isConfirmed)
+  if (expiresInMs !== null && !hasTtlOption)
+    await terminal.confirm(describeTtlLoss(key, expiresInMs), isConfirmed)
 
   const dependsOnRead = keepsTtl || (!hasTtlOption && !isConfirmed)
   const condition = dependsOnRead ? revision : expectedRevision
@@ -117,7 +119,10 @@ async function trySet(map: RemoteMap, request: SetRequest, invocation: Invocatio
 
 function mismatchError(key: string, expectedRevision: number): CommandError {
   const problem = expectedRevision === 0 ? 'exists' : `does not have the revision ${expectedRevision}`
-  return new CommandError('ERR_REVISION_MISMATCH', `The key ${printable(key)} ${problem}. Nothing has changed`)
+  return new CommandError(
+    'ERR_REVISION_MISMATCH',
+    `The key ${printable(key)} ${problem}. Nothing has changed`,
+  )
 }
 
 async function readValue({ args, values, terminal }: Invocation): Promise<unknown> {

@@ -296,7 +296,7 @@ describe('watch', () => {
       await vi.waitFor(() => expect(watcher.output).toContain('expire'), 30_000)
     expect(await byPrefix.stop()).toMatchObject({
       code: 0,
-      out: expect.stringMatching(/^\d+ set ab \{"\$BigInt":"7"\}\n\d+ set a 1\n\d+ expire a\n$/) as string,
+      out: expect.stringMatching(/^\d+ set ab '\{"\$BigInt":"7"\}'\n\d+ set a 1\n\d+ expire a\n$/) as string,
     })
     expect((await byKey.stop()).out).toMatch(
       /^\{"type":"set","key":"a","value":1,"revision":\d+\}\n\{"type":"expire","key":"a","revision":\d+\}\n$/,

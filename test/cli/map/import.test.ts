@@ -184,7 +184,11 @@ describe('--prune', () => {
 
   test('undoes a flood that has filled the quota', async () => {
     const member = await Member.create('a')
-    await member.open({ stateMachine: undefined, machines: { flags: map() }, maxDataBytes: 1_000_000 } as never)
+    await member.open({
+      stateMachine: undefined,
+      machines: { flags: map() },
+      maxDataBytes: 1_000_000,
+    } as never)
     const out = (args: string, input = '') => cluster.out(`${args} --endpoints ${member.address}`, { input })
     const value = 'x'.repeat(400_000)
     await out('import flags -', lines({ key: 'a', value }, { key: 'b', value }))
@@ -203,7 +207,11 @@ describe('--prune', () => {
     ['joined exports', exportOf(['a']) + exportOf(['b']), 'not exactly one'],
     ['an export without a prefix', exportOf(['a'], { prefix: undefined }), 'not exactly one'],
     ['an export that was cut short', exportOf(['a']).replace(/\{"end.*/, ''), 'cut short'],
-    ['a last value that is too large', exportOf(['a', 'b']).replace(/1(?=\}\n\{"end)/, `"${'x'.repeat(maxCommandBytes)}"`), 'maxCommandBytes'],
+    [
+      'a last value that is too large',
+      exportOf(['a', 'b']).replace(/1(?=\}\n\{"end)/, `"${'x'.repeat(maxCommandBytes)}"`),
+      'maxCommandBytes',
+    ],
     ['an export without keys', exportOf([]), 'has no keys'],
     ['a key outside the prefix', exportOf(['a/1', 'b'], { prefix: 'a/' }), 'key b lacks its prefix a/'],
     ['a dump', JSON.stringify([{ key: 'a', value: base64('1') }]), 'not the output of `map export`'],

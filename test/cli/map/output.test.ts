@@ -110,5 +110,7 @@ test('if a blocking output has cost the connection, the error names that cause',
     yield ['line']
     throw new CommandError('ERR_TRANSPORT_REQUEST_FAILED', 'The connection failed')
   }
-  await expect(printPages(pages(), terminal, (page) => page)).rejects.toThrow('has waited 2 min for the reader')
+  await expect(printPages(pages(), terminal, (page) => page)).rejects.toThrow(
+    'has waited 2 min for the reader',
+  )
 })

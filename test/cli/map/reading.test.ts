@@ -1,13 +1,13 @@
 /** `map history`, and how the commands that read a map behave if a member cannot serve them. */
 
 import { deepStrictEqual } from 'node:assert'
-import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect } from 'quorate-raft/client'
 import { map } from 'quorate-raft/machines'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { MachineAccess } from '../../../src/machines/access.ts'
+import { execFileSync } from '../../../tools/support/sync-processes.ts'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { storedValues } from '../../compatibility/stored-values.ts'
 import { Member } from '../../node/nodes.ts'
@@ -72,7 +72,9 @@ describe('history', () => {
       ['*', 'delete', 'h/a'],
       [''],
     ])
-    expect(error).toMatch(/^5 changes\. The history reaches back to .*, the first change of the map\.\n.*no time to live\.\n$/)
+    expect(error).toMatch(
+      /^5 changes\. The history reaches back to .*, the first change of the map\.\n.*no time to live\.\n$/,
+    )
 
     const timestamp = expect.closeTo(Date.now(), -6) as number
     expect((await history('copy h/a')).changes[0]).toEqual({
@@ -99,7 +101,10 @@ describe('history', () => {
     const [, ...rows] = (await cluster.out('history flags any')).trimEnd().split('\n')
     expect(rows).toHaveLength(values.length)
     const cells = rows.map((row) => row.replace(/^.*? any +/, ''))
-    const pasted = execFileSync('sh', { input: `printf '%s\\0' ${cells.join(' ')}`, encoding: 'utf8' }).split('\0')
+    const pasted = execFileSync('sh', [], {
+      input: `printf '%s\\0' ${cells.join(' ')}`,
+      encoding: 'utf8',
+    }).split('\0')
     for (const [i, value] of values.entries()) {
       await cluster.out(['set', 'flags', 'again', '--', pasted[i]!])
       deepStrictEqual(await flags.get('again'), value)
@@ -122,7 +127,9 @@ describe('history', () => {
     expect(await cluster.run('history flags early')).toEqual({
       code: 0,
       out: '',
-      error: expect.stringMatching(/^0 changes\. .* back to 2.* no longer retained\.\n.*--backup FILE --prefix KEY.*\n$/) as string,
+      error: expect.stringMatching(
+        /^0 changes\. .* back to 2.* no longer retained\.\n.*--backup FILE --prefix KEY.*\n$/,
+      ) as string,
     })
     // One command at a time would be slow.
     await Promise.all(['flags', 'copy'].map((name) => cluster.out(`delete ${name} --all --yes`)))
@@ -196,7 +203,7 @@ test('an operator finds a mistake, and returns the map to a backup while a clien
 
   writeFileSync(file, await cluster.out(['export', 'flags', '--backup', backup]))
   await cluster.out(['import', 'flags', file, '--overwrite', '--prune', '--yes'])
-  expect(await followUntil((entries) => !entries.has('stray'))).toEqual(
+  expect(await followUntil((entries) => entries.has('limit'))).toEqual(
     new Map([...original, ['worker', 'address']]),
   )
 })
