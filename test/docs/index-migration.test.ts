@@ -21,7 +21,7 @@ function release(migrations: Record<number, Migration<State>>) {
   return { shop }
 }
 
-test("the guide's migration fills an index in short steps, for small and large rows", async () => {
+test('the example of `Migration` fills an index in short steps, for small and large rows', async () => {
   const { code } = snippets.find((snippet) => snippet.code.includes('export const index: Migration'))!
   const source = encodeURIComponent((await transform(code, { loader: 'ts' })).code)
   const { index } = (await import(`data:text/javascript,${source}`)) as {

@@ -15,7 +15,10 @@ const under = (folder: string, names: string): string[] =>
 export const sidebars: Readonly<Record<string, Sidebar>> = {
   Guide: {
     Start: ['README.md', ...under('docs/guide', 'getting-started concepts guarantees coming-from')],
-    'The library': under('docs/guide', 'raw-node storage-and-transport raft-node requests testing'),
+    'The library': under(
+      'docs/guide',
+      'raw-node storage-and-transport raft-node state-machine-versions requests testing',
+    ),
     Machines: under('docs/guide', 'map locks leader-election jobs client machines migrations'),
     Operations: under('docs/guide', 'deployment operations backup-and-recovery troubleshooting'),
     Recipes: under('docs/recipes', 'nextjs nestjs processes'),

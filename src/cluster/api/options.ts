@@ -223,12 +223,22 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly maxCommandBytes?: number | undefined
   /**
-   * With `machines`: the quota for the estimated memory of all rows and timers, in bytes. While this node
-   * leads, a command that would grow the rows and timers beyond the quota is refused with `quota-exceeded`.
-   * Timer handlers, initial values, locks and jobs are exempt. The node warns from 80% of the quota. May be
-   * `Infinity`. A minor release may change the estimate and the formula of the default.
-   * @defaultValue with `openNode`, a sixth of the heap that the histories leave, and at least a sixteenth of
-   * the heap limit; otherwise 256 MiB
+   * With `machines`: the quota for the estimated memory of all rows and timers, in bytes. A row counts about
+   * 100 bytes plus its key and its encoded value. May be `Infinity`. A minor release may change the estimate
+   * and the formula of the default.
+   *
+   * Each member warns from 80% of its own value, but only the leader's value is enforced:
+   * - A command that would grow the data beyond the quota is refused with `quota-exceeded`. It changes
+   *   nothing, and its idempotency key stays unused. A migration fails.
+   * - A command that leaves no more rows than before, not counting timers, may exceed the quota by a tenth,
+   *   so that a worker can still claim a row and then delete it. Growing rows can use up that reserve.
+   * - Timer handlers, initial values, locks, jobs, replay and restore are exempt. The commands that a job
+   *   calls are not.
+   *
+   * With `openNode`, the default is `(heap - 2 * histories) / 6`, and at least `heap / 16`. Here `heap` is
+   * `--max-old-space-size` or its `-percentage` form, or else 90% of V8's heap limit, and `histories` is the
+   * sum of the machines' `history.maxBytes`.
+   * @defaultValue with `openNode`, about a sixth of the heap; otherwise 256 MiB
    */
   readonly maxDataBytes?: number | undefined
   /**

@@ -109,6 +109,9 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    * The version that the state has before the first command, from 1 to `version`. A new cluster records it
    * with that state, and calls `migrate` only for the later versions. An existing cluster ignores it.
    * Required if the state machine has `migrate` and a `version` above 1.
+   *
+   * All initial members need the same value, and their `holdVersion` must not be lower. Only a `local` read
+   * can see the state of a new cluster before its migrations. A restored backup ignores this property.
    * @defaultValue 1
    */
   readonly initialVersion?: number | undefined

@@ -19,26 +19,67 @@ type RowOf<State, Name> = State extends unknown
   : never
 
 /**
- * Converts the data of a machine to the next version. If the migration throws, the data stays as it was. Like
- * a command, a migration is synchronous, has no side effects, and may run more than once.
+ * Converts the data of a machine to the next version. Like a command, a migration is synchronous, has no side
+ * effects, and may run more than once. If a later change to a row type makes an old migration fail to
+ * compile, cast its result, but do not change what it does.
  *
  * The `name` must not be empty, and is stored with the data. A member whose code has another migration for
  * the same version refuses to start, so never rename a migration that has run. If two branches of the code
  * have used one version, the one that is deployed second needs the next version. After a rollback, the
  * version and the name are free again.
  *
- * Each step has the limits of a command. The steps change a copy of the data, which replaces the data after
- * the last step, so the machine may need twice its memory meanwhile. If the leader changes or a member is
- * rolled back before then, the next attempt starts from the old data, and again needs all members.
+ * Each step has the limits of a command, so convert a large table in pages, as in the example. The steps
+ * change a copy of the data, which replaces the data after the last step, so the machine may need twice its
+ * memory meanwhile. If the leader changes or a member is rolled back before then, the next attempt starts
+ * from the old data, and again needs all members.
+ *
+ * If the migration throws or exceeds the quota, the data stays as it was, and the machine's `problem` in
+ * `node.metrics().machines` is `migration-failed`. If a step was only too slow, the leader tries again by
+ * itself, at intervals that double. A migration also fails if it forgets to move a renamed field or to set a
+ * new property, and the machine then refuses its calls even with `minVersion`. If an earlier migration of the
+ * same release has completed, any new field that it has used is already stored, and only a migration can
+ * change it.
+ *
+ * A timer keeps its key through a migration. If the keys of the rows change, move the timers in a step, with
+ * `clearTimer` and `setTimer`. A step cannot read a timer's deadline, so store each deadline in its row.
+ *
+ * The results that idempotency keys have stored are not converted. A retry fails with a `ResultOutdatedError`
+ * if the stored result is older than the caller's `minVersion`. A stored rejection is returned unchanged,
+ * with its old `details`.
+ *
+ * @example
+ * ```ts
+ * import type { Migration, Table } from 'quorate-raft/machines'
+ *
+ * type State = { orders: Table<{ customer: string }>; byCustomer: Table<string> }
+ *
+ * // Fills an index. Each page is limited by its size, so that large rows fit too.
+ * export const index: Migration<State> = {
+ *   name: 'index',
+ *   step({ state }, after) {
+ *     let size = 0
+ *     for (const [id, order] of state.orders.entries({ after })) {
+ *       state.byCustomer.set(`${encodeURIComponent(order.customer)}/${id}`, id)
+ *       size += 100 + JSON.stringify(order).length
+ *       if (size > 50_000) return id
+ *     }
+ *     return undefined // The migration is complete.
+ *   },
+ * }
+ * ```
  * @experimental
  */
 export type Migration<State, Event = never> = {
   /**
    * Converts an event of the previous version for a watcher, in the watcher's process, and returns the new
-   * event. Give the parameter the type of the old event. `'unchanged'` declares that old events need no
-   * conversion. Without this property, a watcher throws at an event from before this migration, unless its
-   * `minVersion` covers that event. A client that lacks this migration cannot convert later events back, so
-   * its watchers throw `outdated-client` at the first of them, unless this property is `'unchanged'`.
+   * event, as in `({ euros, ...rest }: OldEvent) => ({ ...rest, cents: 100 * euros })`. `'unchanged'`
+   * declares that the events keep their shape and unit. A watcher meets old events during the rollout, and
+   * when it resumes from an earlier position.
+   *
+   * Without this property, a watcher throws `incompatible-data` at an event from before this migration. If
+   * its `minVersion` covers that event, it receives the event unconverted, and the item's `version`
+   * identifies the shape. A client that lacks this migration cannot convert later events back, so its
+   * watchers throw `outdated-client` at the first of them, unless this property is `'unchanged'`.
    *
    * The stored events stay as they are, so positions remain valid, `key` and `prefix` select by the original
    * key, and `events` may be added to a migration that has already run.
