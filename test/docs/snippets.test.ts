@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { readSource, repository, repositoryFiles } from '../../tools/support/repository.ts'
 import { spawnSync } from '../../tools/support/sync-processes.ts'
 import { runnable, useProject } from './project.ts'
-import { excerpts, guideProgram, snippets } from './snippets.ts'
+import { copiedPrograms, excerpts, guideProgram, snippets } from './snippets.ts'
 
 const project = useProject()
 
@@ -139,8 +139,8 @@ test.each([
 // The storage of the guide rewrites and syncs its whole file for each of the suite's thousands of writes.
 const suiteTimeoutMs = 600_000
 
-test.each(snippets.filter(({ file }) => file.endsWith('.test.ts')))(
-  'the tests in $location pass',
+test.each([...snippets, ...copiedPrograms].filter(({ file }) => file.endsWith('.test.ts')))(
+  'the tests in $file pass',
   ({ file }) => {
     const { status, stdout } = runNode(
       ['--test-reporter=tap', runnable(project, file)],
@@ -232,6 +232,9 @@ function runBesideGuides(name: string, code: string) {
 
 test.each([
   ['follower-read.ts', "local []\nconfirmed [ 'x=1' ]\n"],
+  ['outbox.ts', 'sending to ada@example.com\n'],
+  ['stored-total.ts', 'applying 5\ntotal 5\napplying 10\ntotal 15\n'],
+  ['assemble.ts', 'held\n'],
   ['disk-restart.ts', '{ total: 5, applied: 3 }\n{ total: 10, applied: 5 }\n{ total: 15, applied: 7 }\n'],
 ])('the example %s prints its result', (name, stdout) => {
   expect(runNode([`docs/guide/${name}`], project)).toEqual({ status: 0, stdout, stderr: '' })

@@ -46,6 +46,7 @@ export const snippets: readonly Snippet[] = blocks.filter(({ code }) => !excerpt
 /** The example programs that a reader of the guides copies beside the code blocks of those guides. */
 export const copiedPrograms: readonly Pick<Snippet, 'file' | 'code'>[] = repositoryFiles(
   'examples/raw-node/*.ts',
+  'examples/raft-node/*.ts',
 ).map((source) => ({ file: `docs/guide/${posix.basename(source)}`, code: readSource(source) }))
 
 /** Returns the code block or the copied program that has this name in the guides. */

@@ -30,7 +30,10 @@ export interface Leadership {
   readonly term: Term
 }
 
-/** A task for {@link RaftNode.whileLeader}. */
+/**
+ * A task for {@link RaftNode.whileLeader}. If it returns, it does not run again until its signal has been
+ * aborted and the node leads again.
+ */
 export type LeaderTask = (leadership: Leadership) => unknown
 
 interface Registration {

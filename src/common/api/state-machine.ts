@@ -76,6 +76,9 @@ export interface SnapshotView {
  * The state lives in memory: after a restart, the node restores the latest snapshot and replays the log. For
  * state on disk, implement {@link DurableStateMachine}.
  *
+ * Any method may be async, but commands run one at a time. The node yields to the event loop between calls,
+ * but cannot interrupt one.
+ *
  * @example
  * ```ts
  * import type { StateMachine } from 'quorate-raft/cluster'
@@ -133,12 +136,18 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    *
    * To reject the command, throw a {@link CommandRejectedError} before changing any state. Any other
    * exception stops the node.
+   *
+   * TypeScript does not track exceptions, so declare a type for your rejections. For an expected outcome,
+   * such as an empty queue, return a value instead. The compiler then checks that callers handle it.
    * @returns the result for the proposer, which receives a copy made by the result codec
    */
   apply(command: Command, context: ApplyContext): Result | PromiseLike<Result>
   /**
    * Runs a read-only query. Asynchronous queries may overlap each other, but no command is applied until they
    * have completed.
+   *
+   * A query receives no time, so pass `node.time().elapsed` in it if necessary. That estimate can be far too
+   * low just after a start. If a deadline must be enforced, check it in a command.
    */
   query?(query: Query, context: VersionContext): QueryResult | PromiseLike<QueryResult>
   /**
@@ -152,6 +161,9 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    * Serializes the state (§7). It may be async or a generator: no command is applied until the last chunk has
    * been read. To avoid that pause for a large state, capture a copy and return a {@link SnapshotView}. Every
    * member that supports `context.version` must be able to restore the result.
+   *
+   * Elections, replication and `local` reads continue during the pause. With chunks and `restoreFrom`, no
+   * node holds a whole snapshot in memory, unless its storage lacks a `snapshotStore`, as `MemStorage` does.
    *
    * @example
    * ```ts
@@ -185,9 +197,27 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    */
   restoreFrom?(snapshot: AsyncIterable<Uint8Array>, context: VersionContext): PromiseLike<void>
   /**
-   * Returns a digest of the state of at most 256 characters, which must be equal for equal states. The
-   * replicas compare it at the same index every `checksumIntervalMs`, and emit `stateMismatch` if it differs.
-   * Members that declare different versions are not compared. No command is applied until it completes.
+   * Returns a digest of the state of at most 256 characters, which must be equal for equal states. No command
+   * is applied until it completes, so for a large state, update the digest in `apply`.
+   *
+   * The replicas compare it at the same index every `checksumIntervalMs`, and when a node has started or
+   * installed the leader's snapshot. A restart thus pauses the writes on all nodes for one call. They do not
+   * repeat a comparison unless a command has been applied since, and do not compare members that declare
+   * different versions. If two differ, both log an error, emit `stateMismatch` and increment
+   * `metrics().stateMismatches`.
+   *
+   * If a majority of the voters agree, a node with another checksum has the health `diverged`:
+   *
+   * - It refuses writes, reads and barriers. Its locks expire, its `whileLeader` tasks are aborted, and its
+   *   clients move to another member. Backups, status and membership changes still work.
+   * - It hands over the leadership, but keeps its data and its vote.
+   * - It requests another comparison every ten election timeouts, or less often if this method is slow. It
+   *   serves calls again once a majority agrees with it.
+   *
+   * Without such a majority, as in a cluster of two voters, all nodes keep serving calls.
+   *
+   * The members of a new cluster also compare their initial states, by this method or else by their
+   * snapshots, and refuse to create the cluster if the states differ.
    */
   checksum?(context: VersionContext): string | PromiseLike<string>
 }
@@ -208,8 +238,8 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
  * atomic, because the node calls it again after a crash. It is never called while a {@link SnapshotView} is
  * open.
  *
- * The `snapshots` option schedules `sync` and compaction. Its counts of entries and bytes continue across
- * restarts.
+ * Instead of periodic snapshots, the `snapshots` option schedules `sync` and compaction. Its counts of
+ * entries and bytes continue across restarts.
  *
  * @example
  * ```ts
@@ -248,7 +278,7 @@ export interface DurableStateMachine<
   begin(): void | PromiseLike<void>
   /**
    * Stores the records and commits the transaction, atomically. After a power loss, commits since the last
-   * `sync` may be missing, provided that no later one is present.
+   * `sync` may be missing, provided that no later one is present. The node applies their entries again.
    * @param records - copies of the changed records. Keys are short ASCII strings, and a `null` value deletes
    * the record
    * @param index - the last applied index. The records already include it
