@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Seats } from './seats.ts'
 
-test('a hold expires', () => {
+await test('a hold expires', () => {
   const seats = new Seats()
   const at = (elapsed: number) => ({ revision: 1, term: 1, timestamp: 0, elapsed, version: 1 })
   seats.apply({ type: 'hold', seat: 'A1', customer: 'ann', ttlMs: 100 }, at(0))

@@ -20,8 +20,7 @@ export class Seats implements StateMachine<Command, Booking, string, Booking | n
 
     // Reject a command before changing any state, because nothing is rolled back.
     if (command.type === 'hold' && current !== undefined) throw new CommandRejectedError('taken')
-    if (command.type === 'buy' && current?.customer !== customer)
-      throw new CommandRejectedError('not-held')
+    if (command.type === 'buy' && current?.customer !== customer) throw new CommandRejectedError('not-held')
 
     const booking: Booking =
       command.type === 'hold'

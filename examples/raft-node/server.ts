@@ -29,8 +29,7 @@ async function handle({ method, url = '', headers }: IncomingMessage): Promise<[
   const [, seat = '', type, customer] = url.split('/')
   if (method === 'GET') return [200, await node.read(seat)]
   // Validate requests here: a command in the log reaches every node.
-  if ((type !== 'hold' && type !== 'buy') || !customer)
-    return [400, 'use POST /SEAT/hold|buy/CUSTOMER']
+  if ((type !== 'hold' && type !== 'buy') || !customer) return [400, 'use POST /SEAT/hold|buy/CUSTOMER']
   const command: Command =
     type === 'hold' ? { type, seat, customer, ttlMs: 60_000 } : { type, seat, customer }
   const { result } = await node.propose(command, {
@@ -49,9 +48,10 @@ function toResponse(error: unknown): [number, unknown] {
   return [500, String(error)]
 }
 
-const server = createServer(async (request, response) => {
-  const [status, body] = await handle(request).catch(toResponse)
-  response.writeHead(status).end(`${JSON.stringify(body)}\n`)
+const server = createServer((request, response) => {
+  void handle(request)
+    .catch(toResponse)
+    .then(([status, body]) => response.writeHead(status).end(`${JSON.stringify(body)}\n`))
 }).listen(8100 + n, '127.0.0.1')
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void node.stop())

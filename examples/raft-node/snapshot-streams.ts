@@ -30,6 +30,9 @@ export async function* chunksOf(createStream: () => AsyncIterable<unknown>): Asy
  * it cannot write unless you pass `strict: true`, and before version 8 it can truncate the last file even
  * then. Only a checksum reveals an incomplete restore.
  */
-export async function writeChunks(chunks: AsyncIterable<Uint8Array>, destination: NodeJS.WritableStream): Promise<void> {
+export async function writeChunks(
+  chunks: AsyncIterable<Uint8Array>,
+  destination: NodeJS.WritableStream,
+): Promise<void> {
   await promises.pipeline(Readable.from(chunks, { objectMode: false }), destination)
 }

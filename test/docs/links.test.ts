@@ -48,9 +48,11 @@ test('links to a local address are reported, and commands that use one are not',
 })
 
 test('on the site, the section of each lesson and the links to it open the lesson', () => {
-  const { pages } = collectPages(['docs/guide/concepts.md'])
+  const { pages } = collectPages([lessonsPage])
   const page = pages.get(pathOf(lessonsPage)) ?? ''
   const linked = [...page.matchAll(/\[Run the lesson\]\S+#lesson=([\w-]+)/g)]
   expect(linked.map(([, name]) => name)).toEqual(lessons.map(({ name }) => name))
-  expect(page).toContain('[Quorum](../visualizer/index.html#lesson=partition){target=_self}')
+  expect(pages.get('/reference/glossary.md')).toContain(
+    '[Compaction](../visualizer/index.html#lesson=snapshot){target=_self}',
+  )
 })

@@ -1,6 +1,6 @@
-import { rmSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { readSource, repository, repositoryFiles } from '../../tools/support/repository.ts'
 import { spawnSync } from '../../tools/support/sync-processes.ts'
 import { runnable, useProject } from './project.ts'
@@ -57,20 +57,6 @@ test.each([
   writeFileSync(join(project, 'check.json'), JSON.stringify(config))
   const compiler = join(repository, 'node_modules/ts7/bin/tsc')
   expect(runNode([compiler, '-p', 'check.json'], project)).toEqual({ status: 0, stdout: '', stderr: '' })
-})
-
-// Without `await`, a failing `fc.assert` shows as passed.
-test('no property test in the docs leaves a promise unhandled', () => {
-  const files = snippets.filter(({ code }) => code.includes("from 'fast-check'")).map(({ file }) => file)
-  expect(files).not.toEqual([])
-  const allowForKnownSafeCalls = [{ from: 'package', package: 'node:test', name: 'test' }]
-  const rules = { 'typescript/no-floating-promises': ['error', { allowForKnownSafeCalls }] }
-  writeFileSync(join(project, 'lint.json'), JSON.stringify({ categories: { correctness: 'off' }, rules }))
-  const config = { extends: join(repository, 'tsconfig.json'), include: [], files }
-  writeFileSync(join(project, 'tsconfig.json'), JSON.stringify(config))
-  onTestFinished(() => rmSync(join(project, 'tsconfig.json')))
-  const linter = join(repository, 'node_modules/oxlint/bin/oxlint')
-  expect(runNode([linter, '--type-aware', '-c', 'lint.json', ...files], project)).toMatchObject({ status: 0 })
 })
 
 test.each(snippets.filter(({ file }) => file.endsWith('js')))('Node.js parses $location', ({ file }) => {

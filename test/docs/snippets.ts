@@ -47,6 +47,7 @@ export const snippets: readonly Snippet[] = blocks.filter(({ code }) => !excerpt
 export const copiedPrograms: readonly Pick<Snippet, 'file' | 'code'>[] = repositoryFiles(
   'examples/raw-node/*.ts',
   'examples/raft-node/*.ts',
+  'examples/rollout/*.ts',
 ).map((source) => ({ file: `docs/guide/${posix.basename(source)}`, code: readSource(source) }))
 
 /** Returns the code block or the copied program that has this name in the guides. */

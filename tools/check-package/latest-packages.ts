@@ -113,11 +113,10 @@ const checks: Record<string, (project: ReaderProject) => unknown> = {
   async 'docs/guide/testing.md'(project) {
     const test = 'raw-cluster.test.ts'
     await project.sh('cp node_modules/quorate-raft/examples/raw-node/*.ts .')
-    project.save(test)
     await project.checkPropertyTest(test, 'raw-cluster.ts', 'ready.committedEntries', 'ready.entries')
 
     const rollout = 'rollout.test.ts'
-    project.save(rollout)
+    await project.sh(`cp node_modules/quorate-raft/examples/rollout/${rollout} .`)
     await project.checkPropertyTest(rollout, rollout, 'version < 2 ? euros : 100 * euros', '100 * euros')
   },
   async 'examples/raw-service/README.md'(project) {
