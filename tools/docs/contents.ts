@@ -15,9 +15,10 @@ const under = (folder: string, names: string): string[] =>
 export const sidebars: Readonly<Record<string, Sidebar>> = {
   Guide: {
     Start: ['README.md', ...under('docs/guide', 'getting-started concepts guarantees coming-from')],
-    'The library': under(
+    'The core': under('docs/guide', 'raw-node raw-service raw-membership storage-and-transport'),
+    'The node': under(
       'docs/guide',
-      'raw-node storage-and-transport raft-node state-machine-versions requests testing',
+      'raft-node leader-tasks on-disk-state state-machine-versions requests testing',
     ),
     Machines: under('docs/guide', 'map locks leader-election jobs client machines migrations'),
     Operations: under('docs/guide', 'deployment operations backup-and-recovery troubleshooting'),
@@ -25,7 +26,7 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
   },
   Reference: {
     Reference: [
-      ...under('docs/reference', 'errors command compatibility earlier-upgrades formats'),
+      ...under('docs/reference', 'errors glossary command compatibility earlier-upgrades formats'),
       'docs/performance.md',
     ],
     Project: [
