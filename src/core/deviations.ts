@@ -33,6 +33,22 @@
  *   quorate: reported as dropped. Test: features/read-index-safe.test.ts
  * - A configuration change dropped by `maxUncommittedSize`. etcd/raft: can block the next change. quorate: no
  *   effect. Test: features/uncommitted-limit.test.ts
+ *
+ * Validation is stricter than in etcd/raft, and has no switch either:
+ *
+ * - A malformed message or argument. etcd/raft: often panics. quorate: a typed error, and the node is
+ *   unchanged.
+ * - A second leader in one term, a request in term 0, or a snapshot without voters. etcd/raft: accepted.
+ *   quorate: `ERR_INVALID_MESSAGE`.
+ * - A heartbeat that commits beyond the log. etcd/raft: panics. quorate: `ERR_LOG_LOST`.
+ * - Inconsistent storage, such as a gap between snapshot and log. etcd/raft: panics or goes undetected.
+ *   quorate: `ERR_STORAGE`.
+ * - A write that is reported complete but is not in storage. etcd/raft: accepted. quorate:
+ *   `ERR_READY_MISUSE`.
+ * - A configuration change that cannot be applied. etcd/raft: panics when applied. quorate: refused when
+ *   proposed.
+ *
+ * tools/etcd/conformance/script-node.ts lists the differences in results that the script runner translates.
  */
 
 /** The default: every deviation is enabled. */

@@ -6,6 +6,10 @@
  *   not have peers either (`assertNoPeers`).
  * - They list peers, but the node is the only member of its cluster, as after restoring a backup on every
  *   member. Those peers must not belong to another cluster (`soleMemberCluster`, `assertNoOtherCluster`).
+ *
+ * A standalone node cannot tell a lost disk from a first start (ADR 0016). As the leader it therefore adds no
+ * member, and it does not start on the data of a larger cluster. Nodes with an `id` are exempt, because their
+ * application manages the membership. So is a test cluster, which never loses a storage.
  */
 
 import { OptionsError } from '../../base/errors.ts'

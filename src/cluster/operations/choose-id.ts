@@ -6,6 +6,10 @@
  * 2. The id of its entry in the `members` option, unless the node has been in a cluster or has begun to join
  *    one, or a cluster is running without this node.
  * 3. A random id, under which it joins. The id of an interrupted join is used again.
+ *
+ * A node without a cluster draws another id if the stored one has been removed, or if a peer knows that the
+ * member has run: it has an accepted process (ADR 0020), has acknowledged entries, or votes. A member runs
+ * only after it has stored its cluster, so this storage is an old copy that may lack a vote.
  */
 
 import type { NodeId } from '../../core/types.ts'

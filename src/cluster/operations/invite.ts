@@ -6,6 +6,9 @@
  * an empty cluster beside the real cluster. The recovered node therefore contacts the addresses in its own
  * options and the addresses of the old cluster's initial members. An empty node at such an address then joins
  * the recovered node.
+ *
+ * The recovered node's address must still be put in `join`: a backup has no addresses, and an invitation may
+ * arrive late.
  */
 
 import { type Description, discover } from '../formation/discovery.ts'

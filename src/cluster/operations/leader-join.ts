@@ -1,4 +1,15 @@
-/** The leader's side of a request to join (ADR 0016). `join.ts` sends the request. */
+/**
+ * The leader's side of a request to join (ADR 0016). `join.ts` sends the request.
+ *
+ * - When a node replaces a member of its name, the old id is removed before the new one is added, so that
+ *   names stay unique.
+ * - A node updates its own address, once per start, and the leader chooses the voters from the members'
+ *   reports. Neither needs state about a join, so a join survives elections and crashes.
+ * - An evicted id is not barred, and its storage id stays bound. The node still has its log and its vote, so
+ *   it can rejoin without a restart. The id is barred once its name is taken, or after 1,000 later evictions.
+ * - Members accept Raft messages from an evicted id, because it may have rejoined and become the leader while
+ *   the recipient was down.
+ */
 
 import { RefusedError, withoutFix } from '../../common/api/errors.ts'
 import type { RequestContext } from '../../common/time/waiters.ts'

@@ -15,6 +15,9 @@
  *
  * The format level is a separate number, which describes quorate's own entries and snapshots. It also has a
  * value in effect, a stored value and a supported value, but it is never reverted.
+ *
+ * A node stores the version with its identity before it applies the activation, so earlier code can neither
+ * start nor join.
  */
 
 import { callStateMachine } from '../../common/api/errors.ts'

@@ -6,6 +6,8 @@
  * Old reports are not enough. Suppose that node 1 is upgraded, reports version 2, and is then stopped
  * to be rolled back. If the other nodes are upgraded meanwhile, all latest reports say 2, and node 1 could
  * not start again.
+ *
+ * With the round, a rollback can fail only if all members were running the new code just before.
  */
 
 import { memberIds } from '../../core/conf-state.ts'

@@ -2,6 +2,9 @@
  * Typed JSON represents the values that JSON lacks, at nearly the speed of JSON. It is a pair of a list of
  * marks and a JSON value. The values in the latter are counted depth-first, each container before its items.
  * A mark is two numbers: the distance from the previous marked value, and the type that the value stands for.
+ *
+ * This is not a library, because a library would replace neither the validation of each value at its write
+ * (ADR 0022) nor the reader of rc.1's values.
  */
 
 import { isBytes, isObject } from '../../base/validate.ts'

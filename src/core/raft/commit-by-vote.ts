@@ -4,6 +4,14 @@
  * A configuration change takes effect only on nodes that know it is committed. Without this exchange,
  * elections can deadlock: one voter has the new configuration but the shorter log, while the voter with the
  * longer log has the old configuration and waits for the vote of a removed node.
+ *
+ * The exchange applies to messages of any term, because commitment is permanent. Two limitations remain:
+ *
+ * - If no live voter knows that the change is committed, the old configuration stays in effect and an
+ *   election needs its majority. This happens when the leader fails before it sends the commit index to
+ *   another voter.
+ * - Without `checkQuorum`, a leader that was elected under an old configuration and has lost its quorum never
+ *   steps down. It exchanges no vote messages, so it does not learn of the change.
  */
 
 import type { EntryId } from '../types.ts'

@@ -1,11 +1,17 @@
 /**
  * Configuration changes (thesis §4.1). As in etcd/raft, a change takes effect when it is applied. In the
- * paper it takes effect when it is appended (ADR 0004).
+ * paper it takes effect when it is appended (ADR 0004). Two rules follow:
  *
- * A leader that removes itself stays leader until one more entry commits. If it is partitioned or restarts
- * before then, it becomes a follower and may have a longer log than the remaining voters. It must still
- * reject their vote requests, because a leader that had not applied the change may have counted its
- * acknowledgments. Granting the vote could lose a committed entry.
+ * - A leader accepts no change while an earlier one may be unapplied (`pendingConfIndex`).
+ * - A node with a committed but unapplied change does not campaign (`hup`). It still votes, forgets its
+ *   leader at its election timeout, and does not use its priority. Otherwise a slow state machine could block
+ *   every election that needs its vote.
+ *
+ * A leader that removes itself stays leader until one more entry commits, because it may be the only node
+ * that knows the change is committed. If it is partitioned or restarts before then, it becomes a follower and
+ * may have a longer log than the remaining voters. It must still reject their vote requests, because a leader
+ * that had not applied the change may have counted its acknowledgments. Granting the vote could lose a
+ * committed entry.
  *
  * The cluster recovers without that vote. In any majority of the remaining voters, the one with the most
  * up-to-date log has every entry that the removed node knows to be committed. That voter requests the removed

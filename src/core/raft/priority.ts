@@ -5,6 +5,9 @@
  * cannot win, and without a limit it would reject that node forever. The time counts from the first
  * rejection. If it counted from the start of the node, a voter that starts long before its peers would have
  * no priority in the first election.
+ *
+ * A priority breaks ties between equal logs, for five election timeouts. The cost of that limit is that a
+ * voter of lower priority may win after a long time without a quorum.
  */
 
 import { leaderOf, type Raft } from './state.ts'

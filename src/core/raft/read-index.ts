@@ -5,6 +5,10 @@
  * A partitioned leader may not know that it has been replaced, and its state lacks the new leader's writes.
  * It therefore waits until a quorum answers a heartbeat that was sent after the read arrived. That proves
  * that no later leader had been elected when the read began.
+ *
+ * No read is confirmed until the leader has committed an entry in its own term, even if it is the only voter.
+ * A follower's read needs no round if it and the leader are a quorum. The reader then counts toward the
+ * quorum, so a `RaftNode` accepts a read only from the member's accepted process, and relays none.
  */
 
 import { isSoleVoter } from '../conf-state.ts'

@@ -1,4 +1,19 @@
-/** The leader's side of log replication (§5.3). */
+/**
+ * The leader's side of log replication (§5.3).
+ *
+ * A leader defers its MsgApps, its own acknowledgment and the heartbeat rounds for reads until the next Ready
+ * (ADR 0007). A MsgApp that would carry only a new commit index waits for one more Ready. Applications often
+ * propose in response to applying an entry, and one message then carries both. There are two exceptions:
+ *
+ * - The commit of a configuration change is sent immediately, because the leader stops sending to a removed
+ *   member once it applies the change.
+ * - With `asyncStorageWrites`, the next Ready does not wait for the apply, so the core adds no delay.
+ *   `RaftNode` instead holds empty MsgApps for up to one tick.
+ *
+ * The leader ignores a response with another session (ADR 0005), and accepts one without a session.
+ * Heartbeats carry none, so a delayed one can announce a commit index beyond the log of a node that reuses an
+ * id with an empty disk, which stops that node with `ERR_LOG_LOST`.
+ */
 
 import { payloadsSize } from '../entry-size.ts'
 import type { MsgAppResp, MsgAppRespAccept, MsgAppRespReject } from '../messages.ts'

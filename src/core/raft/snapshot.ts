@@ -1,4 +1,11 @@
-/** The leader's side of snapshot transfer (§7), and the transport's delivery reports. */
+/**
+ * The leader's side of snapshot transfer (§7), and the transport's delivery reports.
+ *
+ * etcd/raft and raft-rs reject a snapshot whose configuration does not include them. A quorate follower
+ * accepts one that carries a session (ADR 0005), since the change that adds it follows in the log. The leader
+ * therefore withholds such a snapshot from a peer that responds without a session, and `RaftNode` takes a
+ * newer one.
+ */
 
 import { isMember } from '../conf-state.ts'
 import { invalidStorageResult } from '../log/checked-reader.ts'

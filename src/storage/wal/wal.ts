@@ -1,4 +1,13 @@
-/** Opens the parts of a WAL. */
+/**
+ * Opens the parts of a WAL.
+ *
+ * These choices complete ADR 0011:
+ *
+ * - A manifest lists the segments, because a checksum chain cannot detect that the newest one is missing.
+ * - Checksums are CRC-32, because `node:zlib` has no CRC-32C.
+ * - I/O code yields its file system calls as data, so tests can simulate power loss between any two calls.
+ * - The index is rebuilt at open, so there is no index file to keep consistent.
+ */
 
 import { defaultChunkSize, FileSnapshotStore, listSnapshots } from '../file-snapshot-store.ts'
 import type { DirectoryLock } from '../fs/file-system.ts'

@@ -5,6 +5,10 @@
  * so no election starts, and every node looks healthy while writes time out. A firewall that admits no new
  * connection has the same effect, and so has a peer with a smaller `maxMessageBytes`. The transport only
  * reports the fault (ADR 0012).
+ *
+ * Each reaction would harm another case. A leader that steps down causes repeated elections on slow links.
+ * Failing the control connection too can stop the reads, or cost the quorum a follower that still
+ * acknowledges entries.
  */
 
 import type { NodeId } from '../../core/types.ts'

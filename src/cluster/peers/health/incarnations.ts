@@ -18,11 +18,18 @@
  * 1. If Q's lineage lacks P, or some of the progress that this node has seen of P, then Q is ignored.
  * 2. Otherwise Q is a *challenger*: a restart of P, or a fresh clone. This node sends a hello to the member.
  * 3. If Q responds, Q is accepted. If P still runs, P gets the hello instead, and learns of the challenger.
- *    P then raises its progress, so that Q fails the first test from then on.
+ *    P then raises its progress, so that Q fails the first test from then on, and cannot take over during a
+ *    later restart of P.
+ *
+ * The transport sends that hello to the recorded address first, and never closes a working connection to it
+ * for a newcomer. A member that moves after a power loss is therefore accepted only once the connections to
+ * its old address have timed out.
  *
  * During a partition, two nodes may accept different processes of a member. Once they exchange hellos, one
  * choice *prevails* (`#conflictRule`), and the other process is *shut out*: it no longer takes part, even
- * after a restart.
+ * after a restart. Once an operator has emptied its directory, it joins under a new id. A learner that has
+ * accepted a copy of the sole voter does not return to the original, and has the health `no-quorum` until an
+ * operator empties it.
  *
  * Four kinds of copies are detected too late (docs/guide/operations.md#undetectable-copies):
  *

@@ -10,6 +10,18 @@
  * Raft cannot detect this by itself. Two such clusters both write entries at the same indexes and terms, so
  * their logs would appear to match (§5.3), and nodes with different states would replicate to each other
  * without any error.
+ *
+ * These are the rules:
+ *
+ * 1. Initial members exchange their storage ids and their `bootstrap` option in hellos. An initial member
+ * starts when it knows all of them, and all agree. The cluster id is derived from the storage ids.
+ * 2. Every message and request carries a fingerprint of the identity. A different fingerprint causes an
+ * exchange of hellos instead of delivery.
+ * 3. A member that is added later is admitted by a log entry with its storage id, and then adopts the
+ * identity. It is a learner at that point, so the entry can commit without it.
+ * 4. An empty node does not take part under an id for which a peer knows another storage id. A named node
+ * takes a new id, and any other stops.
+ * 5. Recovery writes a new identity.
  */
 
 import { isNodeId, isUint } from '../../../base/validate.ts'

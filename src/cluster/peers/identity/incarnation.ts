@@ -2,6 +2,9 @@
  * An incarnation is one run of a member, from a start of its storage to the stop. This file defines how two
  * incarnations compare, so that `health/incarnations.ts` can tell a restart from a copy of the storage
  * (ADR 0020).
+ *
+ * A storage keeps its last nine incarnations, which are its lineage. To record its progress, a member writes
+ * its metadata once per election timeout while the log is written.
  */
 
 import { isNodeId, isUint } from '../../../base/validate.ts'

@@ -7,6 +7,14 @@
  * the record before a later term, and therefore knows whether it has executed the request. No other process
  * ever executes the request, because a node that restarts must win a new term before it leads again. The
  * cache therefore need not be durable.
+ *
+ * Those requests are `propose`, `changeMembership` and `transferLeadership`, and only that leader cancels
+ * them. All others are idempotent, so any process may cancel them: a second execution after a restart is
+ * harmless. A cancelled request is refused if it still arrives.
+ *
+ * Beyond a limited number of responses, the answer is `unknown`. A proposal with that answer stays pending
+ * until its entry or one of a later term is applied, or it times out. A session command is submitted again at
+ * once.
  */
 
 import { decodeText } from '../../../codec/bytes.ts'

@@ -9,6 +9,9 @@
  * To continue from a command, this file keeps a {@link Reading}. If a command with `elapsed` 5000 was applied
  * at the monotonic time 80, then `elapsed` is 5020 at the monotonic time 100. Three events set the reading:
  * this node applies a command of another leader, stamps a command itself, or learns a later time from a peer.
+ *
+ * After a start, a leader waits up to three election timeouts for a first agreement. The first command after
+ * an outage is therefore current, and clocks never block writes for longer.
  */
 
 import type { ClusterTime } from '../../../common/api/state-machine.ts'
