@@ -60,7 +60,7 @@ export const nodeExemptions = [
   'clocks: lock or job outlasted its lease',
 
   // A job waits out a backward step of up to a minute, and continues from the present after a larger one
-  // (guide/jobs.md#jobs-and-wrong-clocks).
+  // (see the doc comment of `scheduler`).
   'jobs: waited out a backward step',
   'jobs: slots not checked after a large backward step',
   // Unless `missed` is `latest`, a job runs the slots that are up to a minute late.

@@ -1,4 +1,4 @@
-/** The seeded bugs. Each shows that one invariant of a simulator can fail. See docs/CONTRIBUTING.md. */
+/** The seeded bugs. Each shows that one invariant of a simulator can fail. See tools/sim/README.md. */
 
 import type { Invariant as RawNodeInvariant } from '../core/world.ts'
 import type { Config, FaultKind, MachineKind } from '../node/config.ts'
