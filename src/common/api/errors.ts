@@ -134,7 +134,7 @@ export const wrongAddressAdvice = 'If the address is wrong, correct it. Otherwis
  * always names Bun, because the `quorate-raft` command may run on another runtime than the members.
  */
 export const quotaAdvice =
-  'For more room, restart each member with a higher `--max-old-space-size`. With `openNode`, that raises the default of `maxDataBytes`. On Bun, set `maxDataBytes` instead'
+  'For more room, restart each member with a higher `--max-old-space-size`, and raise `maxDataBytes` if you have set it. With `openNode`, its default grows with the heap. On Bun, set `maxDataBytes` instead'
 
 const fixes: Readonly<Partial<Record<RefusalReason | PeerRefusalReason, string>>> = {
   'membership-changed': 'Check members()',

@@ -172,11 +172,11 @@ clusterTest('a migration that keeps adding data fails before its last step', asy
   expect(await migrate(cluster, endless, maxDataBytes)).toContain('beyond the quota of 10000 bytes')
 })
 
-clusterTest('a refusal also gives advice for Bun, which ignores `--max-old-space-size`', async (cluster) => {
+clusterTest('a refusal also gives advice for an explicit quota, and for Bun', async (cluster) => {
   const on = await start(cluster, { notes: notes() }, { maxDataBytes })
   for (const id of [1, 2])
     await expect(on(id).notes.put('large', maxDataBytes)).rejects.toThrow(
-      'On Bun, set `maxDataBytes` instead',
+      /raise `maxDataBytes` if you have set it.*On Bun, set `maxDataBytes` instead/,
     )
 })
 
