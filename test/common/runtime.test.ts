@@ -20,6 +20,7 @@ test.each([
     problem: 'changes property names',
     defect: String.raw`const { parse } = JSON; JSON.parse = (text) => parse(text.replace('"\\n":', '"\\\\":'))`,
   },
+  { problem: 'does not verify certificates', defect: "globalThis.Bun = { version: '1.3.14' }" },
 ])('everything but RawNode refuses a runtime that $problem', async ({ problem, defect }) => {
   const preload = ['--import', `data:text/javascript,${encodeURIComponent(defect)}`]
   const run = (...args: string[]) =>

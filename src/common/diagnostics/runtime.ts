@@ -4,7 +4,7 @@ let problem: string | null | undefined
 
 /**
  * npm only warns about `engines`, and knows nothing of other runtimes, so this tests the behavior.
- * @throws RaftError (`ERR_UNSUPPORTED_RUNTIME`) if the runtime would corrupt data, or lacks a built-in
+ * @throws RaftError (`ERR_UNSUPPORTED_RUNTIME`) if the runtime would corrupt data, is unsafe or lacks a built-in
  */
 export function assertSupportedRuntime(): void {
   if (problem === undefined) problem = findProblem()
@@ -15,6 +15,9 @@ export function assertSupportedRuntime(): void {
 }
 
 function findProblem(): string | null {
+  const bun = (globalThis as { readonly Bun?: { readonly version: string } }).Bun?.version
+  if (bun !== undefined && bun.localeCompare('1.4', 'en', { numeric: true }) < 0)
+    return `Bun ${bun} does not verify certificates as quorate requires`
   // V8 must have room for a new object shape. It keeps shapes by property count, so several counts are tried.
   if ([61, 89, 113].some(changesNames))
     return 'JSON.parse of this runtime changes property names with escapes'
