@@ -3,6 +3,7 @@
  * starts.
  */
 
+import { nextTurn } from '../../common/time/async.ts'
 import type { LogReader } from '../../core/log/log-reader.ts'
 import type { Entry, LogIndex } from '../../core/types.ts'
 import type { Config } from '../runtime/config.ts'
@@ -28,7 +29,7 @@ export async function completeRecovery(
     if (!applier.hasBacklog)
       applier.enqueue(storage.entries(applier.index + 1, end, limits.maxCommittedBytesPerReady) as Entry[])
     await applier.applyBatch()
-    await new Promise<void>((resolve) => clock.defer(resolve))
+    await nextTurn(clock)
   }
   await snapshots.skipTo(target)
 }

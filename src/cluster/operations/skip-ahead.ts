@@ -11,6 +11,7 @@
  */
 
 import { argumentError } from '../../base/errors.ts'
+import { sleep } from '../../common/time/async.ts'
 import type { Clock } from '../../common/time/clock.ts'
 import type { EntryId } from '../../core/types.ts'
 import { indexesPerMs, maxWallTime } from '../peers/time/skip-rate.ts'
@@ -77,6 +78,6 @@ async function takeTime(clock: Clock): Promise<number> {
     )
   }
   // The new cluster starts only once its position is in the past, even if another restore follows at once.
-  await new Promise<void>((resolve) => clock.setTimer(pauseMs, resolve))
+  await sleep(clock, pauseMs)
   return now
 }

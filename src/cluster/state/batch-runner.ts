@@ -7,7 +7,7 @@
 
 import { describeCause, unsupportedFormatError } from '../../base/errors.ts'
 import type { Revision } from '../../common/api/state-machine.ts'
-import type { Steps } from '../../common/time/async.ts'
+import { nextTurn, type Steps } from '../../common/time/async.ts'
 import { timeSliceMs } from '../../common/time/clock.ts'
 import { payloadSize } from '../../core/entry-size.ts'
 import { ConfChangeError } from '../../core/errors.ts'
@@ -128,7 +128,7 @@ export class BatchRunner {
         for (const envelope of beginEntry(entry.data, state, batch)) {
           if (now - turnStartedAt >= (isAsync ? 1 : 2) * timeSliceMs) {
             this.yieldedAt = now
-            yield new Promise<void>((resolve) => clock.defer(resolve))
+            yield nextTurn(clock)
             turnStartedAt = clock.now()
           }
           const pending = this.#applyEnvelope(envelope, state, batch)

@@ -33,6 +33,28 @@ export function settlesWithin(clock: Clock, ms: number, promise: Promise<unknown
   })
 }
 
+/**
+ * Resolves after `ms` milliseconds, or as soon as `signal` is aborted. A negative `ms`, from a deadline that
+ * has passed, counts as 0, because `setTimeout` warns about a negative delay.
+ */
+export function sleep(clock: Clock, ms: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      cancel()
+      signal?.removeEventListener('abort', end)
+      resolve()
+    }
+    const cancel = clock.setTimer(Math.max(0, ms), end)
+    signal?.addEventListener('abort', end)
+    if (signal?.aborted === true) end()
+  })
+}
+
+/** Resolves in a later turn of the event loop, after pending I/O. */
+export function nextTurn(clock: Clock): Promise<void> {
+  return new Promise((resolve) => clock.defer(resolve))
+}
+
 /** Unlike `instanceof Promise`, this works across realms, and after zone.js has replaced the global. */
 export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === 'function'

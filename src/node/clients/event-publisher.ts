@@ -12,6 +12,7 @@ import {
 } from '../../client/protocol.ts'
 import { overloadedError } from '../../common/api/errors.ts'
 import { attach, type Encoded, toReference } from '../../common/encoding/encoded.ts'
+import { sleep } from '../../common/time/async.ts'
 import type { Clock } from '../../common/time/clock.ts'
 import type { TimeSlice } from '../../common/time/time-slice.ts'
 import type { WatchOptions } from '../../machines/api/watch.ts'
@@ -135,7 +136,7 @@ export class EventPublisher {
     while (this.#behind.size > 0 && !this.#window.isFull) {
       const room = this.#window.room(this.#channel.queuedBytes)
       // A channel does not report that its queue has drained.
-      if (room <= 0) await new Promise<void>((resolve) => this.#clock.setTimer(1, resolve))
+      if (room <= 0) await sleep(this.#clock, 1)
       else if (this.#slice.isOver()) await this.#slice.next()
       else this.#sendBatch(room)
     }

@@ -18,10 +18,10 @@
 
 import { describeCause } from '../../../base/errors.ts'
 import { RefusedError } from '../../../common/api/errors.ts'
+import { sleep } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { checkJobResult, runCallback } from '../shared/callback.ts'
 import { checkOnRead } from '../shared/renewal.ts'
-import { sleep } from '../shared/waiting.ts'
 import type { Grant } from './row.ts'
 import { maxErrorLength, type Outcome } from './table.ts'
 
@@ -127,12 +127,12 @@ export async function runAttempt(
   }
 
   // The timeout starts before the call, so that it includes the function's synchronous part.
-  const finishedOrTimedOut = sleep(context, timeoutMs, finished.signal)
+  const finishedOrTimedOut = sleep(context.clock, timeoutMs, finished.signal)
   void callFunction()
   await finishedOrTimedOut
   if (result === undefined) {
     fail('failed', new DOMException(`The run has exceeded its \`timeoutMs\` of ${timeoutMs}`, 'TimeoutError'))
-    await sleep(context, graceMs, finished.signal)
+    await sleep(context.clock, graceMs, finished.signal)
   }
 
   unsubscribe()

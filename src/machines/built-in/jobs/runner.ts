@@ -12,10 +12,11 @@
  */
 
 import type { ClusterTime } from '../../../common/api/state-machine.ts'
+import { sleep } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { makeFence } from '../../api/fence.ts'
 import { defaultLeaseMs, Renewal } from '../shared/renewal.ts'
-import { retry, retryMs, sleep } from '../shared/waiting.ts'
+import { retry, retryMs } from '../shared/waiting.ts'
 import { type AttemptResult, type JobRun, runAttempt } from './attempt.ts'
 import { JobLog } from './log.ts'
 import { Planner, type SlotOptions } from './plan.ts'
@@ -139,7 +140,7 @@ export class JobRunner {
         if (this.#isCancelled()) return
         this.#log.error(err)
       }
-      await sleep(context, sleepMs, this.#wake.signal)
+      await sleep(context.clock, sleepMs, this.#wake.signal)
     }
   }
 
@@ -229,7 +230,7 @@ export class JobRunner {
     const attempt = this.#attempt(step, now, stopped.signal).catch((error: unknown) => {
       if (stopped.signal.aborted) return undefined
       this.#log.error(error)
-      return sleep(context, pollMs, stopped.signal)
+      return sleep(context.clock, pollMs, stopped.signal)
     })
     // A stop also waits for a claim that is in flight, so that its grant is returned instead of expiring.
     const subscriptions = [context.onStop((error) => stopped.abort(error)), context.beforeStop(() => attempt)]
@@ -260,7 +261,7 @@ export class JobRunner {
       return machine.advance(name, step, now, claim)
     })
     // Another runner was faster, or the step is outdated. The pause lets the local copy of the row catch up.
-    if (grant === null) return sleep(context, retryMs, stopped)
+    if (grant === null) return sleep(context.clock, retryMs, stopped)
 
     // The outcome is sent only after the grant has arrived, so the outcome cannot overtake the claim. A copy
     // of the claim that arrives later is refused, because the revision of its step is outdated.

@@ -6,13 +6,12 @@
 import { argumentError, describeCause } from '../../../base/errors.ts'
 import { RefusedError } from '../../../common/api/errors.ts'
 import { refuseGenerator } from '../../../common/api/generators.ts'
-import { onAbort } from '../../../common/time/async.ts'
+import { onAbort, sleep } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { LockLostError } from '../../api/errors.ts'
 import { copyFence } from '../../api/fence.ts'
 import { checkCallback } from '../shared/callback.ts'
 import { checkOnRead } from '../shared/renewal.ts'
-import { sleep } from '../shared/waiting.ts'
 import { refuseOptions } from '../shared/writes.ts'
 import type { Lock } from './lease.ts'
 import type { ObserveOptions } from './observe.ts'
@@ -189,7 +188,7 @@ export function createElection(
       if (!(error instanceof LockLostError)) throw error
       logLoss(error)
     }
-    await sleep(context, retryDelayMs, ended.signal)
+    await sleep(context.clock, retryDelayMs, ended.signal)
   }
 
   /**

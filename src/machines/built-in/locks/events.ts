@@ -4,10 +4,10 @@
  */
 
 import { detached } from '../../../common/time/async-context.ts'
+import { sleep } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { withoutBarrier } from '../../api/watch.ts'
 import { randomId } from '../shared/random-id.ts'
-import { sleep } from '../shared/waiting.ts'
 import type { LockMachine } from './table.ts'
 
 /** Takes the place of the events that a request may have missed while the watcher restarted. */
@@ -69,7 +69,7 @@ export class LockEvents {
       } catch {
         // Events only shorten the wait. If the cause also prevents a grant, the claims report it.
       }
-      await sleep(this.#context, restartDelayMs, stopped.signal)
+      await sleep(this.#context.clock, restartDelayMs, stopped.signal)
     }
 
     this.#isWatching = false

@@ -4,8 +4,8 @@
  */
 
 import { detached } from '../../../common/time/async-context.ts'
+import { sleep } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
-import { sleep } from '../shared/waiting.ts'
 import type { LockMachine, RequestPage } from './table.ts'
 
 const warnAfterMs = 60_000
@@ -55,8 +55,8 @@ export class LongWaits {
     /** The present holders, identified by their tokens, and the time at which a poll first saw them. */
     let seen = { tokens: '', since: 0, hasWarned: false }
 
-    await sleep(context, firstPollMs, signal)
-    for (; !signal.aborted; await sleep(context, pollMs, signal)) {
+    await sleep(context.clock, firstPollMs, signal)
+    for (; !signal.aborted; await sleep(context.clock, pollMs, signal)) {
       // The holders are at the start of the queue. A failure is ignored, because the requests report outages.
       const firstPage = this.#machine.with({ signal }).list(name)
       const page = await firstPage.catch(() => null)

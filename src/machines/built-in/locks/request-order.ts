@@ -20,7 +20,7 @@
  */
 
 import { detached } from '../../../common/time/async-context.ts'
-import { type Deferred, deferred, onAbort } from '../../../common/time/async.ts'
+import { type Deferred, deferred, nextTurn, onAbort } from '../../../common/time/async.ts'
 import { onStopping, pause } from '../shared/waiting.ts'
 import type { HeldLock } from './lease.ts'
 import { acquire, type Parts, type RequestOptions, requeueReason } from './request.ts'
@@ -178,7 +178,7 @@ export class RequestOrder {
 
     // An overtaken call may have been answered in the same batch, and be about to end. One turn of the event
     // loop lets it do so.
-    if (hasOvertaken()) await new Promise<void>((resolve) => this.#parts.context.clock.defer(resolve))
+    if (hasOvertaken()) await nextTurn(this.#parts.context.clock)
     if (isWithdrawn(request)) return lock.release()
 
     const { call } = request

@@ -5,11 +5,11 @@
  */
 
 import { OutcomeUnknownError } from '../../../common/api/errors.ts'
-import { deferred } from '../../../common/time/async.ts'
+import { deferred, sleep } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { LockLostError } from '../../api/errors.ts'
 import { renewalsPerLease } from '../shared/renewal.ts'
-import { onStopping, pause, retry, retryUntilStop, settledOrAborted, sleep } from '../shared/waiting.ts'
+import { onStopping, pause, retry, retryUntilStop, settledOrAborted } from '../shared/waiting.ts'
 import type { AbortedRequests } from './aborted-requests.ts'
 import { eventsMissed, type LockEvents, type RequestEvent } from './events.ts'
 import { type HeldLock, Lease } from './lease.ts'
@@ -119,7 +119,7 @@ class LockRequest {
         } else {
           if (!wait) return null
           // The next claim follows an event, or renews the lease.
-          await sleep(context, ttlMs / renewalsPerLease, this.#wake.signal)
+          await sleep(context.clock, ttlMs / renewalsPerLease, this.#wake.signal)
         }
       }
     } catch (error) {

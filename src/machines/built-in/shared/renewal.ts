@@ -4,9 +4,10 @@
  * signals that depend on it, correct after a pause of the process.
  */
 
+import { sleep } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { LockLostError } from '../../api/errors.ts'
-import { retry, sleep } from './waiting.ts'
+import { retry } from './waiting.ts'
 
 /** The share of a lease that its holder relies on. The rest allows for a leader whose clock runs faster. */
 const trustedShare = 0.9
@@ -97,7 +98,7 @@ export class Renewal {
     while (!signal.aborted) {
       if (isExclusive) this.#expireAt(sentAt + trustedShare * ttlMs)
 
-      await sleep(context, sentAt + ttlMs / renewalsPerLease - clock.now(), this.#wake.signal)
+      await sleep(context.clock, sentAt + ttlMs / renewalsPerLease - clock.now(), this.#wake.signal)
       this.#wake = new AbortController()
       const isHeld = await retry(context, `the renewal of ${name}`, signal, send)
       if (!isHeld) this.#lose('the cluster has ended its lease')

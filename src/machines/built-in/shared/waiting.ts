@@ -1,7 +1,7 @@
 /** How the clients of the built-in machines wait, retry, and learn that their process stops. */
 
 import { OutcomeUnknownError, RefusedError } from '../../../common/api/errors.ts'
-import { deferred } from '../../../common/time/async.ts'
+import { deferred, sleep } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
 
 /** The pause before a request is repeated. */
@@ -10,26 +10,9 @@ export const retryMs = 100
 /** A request that has failed for this long is logged. An ordinary election is over much sooner. */
 const warnAfterMs = 10_000
 
-/**
- * Resolves after `ms` milliseconds, or as soon as `signal` is aborted. A negative `ms`, from a deadline that
- * has passed, counts as 0, because `setTimeout` warns about a negative delay.
- */
-export function sleep({ clock }: ClientContext, ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      cancel()
-      signal.removeEventListener('abort', end)
-      resolve()
-    }
-    const cancel = clock.setTimer(Math.max(0, ms), end)
-    signal.addEventListener('abort', end)
-    if (signal.aborted) end()
-  })
-}
-
 /** Resolves after {@link retryMs}. */
 export function pause({ clock }: ClientContext): Promise<void> {
-  return new Promise((resolve) => void clock.setTimer(retryMs, resolve))
+  return sleep(clock, retryMs)
 }
 
 /** Resolves once `promise` has settled, or as soon as `signal` is aborted. */
@@ -79,7 +62,7 @@ export async function retry<T>(
         })
       }
     }
-    await sleep(context, retryMs, signal)
+    await sleep(context.clock, retryMs, signal)
   }
 }
 
