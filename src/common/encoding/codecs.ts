@@ -10,7 +10,7 @@ import { createAllocator } from '../../base/slab.ts'
 import { isObject } from '../../base/validate.ts'
 import type { Codec } from '../api/state-machine.ts'
 import { assertSupportedRuntime } from '../diagnostics/runtime.ts'
-import { attach, detach, type Encoded, prefixed, refuse, toBytes } from './encoded.ts'
+import { attach, type Container, detach, type Encoded, prefixed, refuse, toBytes } from './encoded.ts'
 import { fromDevalue, toOldText } from './old-values.ts'
 import { PlainData, replayLimits, type ValueLimits, valueLimits } from './plain-data.ts'
 import { fromTypedJson, toTypedJson } from './typed-json.ts'
@@ -147,7 +147,7 @@ function toText(value: unknown, attachments: Uint8Array[] | null, limits?: Value
   return data.isJson ? JSON.stringify(data.value) : `!${JSON.stringify(toTypedJson(data.value, attachments))}`
 }
 
-function withAttachments(value: unknown, limits?: ValueLimits): Encoded {
+function withAttachments(value: unknown, limits?: ValueLimits): string | Container {
   const attachments: Uint8Array[] = []
   return attach(toText(value, attachments, limits), attachments)
 }
@@ -156,7 +156,7 @@ function withAttachments(value: unknown, limits?: ValueLimits): Encoded {
  * Encodes a value of a machine for a message. The result is bytes only if it has an attachment.
  * @throws like {@link stringifyValue}
  */
-export function serialize(value: unknown, limits?: ValueLimits): Encoded {
+export function serialize(value: unknown, limits?: ValueLimits): string | Container {
   return isVerbatim(value)
     ? `'${new PlainData(value, limits).value as string}`
     : withAttachments(value, limits)

@@ -8,8 +8,17 @@ import { createAllocator } from '../../base/slab.ts'
 import { ByteReader, decodeText, encodeText, putBytes, putVarint } from '../../codec/bytes.ts'
 import { varintSize } from '../../core/entry-size.ts'
 
-/** A text, the UTF-8 of a text, or a container of a text and its attachments. The bytes never change. */
-export type Encoded = string | Uint8Array
+/** A text without attachments, as UTF-8. */
+export type Utf8 = Uint8Array & { readonly form?: 'utf8' }
+
+/** `containerMark`, followed by a text and its attachments, each with its length. */
+export type Container = Uint8Array & { readonly form?: 'container' }
+
+/**
+ * A text with its attachments, in one of three forms. `form` exists only in the types; at run time,
+ * {@link detach} tells the forms apart. Many holders may share the bytes, so nobody changes them.
+ */
+export type Encoded = string | Utf8 | Container
 
 /** Stands for an encoded value in JSON: the text itself, or the index of an attachment. */
 export type Reference = string | number
@@ -20,7 +29,8 @@ const containerMark = 0xff
 const allocate = /* @__PURE__ */ createAllocator()
 const textEncoder = /* @__PURE__ */ new TextEncoder()
 
-export function toBytes(encoded: Encoded): Uint8Array {
+/** Converts a string to UTF-8. The other forms are returned as they are. */
+export function toBytes(encoded: Encoded): Utf8 | Container {
   if (typeof encoded !== 'string') return encoded
   // Tries the slab first, because `encodeText` allocates a buffer each time. Only ASCII text fits.
   const bytes = allocateBody(encoded.length, allocate)
@@ -53,7 +63,7 @@ export function fromReference(reference: Reference, attachments: readonly Uint8A
 }
 
 /** Returns a container, or the text itself if there are no attachments. */
-export function attach(text: string, attachments: readonly Uint8Array[]): Encoded {
+export function attach(text: string, attachments: readonly Uint8Array[]): string | Container {
   if (attachments.length === 0) return text
   const bytes = joinParts([toBytes(text), ...attachments], 1)
   bytes[0] = containerMark
