@@ -54,20 +54,32 @@ function convert(file: string, linked: Set<string>): string {
   if (!isDirectory && extname(file) !== '.md') return sourcePage(file)
   const resolve = (path: string): string => posix.join(isDirectory ? file : posix.dirname(file), path)
   const text = isDirectory ? directoryPage(file) : readFileSync(file, 'utf8')
-  const converted = text.replaceAll(linkOutsideCode, (match, diagram?: string, link?: string) => {
-    if (diagram !== undefined) return inlineDiagram(resolve(diagram))
-    if (link === undefined || /^[a-z]+:/.test(link)) return match
-    if (link.startsWith('#'))
-      return `]${(file === lessonsPage ? lessonLink(file, link.slice(1)) : null) ?? `(${link})`}`
-    const [path = '', anchor = ''] = link.split(/(?=#)/)
-    const readme = resolve(`${path}/README.md`)
-    const target = existsSync(readme) ? readme : resolve(path)
-    linked.add(target)
-    const lesson = target === lessonsPage ? lessonLink(file, anchor.slice(1)) : null
-    return `]${lesson ?? `(${pathOf(target)}${anchor})`}`
-  })
+  const converted = withRepositoryLinks(text, resolve('.')).replaceAll(
+    linkOutsideCode,
+    (match, diagram?: string, link?: string) => {
+      if (diagram !== undefined) return inlineDiagram(resolve(diagram))
+      if (link === undefined || /^[a-z]+:/.test(link)) return match
+      if (link.startsWith('#'))
+        return `]${(file === lessonsPage ? lessonLink(file, link.slice(1)) : null) ?? `(${link})`}`
+      const [path = '', anchor = ''] = link.split(/(?=#)/)
+      const readme = resolve(`${path}/README.md`)
+      const target = existsSync(readme) ? readme : resolve(path)
+      linked.add(target)
+      const lesson = target === lessonsPage ? lessonLink(file, anchor.slice(1)) : null
+      return `]${lesson ?? `(${pathOf(target)}${anchor})`}`
+    },
+  )
   if (file === errorsPage) return withErrorSections(converted)
   return file === lessonsPage ? addLessonLinks(converted) : converted
+}
+
+/** The package lacks some pages, so its own pages name them without a link. The site has them all. */
+function withRepositoryLinks(text: string, directory: string): string {
+  return text.replaceAll(
+    /`([\w/.-]+\.md)(#[\w-]+)?`\s+in\s+the\s+repository/g,
+    (_, file: string, anchor: string | undefined) =>
+      `[${titleOf(readFileSync(file, 'utf8'))}](${posix.relative(directory, file)}${anchor ?? ''})`,
+  )
 }
 
 /**
