@@ -63,13 +63,13 @@ class ReaderProject {
   /** Runs a program of the page, and checks that the page shows its output. */
   async checkOutput(file: string): Promise<void> {
     this.save(file)
-    const output = await this.sh(`npx tsx ${file}`)
+    const output = await this.sh(`node ${file}`)
     assert.equal(output, this.block(output))
   }
 
   /** Checks that a property test passes, and that it fails with a seed once `file` has the mistake. */
   async checkPropertyTest(test: string, file: string, code: string, mistake: string): Promise<void> {
-    const command = `npx tsx --test ${test}`
+    const command = `node --test ${test}`
     assert.match(await this.sh(command), /pass 1$/m)
 
     const original = readFileSync(join(this.#cwd, file), 'utf8')
@@ -88,7 +88,7 @@ class ReaderProject {
 const checks: Record<string, (project: ReaderProject) => unknown> = {
   'README.md': (project) => project.checkOutput('raft.mts'),
   [setUpPage](project) {
-    // The page installs only tsx, which every other check runs, and the packages for the type check.
+    // The page installs only the packages for the type check.
     project.save('member.ts')
     project.save('app.ts')
   },
@@ -107,7 +107,7 @@ const checks: Record<string, (project: ReaderProject) => unknown> = {
       await cluster.stop()`
     project.write('member.ts', member)
     project.write('invoices.ts', project.block("from 'croner'") + main)
-    const nextSlot = new Date(Number(await project.sh('npx tsx invoices.ts')))
+    const nextSlot = new Date(Number(await project.sh('node invoices.ts')))
     assert.match(nextSlot.toUTCString(), /^Mon, .* 0[78]:00:00 GMT$/)
   },
   async 'docs/guide/testing.md'(project) {
@@ -126,8 +126,8 @@ const checks: Record<string, (project: ReaderProject) => unknown> = {
   },
   async 'examples/custom-storage/README.md'(project) {
     project.copyExample('custom-storage')
-    await project.sh('npx tsx custom-storage/main.ts')
-    assert.match(await project.sh('npx tsx custom-storage/main.ts'), /^(run at .*\n){2}$/)
+    await project.sh('node custom-storage/main.ts')
+    assert.match(await project.sh('node custom-storage/main.ts'), /^(run at .*\n){2}$/)
   },
 }
 

@@ -20,7 +20,7 @@ export async function checkRawService(folder: string): Promise<void> {
       readFileSync(file, 'utf8').replaceAll(/[78]200/g, (port) => `${base + Number(port) - 7200}`),
     )
   const url = (id: number): string => `http://127.0.0.1:${base + 1000 + id}/keys/color`
-  const cluster = new TestProcess(['--import', import.meta.resolve('tsx'), 'cluster.ts'], { cwd: copy })
+  const cluster = new TestProcess(['cluster.ts'], { cwd: copy })
   try {
     await until('204', async () => `${(await fetch(url(1), { method: 'PUT', body: 'blue' })).status}`)
     for (const id of [2, 3]) await until('blue', async () => (await fetch(url(id))).text())
@@ -35,7 +35,7 @@ async function checkPropertyTest(copy: string): Promise<void> {
   mkdirSync(join(copy, 'node_modules'))
   symlinkSync(join(repository, 'node_modules/fast-check'), join(copy, 'node_modules/fast-check'), 'junction')
 
-  const args = ['--import', import.meta.resolve('tsx'), '--test-reporter=tap', 'simulation/service.test.ts']
+  const args = ['--test-reporter=tap', 'simulation/service.test.ts']
   const env = { ...process.env, SEED: '1', RUNS: '3' }
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: copy, env })
   assert.match(stdout, /^# pass 1$/m)

@@ -14,7 +14,10 @@ const under = (folder: string, names: string): string[] =>
  */
 export const sidebars: Readonly<Record<string, Sidebar>> = {
   Guide: {
-    Start: ['README.md', ...under('docs/guide', 'getting-started concepts guarantees coming-from')],
+    Start: [
+      'README.md',
+      ...under('docs/guide', 'getting-started local-development choosing concepts guarantees coming-from'),
+    ],
     'The core': under('docs/guide', 'raw-node raw-service raw-membership storage-and-transport'),
     'The node': under(
       'docs/guide',
@@ -26,7 +29,7 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
   },
   Reference: {
     Reference: [
-      ...under('docs/reference', 'errors glossary command compatibility earlier-upgrades formats'),
+      ...under('docs/reference', 'errors glossary command compatibility formats'),
       'docs/performance.md',
     ],
     Project: [
