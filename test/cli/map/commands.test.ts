@@ -409,8 +409,9 @@ describe('import', () => {
     const { code, out } = await cluster.run('import copy - --json', { input })
     expect([code, JSON.parse(out)]).toMatchObject([1, { imported: 1, unchanged: 1, kept: ['other'] }])
     expect(await copy.get('other')).toBe('old')
-    expect(await json('import copy - --overwrite', input)).toMatchObject({ imported: 1, unchanged: 2 })
-    expect([await copy.get('other'), await copy.getEntry('same')]).toEqual(['new', same])
+    expect(await copy.getEntry('same')).toEqual(same)
+    expect(await json('import copy - --overwrite', input)).toMatchObject({ imported: 2, unchanged: 1 })
+    expect(await copy.get('other')).toBe('new')
   })
 
   test('is finished by the same command after an interruption', async () => {

@@ -4,6 +4,8 @@ import * as fc from 'fast-check'
 import { map } from 'quorate-raft/machines'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { RemoteMap } from '../../../src/cli/map/remote-map.ts'
+import { largeLength } from '../../../src/common/encoding/codecs.ts'
+import { storedValues } from '../../compatibility/stored-values.ts'
 import { anyValue, text } from '../../machines/any-value.ts'
 import { Member } from '../../node/nodes.ts'
 import { MapCluster, maxCommandBytes } from './cluster.ts'
@@ -84,16 +86,31 @@ test('for any two maps, --dry-run predicts the import, and --overwrite --prune m
   await fc.assert(property, { numRuns: 12 })
 })
 
-test('--overwrite restores a Buffer that has become a Uint8Array, and ignores the order of properties', async () => {
+test('--overwrite restores the type of bytes and the order of properties', async () => {
   const original = { bytes: Buffer.of(1), nested: [Uint8Array.of(1)], object: { a: Buffer.of(1), b: 2 } }
   await fill(original)
   const input = await cluster.out('export flags')
   await fill({ bytes: Uint8Array.of(1), nested: [Buffer.of(1)], object: { b: 2, a: Buffer.of(1) } })
   expect(await cluster.out('import flags -', { input })).toContain('3 keys already had the same value')
   const overwrite = 'import flags - --overwrite'
-  expect(await cluster.out(`${overwrite} --dry-run`, { input })).toMatch(/^change bytes\nchange nested\nThe/)
-  expect(await cluster.out(overwrite, { input })).toContain('Imported 2 keys.')
+  expect(await cluster.out(`${overwrite} --dry-run`, { input })).toMatch(/^change bytes\nchange nested\nchange object\nThe/)
+  expect(await cluster.out(overwrite, { input })).toContain('Imported 3 keys.')
   expect(await contents()).toStrictEqual(original)
+  expect(Object.keys((await cluster.maps.flags.get('object')) as object)).toEqual(['a', 'b'])
+})
+
+test('--overwrite does not write an unchanged value of any type or size', async () => {
+  const sized = [-40, -3, -2, -1, 0, 1].flatMap((offset) => {
+    const length = largeLength + offset
+    return ['x'.repeat(length), ['é'.repeat(length)], Buffer.alloc(length), { bytes: new Uint8Array(length) }]
+  })
+  const values = [...Object.values(storedValues), ...sized]
+  await Promise.all(values.map((value, i) => cluster.maps.flags.set(`k${i}`, value)))
+  const input = await cluster.out('export flags')
+  for (const option of ['', ' --dry-run']) {
+    const out = await cluster.out(`import flags - --overwrite --json${option}`, { input })
+    expect(JSON.parse(out)).toMatchObject({ unchanged: values.length })
+  }
 })
 
 describe('the export of another map', () => {

@@ -1,11 +1,11 @@
 /** The operations of a map, which `quorate-raft map` calls. Values in their arguments are packed. */
 
-import type { Encoded } from '../../../common/encoding/encoded.ts'
+import { type Encoded, isSameEncoding } from '../../../common/encoding/encoded.ts'
 import type { OperationContext, RetainedEvent } from '../../api/operation.ts'
 import type { MapClient } from './client.ts'
 import { describeKey, type DescribeContext } from './table.ts'
 import type { KeyDescription, MapEvent } from './types.ts'
-import { matches, validateValue } from './values.ts'
+import { matches, toStored, validateValue } from './values.ts'
 
 type Context = OperationContext<MapClient<unknown>, DescribeContext & { readonly position: string }>
 
@@ -214,10 +214,11 @@ export function chooseAction(
   mayReplace: boolean,
 ): 'write' | 'keep' | 'none' {
   if (current === undefined) return value === undefined ? 'none' : 'write'
-  // A replacement must also restore the type of bytes, because a Uint8Array lacks the methods of a Buffer.
-  const isSame = validateValue(value) === null && matches(current.value, value, mayReplace)
-  if (!mayReplace) return isSame ? 'none' : 'keep'
+  const isValid = validateValue(value) === null
+  if (!mayReplace) return isValid && matches(current.value, value) ? 'none' : 'keep'
   if (current.isRegistered) return takesOver ? 'write' : 'keep'
+  // A replacement also restores what `matches` ignores: the order of properties, and the type of bytes.
+  const isSame = isValid && isSameEncoding(current.value, toStored(value))
   return isSame && ttlMs === undefined && current.expiresInMs === null ? 'none' : 'write'
 }
 

@@ -149,35 +149,31 @@ export function validateExpected(packed: unknown): string | null {
   return isBytes(packed) ? validateValue(packed) : null
 }
 
-/**
- * Returns whether a stored value equals a packed one. `undefined` stands for a missing key.
- * @param isStrict - whether a Buffer differs from a Uint8Array with the same bytes
- */
-export function matches(stored: Encoded | undefined, expected: unknown, isStrict = false): boolean {
+/** Returns whether a stored value equals a packed one. `undefined` stands for a missing key. */
+export function matches(stored: Encoded | undefined, expected: unknown): boolean {
   if (stored === undefined) return expected === undefined
   if (isBytes(expected) && isSameEncoding(stored, expected)) return true
   // Equal values may have different encodings.
-  return isEqual(parseValue(stored), unpack(expected), isStrict)
+  return isEqual(parseValue(stored), unpack(expected))
 }
 
 /**
  * Compares values of the default codec. The order of properties does not matter, but the order of the items
  * in a collection does.
  */
-function isEqual(a: unknown, b: unknown, isStrict: boolean): boolean {
+function isEqual(a: unknown, b: unknown): boolean {
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return Object.is(a, b)
   if (Object.prototype.toString.call(a) !== Object.prototype.toString.call(b)) return false
-  if (isStrict && isBytes(a) && a.constructor !== b.constructor) return false
   if (a instanceof Date) return Object.is(Number(a), Number(b))
   if (Symbol.iterator in a) {
     const [first, second] = [[...(a as Iterable<unknown>)], [...(b as Iterable<unknown>)]]
-    return first.length === second.length && first.every((item, i) => isEqual(item, second[i], isStrict))
+    return first.length === second.length && first.every((item, i) => isEqual(item, second[i]))
   }
   const properties = new Map(Object.entries(b))
   return (
     Object.keys(a).length === properties.size &&
     Object.entries(a).every(
-      ([name, item]) => properties.has(name) && isEqual(item, properties.get(name), isStrict),
+      ([name, item]) => properties.has(name) && isEqual(item, properties.get(name)),
     )
   )
 }
