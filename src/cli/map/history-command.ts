@@ -86,5 +86,5 @@ function describeReach({ isComplete, oldest }: HistoryReach): string {
   const start = `The history reaches back to ${formatTime(oldest.timestamp)} (revision ${oldest.revision})`
   return isComplete
     ? `${start}, the first change of the map.`
-    : `${start}. Earlier changes are no longer retained.`
+    : `${start}. Earlier revisions are incomplete or no longer retained.`
 }

@@ -28,8 +28,13 @@ export interface OperationContext<Client, QueryContext> {
   readonly pause: () => Promise<void>
   /** Returns the applied state at the present time. Later commands do not affect the result. */
   readonly capture: () => QueryContext
-  /** Returns the events that are retained for watchers, oldest first, and whether no other has existed. */
-  readonly retained: () => { readonly events: readonly RetainedEvent[]; readonly isComplete: boolean }
+  /** The events that are retained for watchers (watch/history.ts). Later commands change them. */
+  readonly history: {
+    /** 1 if no event has been dropped. */
+    readonly first: number
+    readonly firstCompleteRevision: number
+    retained(): readonly RetainedEvent[]
+  }
 }
 
 export interface Operation {

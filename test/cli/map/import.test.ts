@@ -93,7 +93,9 @@ test('--overwrite restores the type of bytes and the order of properties', async
   await fill({ bytes: Uint8Array.of(1), nested: [Buffer.of(1)], object: { b: 2, a: Buffer.of(1) } })
   expect(await cluster.out('import flags -', { input })).toContain('3 keys already had the same value')
   const overwrite = 'import flags - --overwrite'
-  expect(await cluster.out(`${overwrite} --dry-run`, { input })).toMatch(/^change bytes\nchange nested\nchange object\nThe/)
+  expect(await cluster.out(`${overwrite} --dry-run`, { input })).toMatch(
+    /^change bytes\nchange nested\nchange object\nThe/,
+  )
   expect(await cluster.out(overwrite, { input })).toContain('Imported 3 keys.')
   expect(await contents()).toStrictEqual(original)
   expect(Object.keys((await cluster.maps.flags.get('object')) as object)).toEqual(['a', 'b'])

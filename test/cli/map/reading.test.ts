@@ -4,7 +4,7 @@ import { deepStrictEqual } from 'node:assert'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect } from 'quorate-raft/client'
-import { map } from 'quorate-raft/machines'
+import { type MachineNode, map } from 'quorate-raft/machines'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { MachineAccess } from '../../../src/machines/access.ts'
 import { execFileSync } from '../../../tools/support/sync-processes.ts'
@@ -122,8 +122,10 @@ describe('history', () => {
     expect((await history('copy --prefix many/')).changes.map(({ key }) => key)).toEqual(keys)
     expect((await cluster.out('history copy --prefix many/')).match(/^TIME|many\//gm)).toHaveLength(2101)
 
+    // The history has the last update, and a part of the one before it.
     const { isComplete, oldest, changes } = await history('flags')
-    expect([isComplete, changes[0]]).toMatchObject([false, oldest])
+    expect([isComplete, changes.at(-700)]).toMatchObject([false, oldest])
+    expect(changes[0]!.revision).toBeLessThan(oldest!.revision)
     expect(await cluster.run('history flags early')).toEqual({
       code: 0,
       out: '',
@@ -133,6 +135,19 @@ describe('history', () => {
     })
     // One command at a time would be slow.
     await Promise.all(['flags', 'copy'].map((name) => cluster.out(`delete ${name} --all --yes`)))
+  })
+
+  test('reaches back to its oldest change if that revision is complete, and to none that is not', async () => {
+    const { node, at } = await soleMember({ machines: { m: map({ history: { maxBytes: 2000 } }) } })
+    const { m } = (node as unknown as MachineNode<{ m: ReturnType<typeof map<number>> }>).machines
+    const updates = Array.from({ length: 20 }, (_, value) => ({ key: `k${value}`, value }))
+    for (const { key, value } of updates) await m.set(key, value)
+    const whole = await history(`m ${at}`)
+    expect([whole.isComplete, whole.changes[0]]).toMatchObject([false, whole.oldest])
+
+    await m.update(updates)
+    const { oldest, changes } = await history(`m ${at}`)
+    expect(oldest!.revision).toBeGreaterThan(changes.at(-1)!.revision)
   })
 
   test('works on a read-only member, and for a map that has never changed', async () => {

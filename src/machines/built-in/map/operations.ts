@@ -40,7 +40,7 @@ type Selection = 'entries' | 'keys' | 'registered-keys'
 export interface HistoryReach {
   /** Whether the member still retains the first change of the map. */
   readonly isComplete: boolean
-  /** The oldest retained change of any key, or `null` if the map has never changed. */
+  /** The oldest revision of which all changes are retained, or `null` if the map has never changed. */
   readonly oldest: Pick<RetainedEvent, 'timestamp' | 'revision'> | null
   /** The number of selected changes that precede the latest `limit`. */
   readonly omitted: number
@@ -126,16 +126,21 @@ async function* history(
   limit: number | undefined,
 ): AsyncGenerator<HistoryReach | RetainedEvent[]> {
   await captureLatest(context)
-  const { events, isComplete } = context.retained()
+  const { first, firstCompleteRevision } = context.history
+  const events = context.history.retained()
   const selected: RetainedEvent[] = []
   for (const [i, event] of events.entries()) {
     if (selects === 'key' ? event.key === text : event.key.startsWith(text)) selected.push(event)
     if (i % maxPageItems === 0) await context.pause()
   }
-  const [first] = events
-  const oldest = first === undefined ? null : { timestamp: first.timestamp, revision: first.revision }
+  // If even the latest revision is incomplete, the history reaches back only to the one after it.
+  const start = events.find(({ revision }) => revision >= firstCompleteRevision) ?? events.at(-1)
+  const oldest =
+    start === undefined
+      ? null
+      : { timestamp: start.timestamp, revision: Math.max(start.revision, firstCompleteRevision) }
   const omitted = Math.max(0, selected.length - (limit ?? Infinity))
-  yield { isComplete, oldest, omitted }
+  yield { isComplete: first === 1, oldest, omitted }
   yield* toPages(selected.slice(omitted), ({ key, data, row = '' }) => key.length + data.length + row.length)
 }
 

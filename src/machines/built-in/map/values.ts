@@ -172,8 +172,6 @@ function isEqual(a: unknown, b: unknown): boolean {
   const properties = new Map(Object.entries(b))
   return (
     Object.keys(a).length === properties.size &&
-    Object.entries(a).every(
-      ([name, item]) => properties.has(name) && isEqual(item, properties.get(name)),
-    )
+    Object.entries(a).every(([name, item]) => properties.has(name) && isEqual(item, properties.get(name)))
   )
 }
