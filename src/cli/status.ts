@@ -1,5 +1,6 @@
 /** Formats the output of `quorate-raft status`, in 80 columns. */
 
+import { digestFormatLevel } from '../cluster/api/cluster-version.ts'
 import type { MemberStatus } from '../cluster/operations/cluster-status.ts'
 import { isDown, type Reached, type Survey } from './client.ts'
 import { type Diagnosis, knowsOnlyLeader } from './diagnosis.ts'
@@ -110,7 +111,11 @@ function describePackages(view: Reached, members: readonly MemberStatus[]): stri
   const { formatLevel } = nextActivationOf(view)
   if (formatLevel > view.formatLevel && view.blockedBy.length === 0) {
     const advice = 'Run `quorate-raft activate` once you no longer need to roll back the package.'
-    lines.push('', ...wrap(`All members support format level ${formatLevel}. ${advice}`))
+    const reason =
+      view.formatLevel < digestFormatLevel
+        ? ' Until then, a crafted command can pass for the retry of an idempotency key.'
+        : ''
+    lines.push('', ...wrap(`All members support format level ${formatLevel}. ${advice}${reason}`))
   }
   return lines
 }

@@ -2,7 +2,7 @@
 
 import type { ClientTransport } from '../client/member-connection.ts'
 import type { Channel, ChannelListener } from '../client/protocol.ts'
-import type { Permissions } from '../node/clients/permissions.ts'
+import type { KeyState, Permissions } from '../node/clients/permissions.ts'
 import { ClientConnection, type ServingMember } from '../node/clients/service.ts'
 import type { MemNetwork } from '../transport/mem-transport.ts'
 
@@ -10,6 +10,7 @@ export interface TestMember extends ServingMember {
   /** Are called when the node stops. */
   readonly stopListeners: Set<() => void>
   readonly permissions: Permissions | null
+  readonly keys: KeyState
 }
 
 export interface Members {
@@ -53,7 +54,7 @@ export function clientTransport(name: string, network: MemNetwork, members: Memb
       }
     }
 
-    const checkRequest = member?.permissions?.admit([name], member.machines)
+    const checkRequest = member?.permissions?.admit([name], member.machines, member.keys)
     if (member === undefined || member.node.health() === 'stopped') network.schedule(() => disconnect())
     else if (checkRequest instanceof Error) {
       const { log } = member.config

@@ -175,7 +175,7 @@ test('a command that is refused when it is sent again has an unknown outcome', a
 test('a keyed command is applied once through members with and without the option', async () => {
   const { cluster } = await startCluster(undefined)
   const { flags } = (await cluster.connect({ name: 'app' })).machines
-  const increment = () => flags.with({ idempotencyKey: 'app:1' }).increment('n')
+  const increment = () => flags.with({ idempotencyKey: 'once' }).increment('n')
   expect(await increment()).toBe(1)
   await cluster.restartNode('node-1', { permissions: { app: { flags: 'write' } } })
   expect(await increment()).toBe(1)
@@ -192,17 +192,6 @@ test('a lock, and a write with its fence, wait for the rollout of a new machine'
     permissions: { app: { flags: 'write', later: 'write' } },
   })
   expect(await written).toBe(1)
-})
-
-test('a member that lacks a new machine still protects the idempotency keys of its callers', async () => {
-  const { cluster } = await startCluster({ app: { flags: 'write', locks: 'write', jobs: 'write' } })
-  const { flags } = (await cluster.connect({ name: 'app' })).machines
-  const options = { idempotencyKey: 'billing:1' }
-  await expect(flags.with(options).increment('n')).rejects.toMatchObject({ code })
-  expect(await flags.with({ idempotencyKey: 'app:1' }).increment('n')).toBe(1)
-
-  const node = await cluster.restartNode('node-1', { machines: { ...machines, payments: map<number>() } })
-  expect(await node.machines.payments.with(options).increment('n')).toBe(1)
 })
 
 test('an unlisted client learns why, and uses a member that lists it', async () => {

@@ -11,6 +11,7 @@ const prefixes: readonly Partial<CommandOperation>[] = [
   { version: 2 },
   { caller: { minVersion: 2, version: 3 } },
   { evaluation: { counter: 1, base: [2, 3], checksum: 4, context } },
+  { evaluation: { counter: 1, base: [2, 3], checksum: 4, digest: new Uint8Array(16).fill(10), context } },
 ]
 const command = { type: 'command', command: Uint8Array.of(1, 2, 3) } as const
 

@@ -33,7 +33,10 @@ export const firstClusterVersion: ClusterVersion = { version: 1, formatLevel: 1 
  * The level does not cover clients, so the existing commands and their results must stay as they are
  * (docs/reference/compatibility.md).
  */
-export const supportedFormatLevel = 1
+export const supportedFormatLevel = 2
+
+/** The level from which an idempotency key stores a digest of its command (`state/command-digest.ts`). */
+export const digestFormatLevel = 2
 
 /** Returns whether either number of `a` is higher than the same number of `b`. */
 export function exceeds(a: ClusterVersion, b: ClusterVersion): boolean {

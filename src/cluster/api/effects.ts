@@ -129,7 +129,12 @@ export interface Evaluation {
    * not do, because the effect of a retry may have other bytes.
    */
   readonly checksum: number
+  /** The digest of a command that has a key, if the draft began at format level 2 or later. */
+  readonly digest?: Uint8Array | undefined
 }
+
+/** The length of the digest of a command (`state/command-digest.ts`). */
+export const digestBytes = 16
 
 /**
  * Returns whether an effect was computed for its place in the log. If the effect follows the head,

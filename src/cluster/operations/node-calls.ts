@@ -35,6 +35,10 @@ export interface ProposeOptions extends CallOptions {
    * characters. The cluster keeps a key for at least two minutes, and for 24 hours while it has room. Beyond
    * 500,000 keys in two minutes, it refuses new keys with `overloaded`. A result of more than 64 bytes may be
    * dropped before its key, and a retry then fails with `ResultOutdatedError`.
+   *
+   * Another command with the same key is refused with `idempotency-key-reused`. Commands are compared by 128
+   * bits of the SHA-256 of their encoding. A key that was stored below format level 2 has only a CRC-32, which
+   * a crafted command can match.
    */
   readonly idempotencyKey?: string | undefined
   /**

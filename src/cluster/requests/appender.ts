@@ -1,8 +1,9 @@
 /**
  * Appends entries to the log of a leader, or refuses all of them, for `intake.ts` and `evaluator.ts`.
  *
- * A change is an entry that may alter the state machine or the revision, such as a command. Checksums and
- * membership changes are not changes in this sense. The appender stamps each change with the cluster's time.
+ * A change is an entry that may alter the state machine, the revision or the format level, such as a command.
+ * Checksums and membership changes are not changes in this sense. The appender stamps each change with the
+ * cluster's time, except for the activation of a new cluster's format level (see `hasTime`).
  */
 
 import { overloadedError, RefusedError } from '../../common/api/errors.ts'
@@ -33,6 +34,8 @@ export class Appender {
   readonly #options: Options
   readonly #parts: Parts
   #lastChange: EntryId = { index: 0, term: 0 }
+  /** The last term in which this node has appended the first revision of a new cluster. */
+  #revisionsTerm: Term = 0
 
   constructor(options: Options, parts: Parts) {
     this.#options = options
@@ -52,26 +55,27 @@ export class Appender {
    */
   append(raw: CoreRequests, entries: readonly Uint8Array[], term: Term, time?: ClusterTime): LogIndex {
     this.assertCanAppend(term)
-    const isChange = time !== undefined || hasOperation(entries, hasTime)
+    const isTimed = time !== undefined || hasOperation(entries, hasTime)
     // Closing a session has no time, but takes a revision, even if the session is from an earlier cluster.
-    if (this.mustStartRevisions(term) && (isChange || hasOperation(entries, closesSession)))
+    if (this.mustStartRevisions(term) && (isTimed || hasOperation(entries, closesSession)))
       this.startRevisions(raw, term)
-    if (isChange) setTime(entries, time ?? this.#parts.timekeeper.stamp(term))
+    if (isTimed) setTime(entries, time ?? this.#parts.timekeeper.stamp(term))
     const index = this.#propose(raw, entries)
-    if (isChange) this.#lastChange = { index: index + entries.length - 1, term }
+    if (isTimed || hasOperation(entries, isActivation))
+      this.#lastChange = { index: index + entries.length - 1, term }
     return index
   }
 
-  /** Returns whether {@link Appender.startRevisions} must precede the next change. */
+  /** Returns whether {@link Appender.startRevisions} must precede the next change that has a time. */
   mustStartRevisions(term: Term): boolean {
-    const isFirstChange = this.#parts.applier.revision === 0 && this.lastChangeIndex(term) === 0
-    return isFirstChange && this.#options.startsRevisionsFromTime === true
+    const isFirst = this.#parts.applier.revision === 0 && this.#revisionsTerm !== term
+    return isFirst && this.#options.startsRevisionsFromTime === true
   }
 
   /**
    * Makes the revisions of a new cluster start from the agreed time, so that they exceed the fencing tokens
-   * of every earlier cluster. This waits for the first change, because until then a member with a wrong clock
-   * may be the only voter.
+   * of every earlier cluster. This waits for the first change that has a time, because until then a member
+   * with a wrong clock may be the only voter.
    * @throws RefusedError if nothing was appended
    */
   startRevisions(raw: CoreRequests, term: Term): void {
@@ -84,6 +88,7 @@ export class Appender {
     // No proposal waits for this entry, so its envelope names none.
     const index = this.#propose(raw, [encodeEnvelope({ incarnation: 0, proposal: 0, operation })])
     this.#lastChange = { index, term }
+    this.#revisionsTerm = term
   }
 
   #propose(raw: CoreRequests, entries: readonly Uint8Array[]): LogIndex {
@@ -136,6 +141,10 @@ export class Appender {
 
 function hasOperation(entries: readonly Uint8Array[], matches: (operation: Operation) => boolean): boolean {
   return entries.some((data) => decodeEnvelopes(data).some(({ operation }) => matches(operation)))
+}
+
+function isActivation({ type }: Operation): boolean {
+  return type === 'activateVersion'
 }
 
 function closesSession({ type }: Operation): boolean {

@@ -31,8 +31,8 @@ import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Loop } from '../runtime/loop.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Applier } from '../state/applier.ts'
+import { type Fingerprint, fingerprintOf } from '../state/command-digest.ts'
 import {
-  checksumOf,
   type CommandOperation,
   encodeEnvelope,
   type Envelope,
@@ -54,7 +54,7 @@ interface Parts {
   readonly core: Pick<CoreHandle, 'status' | 'request'>
   readonly applier: Pick<
     Applier,
-    'index' | 'revision' | 'version' | 'head' | 'skippedEffects' | 'isReadable' | 'appearsNew'
+    'index' | 'revision' | 'version' | 'formatLevel' | 'head' | 'skippedEffects' | 'isReadable' | 'appearsNew'
   >
   readonly timekeeper: Pick<Timekeeper, 'stamp'>
   readonly appender: Appender
@@ -88,6 +88,7 @@ interface Prediction {
   readonly draft: Draft
   readonly term: Term
   readonly version: number
+  readonly formatLevel: number
   /** The value of `Applier.skippedEffects` when the draft was created. */
   readonly skippedEffects: number
   lastIndex: LogIndex
@@ -105,6 +106,9 @@ interface Prediction {
  * after this many bytes of effects, or else the state of a busy leader would eventually be in memory twice.
  */
 const maxDraftBytes = 8 * 2 ** 20
+
+/** A command without a key needs none. */
+const noFingerprint: Fingerprint = { checksum: 0, digest: undefined }
 
 export class Evaluator {
   readonly #options: Options
@@ -224,7 +228,7 @@ export class Evaluator {
   #predict(term: Term, lastIndex: LogIndex): Prediction | null {
     const { clock, maxEffectBytes, maxDataBytes, maxCommandMs } = this.#options
     const { applier } = this.#parts
-    const { revision, version, head, skippedEffects } = applier
+    const { revision, version, formatLevel, head, skippedEffects } = applier
     const current = this.#prediction
     // The current prediction is invalid in three cases. In a new term, its entries may have been replaced. A
     // change that the evaluator has not appended, such as an activation, is missing from it. And after the
@@ -236,7 +240,8 @@ export class Evaluator {
     // applied, because the leader has applied an entry of its own term.
     if (applier.index < lastIndex || !applier.isReadable) return null
     const draft = this.#effects.draft({ clock, maxEffectBytes, maxDataBytes, maxCommandMs })
-    return { draft, term, version, skippedEffects, lastIndex, revision, head, requests: new Map(), bytes: 0 }
+    const applied = { version, formatLevel, skippedEffects, revision, head }
+    return { draft, term, ...applied, lastIndex, requests: new Map(), bytes: 0 }
   }
 
   /**
@@ -329,7 +334,7 @@ export class Evaluator {
    * is unchanged
    */
   #evaluate(operation: Operation, prediction: Prediction, { timestamp, elapsed }: ClusterTime): Operation {
-    const { draft, term, version, requests, head: base } = prediction
+    const { draft, term, version, formatLevel, requests, head: base } = prediction
     const revision = prediction.revision + 1
     if (operation.type !== 'command' || !this.#willExecute(operation, prediction)) {
       // A session operation or a retry is appended as it is. It has no effect, but still takes a revision.
@@ -345,8 +350,9 @@ export class Evaluator {
     prediction.head = [term, counter]
     for (const request of requestsOf(operation)) requests.set(request, revision)
     const { requestId, idempotencyKey } = operation
-    const checksum = idempotencyKey === null ? 0 : checksumOf(operation)
-    const evaluation = { counter, base, context, checksum }
+    const { checksum, digest } =
+      idempotencyKey === null ? noFingerprint : fingerprintOf(operation, formatLevel)
+    const evaluation = { counter, base, context, checksum, digest }
     return { type: 'command', requestId, idempotencyKey, command: effect, evaluation }
   }
 

@@ -23,7 +23,7 @@ import { isThenable, runSteps } from '../../common/time/async.ts'
 import type { Clock } from '../../common/time/clock.ts'
 import { TimeSlice } from '../../common/time/time-slice.ts'
 import type { Entry, LogIndex, Snapshot, Term } from '../../core/types.ts'
-import { assertSupported, exceeds } from '../api/cluster-version.ts'
+import { assertSupported, digestFormatLevel, exceeds } from '../api/cluster-version.ts'
 import type { EffectId } from '../api/effects.ts'
 import type { Limits } from '../api/internals.ts'
 import { type AppliedBatch, BatchRunner, type BatchRunnerOptions } from './batch-runner.ts'
@@ -158,6 +158,17 @@ export class Applier {
     const { sessions, keys } = this.#state
     if (requestId !== null && !sessions.isNew(requestId)) return false
     return idempotencyKey === null || !keys.known.has(idempotencyKey)
+  }
+
+  /**
+   * Returns whether another command could pass for a retry under `key`, because only a CRC-32 would be
+   * compared. From format level 2 on, every new key has a digest, so a negative answer remains true for
+   * every later entry.
+   */
+  lacksDigest(key: string): boolean {
+    const { formatLevel, keys } = this.#state
+    const stored = keys.known.get(key)
+    return formatLevel < digestFormatLevel || (stored !== undefined && stored.digest === undefined)
   }
 
   /**

@@ -13,12 +13,11 @@
 import { withHead } from '../../base/headroom.ts'
 import { createAllocator } from '../../base/slab.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
-import { crc32 } from '../../codec/crc32.ts'
 import type { ClusterTime, Revision } from '../../common/api/state-machine.ts'
 import type { VersionRange } from '../../common/api/version-range.ts'
 import type { Entry, LogIndex, NodeId } from '../../core/types.ts'
 import type { ClusterVersion } from '../api/cluster-version.ts'
-import type { Evaluation } from '../api/effects.ts'
+import { digestBytes, type Evaluation } from '../api/effects.ts'
 
 /**
  * Identifies a client session. It is a random positive integer, unique across clusters, restores and
@@ -129,6 +128,8 @@ const kinds = {
   startRevisions: 26,
   /** Precedes the kind of a command that has a `condition`. */
   conditional: 27,
+  /** Replaces `evaluated` if the evaluation has a digest, which needs format level 2. */
+  evaluatedWithDigest: 28,
 } as const
 
 /**
@@ -149,10 +150,12 @@ const prefix = /* @__PURE__ */ Uint8Array.from({ length: envelopesOffset }, (_, 
  * time. Otherwise a member with a wrong clock could set the time while that member is the only voter and
  * admits the other members.
  */
-export function hasTime({ type }: Operation): boolean {
-  return (
-    type === 'command' || type === 'activateVersion' || type === 'revertVersion' || type === 'openSession'
-  )
+export function hasTime(operation: Operation): boolean {
+  const { type } = operation
+  // A new cluster activates its format level by itself. If that activation names version 1, it can neither
+  // run a migration nor take a revision.
+  if (type === 'activateVersion') return operation.confIndex !== null || operation.version > 1
+  return type === 'command' || type === 'revertVersion' || type === 'openSession'
 }
 
 /**
@@ -160,11 +163,6 @@ export function hasTime({ type }: Operation): boolean {
  */
 export function isInternal({ type }: Operation): boolean {
   return type !== 'command' && type !== 'openSession' && type !== 'closeSession'
-}
-
-/** Returns the checksum by which an idempotency key distinguishes a retry from another command. */
-export function checksumOf({ command, evaluation }: CommandOperation): number {
-  return evaluation?.checksum ?? crc32(command)
 }
 
 /** Sets the time of entries, rounded down to milliseconds. */
@@ -256,14 +254,17 @@ function encodeCommand(operation: CommandOperation): Uint8Array {
   return data
 }
 
-function writeEvaluation({ counter, base, context, checksum }: Evaluation): void {
-  writer.byte(kinds.evaluated).uvarint(counter).uvarint(base[0]).uvarint(base[1]).uvarint(checksum)
+function writeEvaluation({ counter, base, context, checksum, digest }: Evaluation): void {
+  if (digest === undefined) writer.byte(kinds.evaluated)
+  else writer.byte(kinds.evaluatedWithDigest).raw(digest)
+  writer.uvarint(counter).uvarint(base[0]).uvarint(base[1]).uvarint(checksum)
   writer.uvarint(context.revision).uvarint(context.term).uvarint(context.timestamp).uvarint(context.elapsed)
   writer.uvarint(context.version)
 }
 
-function readEvaluation(reader: ByteReader): Evaluation {
+function readEvaluation(reader: ByteReader, hasDigest: boolean): Evaluation {
   return {
+    digest: hasDigest ? reader.raw(digestBytes) : undefined,
     counter: reader.uvarint(),
     base: [reader.uvarint(), reader.uvarint()],
     checksum: reader.uvarint(),
@@ -349,8 +350,8 @@ function readOperation(reader: ByteReader): Operation {
   let condition: string | undefined
 
   // The optional fields of a command precede its kind, in this order.
-  if (kind === kinds.evaluated) {
-    evaluation = readEvaluation(reader)
+  if (kind === kinds.evaluated || kind === kinds.evaluatedWithDigest) {
+    evaluation = readEvaluation(reader, kind === kinds.evaluatedWithDigest)
     kind = reader.byte()
   }
   if (kind === kinds.called) {

@@ -16,10 +16,18 @@
 import type { Revision } from '../../common/api/state-machine.ts'
 import type { Pause } from '../../common/time/time-slice.ts'
 import type { Limits } from '../api/internals.ts'
-import { checksumOf, type CommandOperation } from './envelope.ts'
+import { fingerprintOf, isSameCommand } from './command-digest.ts'
+import type { CommandOperation } from './envelope.ts'
 import { KeyTable, type StoredKey } from './key-table.ts'
 import type { RecordChanges, StateRecord } from './records.ts'
 import { type EncodedResult, packResult, summarize, unpackResult } from './results.ts'
+
+/** The part of the system state under which a command is applied. */
+interface Context {
+  readonly revision: Revision
+  readonly elapsed: number
+  readonly formatLevel: number
+}
 
 export class IdempotencyKeys {
   readonly #outcomes: KeyTable
@@ -57,7 +65,7 @@ export class IdempotencyKeys {
    * The table that decides whether a key is known, which is `#results` only under the legacy rule. These
    * members evict nothing, so a call on only one replica does not make the replicas diverge.
    */
-  get known(): Pick<KeyTable, 'has' | 'size' | 'sizes'> {
+  get known(): Pick<KeyTable, 'has' | 'get' | 'size' | 'sizes'> {
     return this.#outcomes.size > 0 ? this.#outcomes : this.#results
   }
 
@@ -70,7 +78,12 @@ export class IdempotencyKeys {
    * Evicts the keys that are due. Then returns the cached result, `'new'` if the command must be executed, or
    * `'key-reused'` if the key was used with another command.
    */
-  lookUp(key: string, operation: CommandOperation, elapsed: number): Uint8Array | 'new' | 'key-reused' {
+  lookUp(
+    key: string,
+    operation: CommandOperation,
+    context: Omit<Context, 'revision'>,
+  ): Uint8Array | 'new' | 'key-reused' {
+    const { elapsed, formatLevel } = context
     // The eviction must precede the copying below. A node that has loaded a snapshot would otherwise copy the
     // evicted keys of its oldest block (`key-table.ts`), and skip a command that the other nodes apply.
     this.#results.evict(elapsed)
@@ -82,7 +95,7 @@ export class IdempotencyKeys {
 
     const stored = (hasLegacyKey ? this.#results : this.#outcomes).get(key)
     if (stored === undefined) return 'new'
-    if (stored.checksum !== checksumOf(operation)) return 'key-reused'
+    if (!isSameCommand(stored, fingerprintOf(operation, formatLevel))) return 'key-reused'
     const [{ kind }] = unpackResult(stored.result)
     if (kind !== 'summary') return stored.result
     // A summary is the answer only once the large result has been evicted.
@@ -91,25 +104,21 @@ export class IdempotencyKeys {
 
   /**
    * Returns whether 1.0.0-rc.1 may have stored a key that a lookup has just found. Records do not tell, so
-   * that is true of every key that was loaded. The answer differs between nodes, and must not affect the
-   * state.
+   * that is true of every key that was loaded without a digest. The answer differs between nodes, and must
+   * not affect the state.
    */
   mayBeLegacy(key: string): boolean {
-    const { result } = (this.#outcomes.get(key) ?? this.#results.get(key)) as StoredKey
+    const { result, digest } = (this.#outcomes.get(key) ?? this.#results.get(key)) as StoredKey
     const [, revision] = unpackResult(result)
-    return revision < this.#firstCurrentRevision
+    return digest === undefined && revision < this.#firstCurrentRevision
   }
 
   /** Caches the result of a command for which {@link IdempotencyKeys.lookUp} has just returned `'new'`. */
-  store(
-    key: string,
-    operation: CommandOperation,
-    result: EncodedResult,
-    revision: Revision,
-    elapsed: number,
-  ): void {
+  store(key: string, operation: CommandOperation, result: EncodedResult, context: Context): void {
+    const { revision, elapsed, formatLevel } = context
     const { hasLegacyKey = false } = operation
-    const stored = { key, elapsed, checksum: checksumOf(operation), result: packResult(result, revision) }
+    const { checksum, digest } = fingerprintOf(operation, formatLevel)
+    const stored = { key, elapsed, checksum, digest, result: packResult(result, revision) }
     if (!hasLegacyKey) {
       this.#addOutcome(stored, result, revision)
       this.#firstCurrentRevision = Math.min(this.#firstCurrentRevision, revision)

@@ -5,6 +5,9 @@
  * Keys are appended to blocks in their stored form, and each block is one record (`records.ts`). A snapshot
  * therefore encodes nothing, and handles one record for dozens of keys.
  *
+ * If a key of a block has a digest (`command-digest.ts`), a second record holds the block's digests. They do
+ * not count toward any limit, so the same keys are evicted at every format level.
+ *
  * The oldest block may begin with keys that have been evicted, and a node that loads the block gets those
  * keys back. No outcome changes as a result: the keys in force are always the newest keys that fit the
  * limits, so the next lookup evicts the older keys again.
@@ -13,15 +16,15 @@
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { Revision } from '../../common/api/state-machine.ts'
 import type { Pause } from '../../common/time/time-slice.ts'
+import { digestBytes } from '../api/effects.ts'
 import type { Limits } from '../api/internals.ts'
+import type { Fingerprint } from './command-digest.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
 
-export interface StoredKey {
+export interface StoredKey extends Fingerprint {
   readonly key: string
   /** When the key was stored. */
   readonly elapsed: number
-  /** The CRC-32 of the command. */
-  readonly checksum: number
   readonly result: Uint8Array
 }
 
@@ -33,6 +36,11 @@ interface Block {
    * been written never change.
    */
   readonly data: ByteWriter
+  /**
+   * `digestBytes` for each key, up to the last key that has a digest. Zeros stand for a key without one. Bytes
+   * that have been written never change.
+   */
+  readonly digests: ByteWriter
   readonly keys: string[]
   /** The elapsed time of each key. */
   readonly times: number[]
@@ -65,9 +73,12 @@ export class KeyTable {
 
   /** Fills the empty table from the output of {@link KeyTable.records}. */
   async load(records: readonly StateRecord[], pause: Pause): Promise<void> {
+    const values = new Map(records)
     for (const [[revision = 0], data] of recordsOfType(records, this.#recordType)) {
       const block = this.#addBlock(revision, data.length)
       block.data.raw(data)
+      const digests = values.get(digestsName(block))
+      if (digests !== undefined) block.digests.raw(digests)
       for (const reader = new ByteReader(data, RangeError); !reader.isAtEnd;) {
         const { key, elapsed } = readKey(reader)
         this.#addKey(block, key, elapsed, reader.offset)
@@ -77,7 +88,10 @@ export class KeyTable {
   }
 
   *records(): Iterable<StateRecord> {
-    for (const { name, data } of this.#blocks) yield [name, data.view()]
+    for (const block of this.#blocks) {
+      yield [block.name, block.data.view()]
+      if (block.digests.length > 0) yield [digestsName(block), block.digests.view()]
+    }
   }
 
   /** The number of keys that a lookup would find. The simulator compares this number between replicas. */
@@ -127,11 +141,12 @@ export class KeyTable {
   }
 
   /** @param revision - names a new block, and must be higher than at the previous call */
-  add({ key, elapsed, checksum, result }: StoredKey, revision: Revision): void {
+  add({ key, elapsed, checksum, digest, result }: StoredKey, revision: Revision): void {
     let block = this.#blocks.at(-1)
     if (block === undefined || block.data.length >= this.#limits.keyBlockBytes)
       block = this.#addBlock(revision, block === undefined ? 0 : this.#limits.keyBlockBytes + blockSlack)
     block.data.uvarint(elapsed).text(key).uvarint(checksum).bytes(result)
+    if (digest !== undefined) this.#addDigest(block, digest)
     this.#addKey(block, key, elapsed, block.data.length)
     this.#changes?.set(block.name, block.data.view())
     this.evict(elapsed)
@@ -139,9 +154,18 @@ export class KeyTable {
 
   #addBlock(revision: Revision, capacity: number): Block {
     const data = new ByteWriter(capacity)
-    const block = { name: `${this.#recordType}/${revision}`, data, keys: [], times: [], offsets: [0] }
+    const name = `${this.#recordType}/${revision}`
+    const block = { name, data, digests: new ByteWriter(0), keys: [], times: [], offsets: [0] }
     this.#blocks.push(block)
     return block
+  }
+
+  /** Stores the digest of the key that is indexed next. */
+  #addDigest(block: Block, digest: Uint8Array): void {
+    const { digests, keys } = block
+    digests.reserve(keys.length * digestBytes - digests.length)
+    digests.raw(digest)
+    this.#changes?.set(digestsName(block), digests.view())
   }
 
   /** Indexes a key whose bytes are already in the block, and end at the offset `end`. */
@@ -176,6 +200,7 @@ export class KeyTable {
       this.#evicted = 0
       this.#blocks.shift()
       this.#changes?.set(block.name, null)
+      if (block.digests.length > 0) this.#changes?.set(digestsName(block), null)
     }
   }
 }
@@ -187,10 +212,17 @@ function sizeOf({ offsets }: Block, i: number): number {
   return (offsets[i + 1] as number) - (offsets[i] as number)
 }
 
-function keyAt({ data, offsets }: Block, i: number): StoredKey {
-  return readKey(new ByteReader(data.view(offsets[i]), RangeError))
+/** Returns the key of the record that holds a block's digests. */
+function digestsName({ name }: Block): string {
+  return `digests/${name}`
 }
 
-function readKey(reader: ByteReader): StoredKey {
+function keyAt({ data, digests, offsets }: Block, i: number): StoredKey {
+  const bytes = digests.view(i * digestBytes).subarray(0, digestBytes)
+  const digest = bytes.some((byte) => byte !== 0) ? bytes : undefined
+  return { ...readKey(new ByteReader(data.view(offsets[i]), RangeError)), digest }
+}
+
+function readKey(reader: ByteReader): Omit<StoredKey, 'digest'> {
   return { elapsed: reader.uvarint(), key: reader.text(), checksum: reader.uvarint(), result: reader.bytes() }
 }

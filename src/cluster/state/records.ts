@@ -25,6 +25,7 @@ const recordTypes = /* @__PURE__ */ new Set([
   'result',
   'keys',
   'outcomes',
+  'digests',
 ])
 
 /**

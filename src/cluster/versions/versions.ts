@@ -2,7 +2,8 @@
  * Appends the changes of the application's version that need no operator. `state/version-changes.ts` applies
  * them, and defines the version in effect and the required version. There are three changes:
  *
- * - A new cluster activates its initial version, which its initial members share. That needs no confirmation.
+ * - A new cluster activates the version and the format level that its initial members share. That needs no
+ *   confirmation.
  * - The leader activates a later version once every member has confirmed that it runs it (`confirmation.ts`).
  * - The leader reverts a version whose confirmation no longer holds. That is possible only with machines, and
  *   only until their migration has completed.
@@ -135,9 +136,12 @@ export class Versions {
 
   /** Returns the activation of the version in the node's record of its cluster, unless that is in effect. */
   #initialActivation(): Operation | null {
-    const { version, formatLevel } = this.#parts.identity
-    if (!exceeds({ version, formatLevel }, this.#parts.applier)) return null
-    return { type: 'activateVersion', version, formatLevel, confIndex: null }
+    const { identity, applier } = this.#parts
+    if (!exceeds(identity, applier)) return null
+    // A state machine may start at a later version. If only the format level rises, the activation names
+    // version 1, so that it does not set the cluster's time (`hasTime`).
+    const version = identity.version > applier.version ? identity.version : 1
+    return { type: 'activateVersion', version, formatLevel: identity.formatLevel, confIndex: null }
   }
 
   /**

@@ -5,6 +5,9 @@
 
 import { argumentError, describeValue, RaftError } from '../../base/errors.ts'
 import type { Request } from '../../client/protocol.ts'
+import { digestFormatLevel } from '../../cluster/api/cluster-version.ts'
+import type { Applier } from '../../cluster/state/applier.ts'
+import { checkCallOptions } from '../../common/api/call-options.ts'
 import { RefusedError } from '../../common/api/errors.ts'
 import type { Log } from '../../common/diagnostics/logger.ts'
 import type { Clock } from '../../common/time/clock.ts'
@@ -16,9 +19,12 @@ import type { Access, PermissionTable } from './permission-table.ts'
 /**
  * @param argument - the decoded value of the request
  * @throws RaftError (`ERR_PERMISSION_DENIED`), or RefusedError if the member lacks the machine
- * @throws UsageError if the type of the request is unknown
+ * @throws UsageError if the type of the request is unknown, or its idempotency key is invalid
  */
 export type RequestCheck = (request: Request, argument: unknown) => void
+
+/** What the member's applied state tells about idempotency keys. */
+export type KeyState = Pick<Applier, 'formatLevel' | 'lacksDigest'>
 
 /** A session needs no permission. Only its client knows its random id. */
 const neededAccess: Readonly<Record<Request['type'], Access | null>> = {
@@ -57,7 +63,7 @@ export class Permissions {
    * Returns the check for the requests of a client, or an error if the client may not connect.
    * @param names - the names in the client's certificate, each of which must allow a request
    */
-  admit(names: readonly string[], machines: MachineAccess): RequestCheck | TransportError {
+  admit(names: readonly string[], machines: MachineAccess, keys: KeyState): RequestCheck | TransportError {
     const unlisted = names.length === 0 ? 'without a name' : names.find((name) => !this.#table.lists(name))
     if (unlisted !== undefined) {
       const problem = `The \`permissions\` of node ${this.#member} do not list the client ${unlisted}`
@@ -83,25 +89,37 @@ export class Permissions {
       if (type !== 'command') return
       // The outcome of a fenced command shows who holds a lock.
       if (condition !== undefined) assertAccess(grantorOf(condition), 'read', ', which a fence needs')
-      if (idempotencyKey !== undefined) this.#assertOwnKey(keyOwners, idempotencyKey, machine as string)
+      checkCallOptions({ idempotencyKey })
+      if (idempotencyKey !== undefined)
+        this.#assertSafeKey(keyOwners, idempotencyKey, machine as string, keys)
     }
   }
 
   /**
-   * All machines and callers share the idempotency keys, and a command with a known key and a matching CRC-32
-   * gets the stored result. With the key of another caller, a client could read that caller's result, or make
-   * that caller's command pass for a retry. The member must not add the prefix itself: a retry through a
-   * member with other permissions would have another key, and would be applied again.
+   * All machines and callers share the idempotency keys. If a key has no digest, any command with a matching
+   * CRC-32 gets the stored result. With the key of another caller, a client could then read that caller's
+   * result, or make that caller's command pass for a retry.
+   *
+   * Such a key must therefore start with the client's name. That also lets the client retry its own commands
+   * from before the activation of digests. The member must not add the prefix itself: a retry through a member
+   * with other permissions would have another key, and would be applied again.
    */
-  #assertOwnKey(owners: readonly string[], key: unknown, machine: string): void {
-    const client = owners.find((name) => typeof key !== 'string' || !key.startsWith(`${name}:`))
-    if (client === undefined) return
+  #assertSafeKey(owners: readonly string[], key: string, machine: string, keys: KeyState): void {
+    const client = owners.find((name) => !key.startsWith(`${name}:`))
+    if (client === undefined || !keys.lacksDigest(key)) return
     const need = `write access to every machine ("*"), which a command of ${machine} needs if its idempotency key does not start with "${client}:"`
-    const fix =
-      owners.length === 1
-        ? 'Give new keys that prefix, but never change the key of a retry'
-        : 'No key can start with several names, so use a certificate with one name'
-    throw this.#refuse(client, need, fix)
+    if (keys.formatLevel < digestFormatLevel) {
+      throw this.#refuse(
+        client,
+        `${need}, until format level ${digestFormatLevel} is in effect`,
+        'Upgrade all members, and run `quorate-raft activate` once you no longer need to roll back the package. Never change the key of a retry',
+      )
+    }
+    throw this.#refuse(
+      client,
+      `${need} and was used before format level ${digestFormatLevel} was in effect`,
+      'If this is a retry, the command may have been applied, so check its effect before you send it with another key. Otherwise, each distinct command needs its own key',
+    )
   }
 
   /**

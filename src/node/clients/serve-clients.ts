@@ -20,7 +20,7 @@ export function serveClients(
     const machines = accessMachines(member, node.config.stateMachine)
     if (machines.instances.size === 0) return 'unsupported'
     // The holder of a member's certificate could get around any restriction by joining the cluster.
-    const checkRequest = isMember ? undefined : permissions?.admit(names, machines)
+    const checkRequest = isMember ? undefined : permissions?.admit(names, machines, node.applier)
     if (checkRequest instanceof TransportError) return checkRequest
     const sources: ServingMember['sources'] = () =>
       transport.observedSources().flatMap(({ id, instanceId, ...source }) => {

@@ -20,7 +20,7 @@ describe('start', () => {
     const node = await cluster.start(1)
     expect(await node.propose('a')).toEqual({ result: 1, revision: 1, term: 2 })
     expect(await node.waitForLeader()).toBe('n1')
-    expect(node.status()).toMatchObject({ state: 'running', role: 'leader', applied: 3, confIndex: 1 })
+    expect(node.status()).toMatchObject({ state: 'running', role: 'leader', applied: 4, confIndex: 1 })
   })
 
   clusterTest('acknowledged commands survive a power loss on all nodes', async (cluster) => {

@@ -45,5 +45,5 @@ clusterTest('a failure names the command within its entry', async (cluster) => {
   await node.propose(1)
   cluster.host(1).machine.apply = (command) => BigInt(command as string)
   await Promise.all(['2', 'three', '4'].map((command) => outcomeOf(node.propose(command))))
-  expect(await cluster.failure(1)).toMatchObject({ index: 4, revision: 3 })
+  expect(await cluster.failure(1)).toMatchObject({ index: 5, revision: 3 })
 })

@@ -145,7 +145,9 @@ describe('forwarding', () => {
   clusterTest(
     'tags differ after a restart, so a replayed entry completes no new proposal',
     async (cluster) => {
-      await (await cluster.bootstrap(1)).propose('before')
+      // The first start has used a tag for the activation of the format level.
+      await cluster.bootstrap(1)
+      await (await cluster.restart(1)).propose('before')
       const first = cluster.node(1).status().applied
       const second = await (await cluster.restart(1)).propose('after')
       expect(second.result).toBe(2)

@@ -7,7 +7,7 @@ import { decodeError, decodeMessage, encodeMessage, type Request } from '../../.
 import { parseValue } from '../../../src/common/encoding/codecs.ts'
 import type { Encoded } from '../../../src/common/encoding/encoded.ts'
 import { type Access, PermissionTable } from '../../../src/node/clients/permission-table.ts'
-import { Permissions, type RequestCheck } from '../../../src/node/clients/permissions.ts'
+import { type KeyState, Permissions, type RequestCheck } from '../../../src/node/clients/permissions.ts'
 import { ClientConnection } from '../../../src/node/clients/service.ts'
 import { readSource } from '../../../tools/support/repository.ts'
 import { serverOf } from '../../client/cluster.ts'
@@ -24,12 +24,15 @@ interface Response {
   readonly message?: string
 }
 
+/** The state of a cluster at format level 1. `digests.test.ts` has the rule of level 2. */
+const withoutDigests: KeyState = { formatLevel: 1, lacksDigest: () => true }
+
 function memberWith(cluster: NodeCluster, option: ClientPermissions) {
   const { member } = serverOf(cluster, 1)
   const { clock, log } = member.config
   const table = new PermissionTable(option, [...member.machines.instances.keys()])
   const permissions = new Permissions(table, 'a', clock, log)
-  const admit = (...names: string[]) => permissions.admit(names, member.machines)
+  const admit = (...names: string[]) => permissions.admit(names, member.machines, withoutDigests)
 
   /** Returns a function that sends a request. Without `isOpen`, the first request must be `open`. */
   async function dial(names: string[], isOpen = true) {
@@ -155,7 +158,7 @@ clusterTest('a certificate with several names gets what all of them allow', asyn
   expect((await ask({ type: 'query' }, ['locks', 'list'])).message).toContain('client a read')
 
   const keyed = [{ type: 'command', idempotencyKey: 'a:1' }, ['limits', 'set', 'a', 1]] as const
-  expect((await ask(...keyed)).message).toContain('use a certificate with one name')
+  expect((await ask(...keyed)).message).toContain('does not start with "b:"')
   expect(await (await dial(['a', 'all']))(...keyed)).toMatchObject({ outcome: 'ok' })
 })
 
@@ -214,7 +217,7 @@ clusterTest('a malformed request reaches no other machine', async (cluster) => {
   expect(await on(1).limits.get('a')).toBe(1)
 })
 
-clusterTest('a client can use only its own idempotency keys, which are stored unchanged', async (cluster) => {
+clusterTest('at level 1, a client can use only its own keys, which are stored unchanged', async (cluster) => {
   const on = await start(cluster, machines)
   const { dial } = memberWith(cluster, {
     gateway: { limits: 'write' },
@@ -225,18 +228,14 @@ clusterTest('a client can use only its own idempotency keys, which are stored un
   const increment = async (name: string, idempotencyKey: unknown): Promise<Response> =>
     (await dial([name]))({ type: 'command', idempotencyKey }, ['limits', 'increment', 'n'])
 
-  for (const key of [
-    'private',
-    'gateway',
-    'gateway2:private',
-    'star:gateway:private',
-    '',
-    null,
-    ['gateway:1'],
-  ]) {
+  for (const key of ['', null, ['gateway:1']])
+    expect((await increment('gateway', key)).outcome).toBe('ERR_INVALID_OPTION')
+  for (const key of ['private', 'gateway', 'gateway2:private', 'star:gateway:private']) {
     const { outcome, message } = await increment('gateway', key)
     expect(outcome).toBe(denied)
-    expect(message).toMatch(/client gateway write access to every machine.* limits .*"gateway:"/)
+    expect(message).toMatch(
+      /client gateway write access to every machine.* limits .*"gateway:".*quorate-raft activate/,
+    )
     expect(message).not.toContain('private')
   }
   // `each` names all machines of this member, but another member may have more.

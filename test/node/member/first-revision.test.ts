@@ -88,6 +88,24 @@ test('a leader with a wrong clock starts from the time of the majority', async (
   expect(Math.abs((await b.propose('a')).revision / 1000 - Date.now())).toBeLessThan(60_000)
 })
 
+test.each([1, 2])(
+  'the activation of the format level of a new cluster at version %i sets no revision and no time',
+  async (version) => {
+    let offsetMs = 86_400_000
+    const timestamps: number[] = []
+    const stateMachine = Object.assign(new ListMachine(), { version, initialVersion: version })
+    stateMachine.apply = (_, context) => timestamps.push(context!.timestamp)
+    await using node = await openNode({ ...alone(), clock: clockAt(() => offsetMs), stateMachine })
+    expect(await node.barrier()).toBe(0)
+    expect(node.status()).toMatchObject({ version, formatLevel: 2 })
+
+    offsetMs = 0
+    const { revision } = await node.propose('a')
+    for (const time of [revision / 1000, ...timestamps])
+      expect(Math.abs(time - Date.now())).toBeLessThan(60_000)
+  },
+)
+
 test('a new cluster refuses commands while its time is beyond the year 2200', async () => {
   let offsetMs = 1e13
   await using node = await openNode({

@@ -1,0 +1,34 @@
+/**
+ * How an idempotency key distinguishes a retry from another command.
+ *
+ * Every key stores the CRC-32 of its command. Anyone who chooses a part of a command can give that command
+ * the CRC of another, so from format level 2 on, a key also stores a digest: the first 16 bytes of the
+ * command's SHA-256.
+ */
+
+import { sha256 } from '@noble/hashes/sha2.js'
+import { crc32 } from '../../codec/crc32.ts'
+import { digestFormatLevel } from '../api/cluster-version.ts'
+import { digestBytes } from '../api/effects.ts'
+import type { CommandOperation } from './envelope.ts'
+
+export interface Fingerprint {
+  /** The CRC-32 of the command. */
+  readonly checksum: number
+  /** `undefined` if the command was applied below format level 2. */
+  readonly digest: Uint8Array | undefined
+}
+
+/** Returns the fingerprint that a command has at `formatLevel`. An effect carries that of its command. */
+export function fingerprintOf({ command, evaluation }: CommandOperation, formatLevel: number): Fingerprint {
+  if (evaluation !== undefined) return { checksum: evaluation.checksum, digest: evaluation.digest }
+  // WebCrypto is asynchronous, and browsers lack `node:crypto`.
+  const digest = formatLevel >= digestFormatLevel ? sha256(command).slice(0, digestBytes) : undefined
+  return { checksum: crc32(command), digest }
+}
+
+/** A key from before the activation of level 2 has no digest, and must still recognize its retry. */
+export function isSameCommand(a: Fingerprint, b: Fingerprint): boolean {
+  if (a.digest === undefined || b.digest === undefined) return a.checksum === b.checksum
+  return a.digest.every((byte, i) => byte === b.digest?.[i])
+}
