@@ -15,6 +15,7 @@ import { codec } from './application.ts'
 import type { CommandLog, TaggedCommand } from './command-log.ts'
 import type { RunningProcess } from './computer.ts'
 import type { Deployment } from './deployment.ts'
+import { withSameCrc } from './format-level.ts'
 import type { History } from './history.ts'
 import { probe } from './observed-machine.ts'
 import type { World } from './world.ts'
@@ -203,6 +204,7 @@ export class Clients {
     const idempotencyKey = `key-${proposal.command.id}`
     const { commands } = first.history as History
     commands.keyed.add(proposal.command.id)
+    const hasDigest = first.node.status().formatLevel >= 2
     // An impatient client repeats a command while it is in flight, which a leader that evaluates commands
     // must notice.
     const isRepeated = first.machine.hasEffects && proposal.turn.client.rng.below(3) === 0
@@ -211,7 +213,8 @@ export class Clients {
     )
     const outcome = await firstSuccess(attempts)
     if (proposal.turn.client.rng.below(8) > 0) return outcome
-    const other = { ...proposal.command, id: this.#world.nextCommandId++ }
+    const id = this.#world.nextCommandId++
+    const other = hasDigest ? withSameCrc(proposal.command, id) : { ...proposal.command, id }
     this.#callInBackground(first, 'propose()', async () => {
       const result = await first.node.propose(other, { idempotencyKey }).then(
         (applied) => applied.result,
@@ -221,7 +224,9 @@ export class Clients {
       if (!isCallFailure(result)) commands.proposed(first.number, other.id, result, 0)
       if (!(result instanceof RefusedError)) return
       this.#refused(first, other, result)
-      if (result.reason === 'idempotency-key-reused') this.#world.cover('idempotency key reused')
+      if (result.reason !== 'idempotency-key-reused') return
+      this.#world.cover('idempotency key reused')
+      if (hasDigest) this.#world.cover('command with the CRC-32 of another refused')
     })
     return outcome
   }

@@ -103,6 +103,8 @@ const specs = {
   slowLeader: { unit: 'interval', rates: [10_000, 4_000, 2_000] },
   /** Other work and faults coincide with each part of a snapshot transfer. */
   snapshotOverlap: { unit: 'interval', rates: [4_000, 2_000, 1_500] },
+  /** The cluster usually starts at format level 1, and the operator calls `activateVersion`. */
+  activation: frequent,
 } as const
 
 /** A kind of fault, operator action or operator mistake. */

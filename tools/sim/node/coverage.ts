@@ -1,4 +1,5 @@
 import { copyCoverage } from './copies.ts'
+import { formatLevelCoverage } from './format-level.ts'
 import { machineCoverage } from './machines/built-in.ts'
 import { clientCoverage } from './machines/remote-clients.ts'
 import { rolloutCoverage } from './rollout.ts'
@@ -7,6 +8,7 @@ import { rolloutCoverage } from './rollout.ts'
 export const requiredCoverage: readonly string[] = [
   ...copyCoverage,
   ...rolloutCoverage,
+  ...formatLevelCoverage,
   ...machineCoverage,
   ...clientCoverage,
   'address changed',

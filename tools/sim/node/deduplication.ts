@@ -4,7 +4,6 @@
  */
 
 import type { Envelope, RequestId } from '../../../src/cluster/state/envelope.ts'
-import { crc32 } from '../../../src/codec/crc32.ts'
 import type { LogIndex } from '../../../src/core/types.ts'
 import type { World } from './world.ts'
 
@@ -40,7 +39,7 @@ interface Session {
 }
 
 interface Key {
-  readonly checksum: number
+  readonly commandId: number
   readonly time: number
   readonly bytes: number
 }
@@ -77,10 +76,9 @@ export class Deduplication {
     if (operation.type === 'openSession') this.#open(step.session, step.time)
     if (operation.type === 'closeSession') this.#sessions.delete(String(operation.session))
     if (operation.type !== 'command') return false
-    const { requestId, idempotencyKey, command, evaluation } = operation
+    const { requestId, idempotencyKey } = operation
     if (requestId === null && idempotencyKey === null) return false
-    const checksum = evaluation?.checksum ?? crc32(command)
-    const byKey = idempotencyKey === null ? null : this.#useKey(idempotencyKey, checksum, step)
+    const byKey = idempotencyKey === null ? null : this.#useKey(idempotencyKey, step)
     const hasResult = (wasExecuted && !step.hasFailed) || byKey === answeredByKey
     const bySession = requestId === null ? null : this.#useSession(requestId, hasResult, step)
     if (bySession !== null && idempotencyKey !== null && byKey === null)
@@ -143,17 +141,13 @@ export class Deduplication {
   }
 
   /** Returns why the command must be skipped, or `null`. */
-  #useKey(
-    key: string,
-    checksum: number,
-    { time, keyBytes: bytes, wasExecuted, hasFailed }: Step,
-  ): string | null {
+  #useKey(key: string, { commandId, time, keyBytes: bytes, wasExecuted, hasFailed }: Step): string | null {
     this.#evictKeys(time)
     const known = this.#keys.get(key)
     if (known !== undefined)
-      return known.checksum === checksum ? answeredByKey : 'its key belongs to another command'
+      return known.commandId === commandId ? answeredByKey : 'its key belongs to another command'
     if (!wasExecuted || hasFailed) return null
-    this.#keys.set(key, { checksum, time, bytes })
+    this.#keys.set(key, { commandId, time, bytes })
     this.#keyBytes += bytes
     this.#evictKeys(time)
     return null

@@ -55,6 +55,7 @@ export class Operator {
       membership: (rng, target) =>
         this.#onAnyNode(rng, (process) => this.#changeMembership(process, rng), target),
       transfer: (rng) => this.#onAnyNode(rng, (process) => this.#transfer(process, rng)),
+      activation: (rng) => this.#onAnyNode(rng, (process) => this.#activate(process)),
       snapshot: (rng, target) => this.#onAnyNode(rng, (process) => this.#snapshot(process), target),
       backup: (rng, target) =>
         this.#onAnyNode(rng, (process) => checkBackup(this.#deployment, process, rng), target),
@@ -264,6 +265,11 @@ export class Operator {
       process.node.transferLeadership(target, { timeoutMs }),
     )
     this.#world.cover('leadership transferred')
+  }
+
+  async #activate(process: RunningProcess): Promise<void> {
+    this.#world.note(`the operator asks node ${process.number} for an activation`)
+    await process.call('activateVersion()', timeoutMs, () => process.node.activateVersion({ timeoutMs }))
   }
 
   async #snapshot(process: RunningProcess): Promise<void> {

@@ -53,6 +53,9 @@ export type Invariant =
   // Each method receives the version of its state. No version is activated while a member has run the
   // previous release since before the last one was upgraded, or while one rejoins.
   | 'Versions'
+  // No entry or record has a digest below format level 2, and every keyed effect has one from then on. If the
+  // first activation of a cluster raises only the level, it does not set the time.
+  | 'FormatLevel'
   // A `whileLeader` task starts on one node per term, after all earlier entries are applied, and is aborted
   // on step-down.
   | 'LeaderTask'
