@@ -1,67 +1,77 @@
-/** Runs the documented commands with the `openssl` on the PATH. */
+/** Follows "Secure a cluster" with the `openssl` on the PATH. */
 
 import { X509Certificate } from 'node:crypto'
-import { readFileSync } from 'node:fs'
+import { cpSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import type { NodeId } from 'quorate-raft'
-import { connect } from 'quorate-raft/client'
-import { map } from 'quorate-raft/machines'
-import type { TcpOptions } from 'quorate-raft/tcp'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { TestCa } from '../../tools/support/certificates.ts'
-import { readSource } from '../../tools/support/repository.ts'
-import { execFileSync } from '../../tools/support/sync-processes.ts'
+import { guidePorts } from '../../tools/support/ports.ts'
+import { TestProcess } from '../../tools/support/processes.ts'
+import { readSource, repository } from '../../tools/support/repository.ts'
+import { execFileSync, spawnSync } from '../../tools/support/sync-processes.ts'
 import { temporaryDirectory } from '../../tools/support/temporary.ts'
-import { Member } from '../node/nodes.ts'
-import { heartbeat, until } from '../support/recorder.ts'
-import { startNode, startPair } from '../transport/tcp/nodes.ts'
+import { quorate } from '../support/command.ts'
+import { cluster, runnable, useProject } from './project.ts'
 
-test('the openssl commands in docs/reference/formats.md produce working certificates', async () => {
-  const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource('docs/reference/formats.md')) ?? []
-  expect(commands).toContain('subjectAltName=URI:quorate://orders/')
-  const folder = temporaryDirectory()
-  execFileSync('sh', ['-e'], { cwd: folder, input: commands, stdio: 'pipe' })
-  const file = (name: string): Buffer => readFileSync(join(folder, name))
-  const optionsOf = (id: NodeId): Partial<TcpOptions> => ({
-    cluster: 'orders',
-    name: `orders-${id}`,
-    tls: { ca: file('ca.crt'), cert: file(`orders-${id}.crt`), key: file(`orders-${id}.key`) },
-  })
-  const mixed = {
-    ...optionsOf(1),
-    tls: { ca: file('ca.crt'), cert: file('orders-1.crt'), key: file('orders-2.key') },
-  }
-  await expect(startNode(1, mixed)).rejects.toThrow(/`key` matches the first certificate/)
-  const [node1, node2] = await startPair(optionsOf)
-  node1.transport.send([heartbeat(1, 2, 4)])
-  await until(() => node2.recorder.heartbeatTerms.includes(4), 'a message')
-  expect([...node1.errors, ...node2.errors]).toEqual([])
+const ports = await guidePorts()
+const project = useProject(ports.substitute)
+const script = 'examples/tls/make-certificates.sh'
+
+function make(cwd: string, ...args: string[]) {
+  return spawnSync('sh', [join(repository, script), ...args], { cwd, encoding: 'utf8' })
+}
+
+const read = (cwd: string, file: string): string => readFileSync(join(cwd, 'tls', file), 'utf8')
+
+test('the guide leads to three members, an operator and two restricted clients', async () => {
+  const cwd = join(project, 'docs/guide')
+  cpSync(join(repository, script), join(project, 'node_modules/quorate-raft', script))
+  const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource('docs/guide/secure-a-cluster.md')) ?? []
+  execFileSync('sh', ['-e'], { cwd, input: commands.replace('node_modules', '../../$&'), stdio: 'pipe' })
+
+  const statusAs = (name: string) =>
+    quorate(
+      'status',
+      `--endpoints=127.0.0.1:${ports.raft(0)}`,
+      '--cluster=orders',
+      `--ca=${cwd}/tls/ca.crt`,
+      `--cert=${cwd}/tls/${name}.crt`,
+      `--key=${cwd}/tls/${name}.key`,
+    )
+  cluster('secure-member.ts', cwd, ['a', 'b', 'c']).start(0, 1, 2)
+  await vi.waitFor(async () => expect((await statusAs('alice')).out).toContain('HEALTHY'), 60_000)
+  expect((await statusAs('gateway')).error).toContain('Expected a certificate for quorate-admin://orders/')
+
+  const run = (name: string) => new TestProcess([runnable(cwd, 'secure-client.ts'), name], { cwd }).result()
+  expect(await run('gateway')).toMatchObject({ code: 0, out: '1\n' })
+  const refused = await run('reports')
+  expect(refused.code).toBe(1)
+  expect(refused.error).toContain('ERR_PERMISSION_DENIED')
 })
 
-test('the openssl commands in docs/guide/client.md produce a working certificate', async () => {
-  const folder = temporaryDirectory()
-  for (const page of ['docs/reference/formats.md', 'docs/guide/client.md']) {
-    const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource(page)) ?? []
-    execFileSync('sh', ['-e'], { cwd: folder, input: commands, stdio: 'pipe' })
-  }
-  const optionsOf = (name: string) => ({
-    cluster: 'orders',
-    machines: { flags: map<boolean>() },
-    tls: { ca: join(folder, 'ca.crt'), cert: join(folder, `${name}.crt`), key: join(folder, `${name}.key`) },
-  })
-  const member = await Member.create('orders-0', optionsOf('orders-0'))
-  await member.open({ stateMachine: undefined as never })
-  const client = await connect({ endpoints: [member.address], ...optionsOf('reports') })
-  expect(await client.machines.flags.delete('a')).toBe(false)
-  await client.close()
+test('the script renews a certificate with the same CA, and replaces no file unasked', () => {
+  const cwd = temporaryDirectory()
+  expect(make(cwd, 'orders', 'member:a').status).toBe(0)
+  const [ca, first] = [read(cwd, 'ca.crt'), read(cwd, 'a.crt')]
+  expect(statSync(join(cwd, 'tls/a.key')).mode & 0o077).toBe(0)
+  for (const argument of ['client:a', 'client:ca', 'client:../x', 'client:x,URI:y', 'client:', 'voter:b'])
+    expect(make(cwd, 'orders', argument).status, argument).toBe(2)
+  expect(read(cwd, 'a.crt')).toBe(first)
+
+  rmSync(join(cwd, 'tls/a.crt'))
+  expect(make(cwd, 'orders', 'member:a', `client:${'n'.repeat(128)}`).status).toBe(0)
+  expect(new X509Certificate(read(cwd, 'a.crt')).verify(new X509Certificate(ca).publicKey)).toBe(true)
+
+  rmSync(join(cwd, 'tls/ca.key'))
+  expect(make(cwd, 'orders', 'member:b').stderr).toContain('put both ca.crt and ca.key into tls')
+  expect(read(cwd, 'ca.crt')).toBe(ca)
 })
 
 // OpenSSL 1.1.1 adds no key identifiers, so only the subject tells the CAs apart during a rotation.
-test('each run of the commands in docs/reference/formats.md gives the CA another subject', () => {
-  const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource('docs/reference/formats.md')) ?? []
+test('the script gives each CA another subject', () => {
   const [first, second] = [temporaryDirectory(), temporaryDirectory()].map((cwd) => {
-    execFileSync('sh', ['-e'], { cwd, input: commands, stdio: 'pipe' })
-    return new X509Certificate(readFileSync(join(cwd, 'ca.crt'))).subject
+    make(cwd, 'orders', 'member:a')
+    return new X509Certificate(read(cwd, 'ca.crt')).subject
   })
   expect(first).not.toBe(second)
 })
@@ -80,14 +90,12 @@ function extensionsOf(pem: unknown): string[] {
 }
 
 // Otherwise the other tests could pass on a runtime that refuses the certificates that users have.
-test('the certificates of the tests have the extensions of those in docs/reference/formats.md', async () => {
-  const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(readSource('docs/reference/formats.md')) ?? []
-  const folder = temporaryDirectory()
-  execFileSync('sh', ['-e'], { cwd: folder, input: commands, stdio: 'pipe' })
-  const documented = (name: string): string[] => extensionsOf(readFileSync(join(folder, name)))
-  expect(documented('ca.crt')).toContain('X509v3 Basic Constraints: critical CA:TRUE')
+test('the certificates of the tests have the extensions of those from the script', async () => {
+  const cwd = temporaryDirectory()
+  make(cwd, 'orders', 'member:a')
+  expect(extensionsOf(read(cwd, 'ca.crt'))).toContain('X509v3 Basic Constraints: critical CA:TRUE')
 
-  const { ca, cert } = await (await TestCa.create()).issue('URI:quorate://orders/orders-0')
-  expect(extensionsOf(ca)).toEqual(documented('ca.crt'))
-  expect(extensionsOf(cert)).toEqual(documented('orders-0.crt'))
+  const { ca, cert } = await (await TestCa.create()).issue('URI:quorate://orders/a')
+  expect(extensionsOf(ca)).toEqual(extensionsOf(read(cwd, 'ca.crt')))
+  expect(extensionsOf(cert)).toEqual(extensionsOf(read(cwd, 'a.crt')))
 })

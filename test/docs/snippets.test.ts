@@ -156,13 +156,10 @@ test('every example tag has a TypeScript block', () => {
   expect(untagged).toEqual([])
 })
 
-test.each(['exit.mjs', 'settings.mjs', 'member.mjs', 'web.mjs'])(
-  'the shop example has the %s of the deployment guide',
-  (name) => {
-    const { code } = snippets.find(({ file }) => file === `docs/guide/${name}`)!
-    expect(`// ${name}\n${readSource(`examples/shop/${name}`)}`).toBe(code)
-  },
-)
+test.each(['exit.mjs', 'member.mjs'])('the shop example has the %s of the deployment guide', (name) => {
+  const { code } = snippets.find(({ file }) => file === `docs/guide/${name}`)!
+  expect(`// ${name}\n${readSource(`examples/shop/${name}`)}`).toBe(code)
+})
 
 test('the RawNode guide has the Ready loop of the example that has the property test', () => {
   expect(guideProgram('ready-loop.ts')).toBe(readSource('examples/raw-service/ready-loop.ts'))

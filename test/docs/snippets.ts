@@ -48,6 +48,8 @@ export const copiedPrograms: readonly Pick<Snippet, 'file' | 'code'>[] = reposit
   'examples/raw-node/*.ts',
   'examples/raft-node/*.ts',
   'examples/rollout/*.ts',
+  'examples/shop/settings.mjs',
+  'examples/shop/web.mjs',
 ).map((source) => ({ file: `docs/guide/${posix.basename(source)}`, code: readSource(source) }))
 
 /** Returns the code block or the copied program that has this name in the guides. */

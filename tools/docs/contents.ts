@@ -24,7 +24,10 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
       'raft-node leader-tasks on-disk-state state-machine-versions requests testing',
     ),
     Machines: under('docs/guide', 'map locks leader-election jobs client machines migrations'),
-    Operations: under('docs/guide', 'deployment operations backup-and-recovery troubleshooting'),
+    Operations: under(
+      'docs/guide',
+      'deployment secure-a-cluster operations membership tuning failures backup-and-recovery troubleshooting',
+    ),
     Recipes: under('docs/recipes', 'nextjs nestjs processes'),
   },
   Reference: {
@@ -87,7 +90,7 @@ export const optionGroups: Readonly<Record<string, string>> = {
 
 /** Queries, with the result that the search must show first. Every error code is checked too. */
 export const searches: Readonly<Record<string, string>> = {
-  'remove a member': 'guide/operations.html#removing-a-member',
+  'remove a member': 'guide/membership.html#removing-a-member',
   'leader election': 'guide/leader-election.html#leader-election',
   lock: 'guide/locks.html#locks',
   snapshot: 'guide/raft-node.html#snapshots',

@@ -20,7 +20,7 @@ interface KeyPair {
 
 /**
  * A certificate authority in memory. Its own certificate is valid for two days. By default, all certificates
- * have the extensions that the commands in docs/reference/formats.md give them.
+ * have the extensions that examples/tls/make-certificates.sh gives them.
  */
 export class TestCa {
   readonly #ca: KeyPair

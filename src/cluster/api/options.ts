@@ -30,6 +30,10 @@ export interface Codecs<Command, Result> {
  * Controls automatic snapshots, their transfer and log compaction (§7). A node takes a snapshot when
  * replaying the log after a restart would cost too much: in entries to read, in bytes, or in time spent in
  * `apply`.
+ *
+ * If a snapshot fails, for example on a full disk, the node logs a warning and retries with backoff, while
+ * the log grows. A leader that finds its snapshot corrupt while sending it takes a new one. A follower that
+ * needs a snapshot during writes catches up if its link and `maxRate` are faster than the writes.
  */
 export interface SnapshotPolicy {
   /**
@@ -77,7 +81,23 @@ export interface SnapshotPolicy {
   readonly maxRate?: number | undefined
 }
 
-/** Controls how the leader replaces dead members. Use the same values on all members. */
+/**
+ * Controls how the leader chooses the voters and replaces dead members. Use the same values on all members.
+ *
+ * The leader chooses among the members that do not have `role: 'learner'`. It first spreads the votes over
+ * the zones. It then prefers the initial members to those that joined later, and within each group goes by
+ * name, where `app-2` precedes `app-10`.
+ *
+ * - If the cluster has too few voters, the leader promotes learners. A single voter waits until two learners
+ *   are ready, because two voters tolerate no failure either.
+ * - If a voter is dead, removed or revoked, a ready learner gets its vote.
+ * - A learner that precedes a voter in the order gets a vote about ten seconds after it has started. Its
+ *   health is `starting` until then.
+ * - If more than 32 learners are silent, the leader evicts learners before `removalTimeoutMs`.
+ *
+ * If you promote or demote a member by hand, the leader undoes that change, or refuses it with
+ * `too-many-voters`.
+ */
 export interface AutopilotOptions {
   /**
    * The time after which a voter that is silent or cannot serve is exchanged for a learner, in milliseconds.
@@ -129,7 +149,8 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   /**
    * With `name`: the number of voters that a new cluster keeps. Any further members are learners. The
    * option must be the same on all initial members, and is ignored once the cluster exists; change the
-   * number with `changeMembership({ voterCount })`.
+   * number with `changeMembership({ voterCount })`. That call waits until a lower number is in effect,
+   * whereas the leader adds further voters afterward.
    * @defaultValue 3, or the number of `members` if that is larger
    */
   readonly voterCount?: number | undefined
@@ -149,7 +170,14 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   readonly joinTimeoutMs?: number | undefined
   /**
    * For an application that manages ids itself: the node id, a positive safe integer. Never reuse an id, even
-   * after the node's storage was wiped.
+   * after the node's storage was wiped. Such a node stops with `ERR_LOG_LOST`.
+   *
+   * The initial members pass the same `bootstrap`. Any other node starts without it, and waits until you call
+   * `changeMembership({ add: id, address })`, optionally with `as: 'learner'`. Where the API returns a name, as
+   * in `leader`, such a node has its id as a string.
+   *
+   * These nodes have no autopilot. A voter that is down can lose its vote when another voter leaves, and you
+   * must then promote it again.
    */
   readonly id?: NodeId | undefined
   /**
@@ -194,8 +222,19 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   readonly heartbeatIntervalMs?: number | undefined
   /**
    * Minimum election timeout, in milliseconds. Each timeout is random between this value and twice this value
-   * (§5.2, thesis §9.3). An integer of at least three times `heartbeatIntervalMs`; choose it well above a
-   * round trip plus an fsync.
+   * (§5.2, thesis §9.3). An integer of at least three times `heartbeatIntervalMs`. Keep it well above
+   * each of these:
+   *
+   * - The worst-case round trip plus two disk syncs, which an election needs in a row. With slower disks, no
+   *   leader is elected, and the members log that they cannot reach a majority.
+   * - The longest single call of the state machine, and the longest pause of the process.
+   *
+   * On an idle local network with fast disks, 150 with `heartbeatIntervalMs: 50` works. That also lowers the
+   * time limit of the machines' commands and queries from 500 ms to 100 ms. With 3,000, locks and jobs need
+   * `ttlMs: 30_000`.
+   *
+   * While you roll out a new value, keep every member's `heartbeatIntervalMs` well below the shortest timeout
+   * in the cluster, and pause lease reads until all members have the same timeout again.
    * @defaultValue 1_000
    */
   readonly electionTimeoutMs?: number | undefined
@@ -224,8 +263,9 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   readonly maxCommandBytes?: number | undefined
   /**
    * With `machines`: the quota for the estimated memory of all rows and timers, in bytes. A row counts about
-   * 100 bytes plus its key and its encoded value. May be `Infinity`. A minor release may change the estimate
-   * and the formula of the default.
+   * 100 bytes plus its key and its encoded value. Text with a character outside Latin-1 counts twice, and a
+   * map's key with `ttlMs` as about three small rows. May be `Infinity`. A minor release may change the
+   * estimate and the formula of the default.
    *
    * Each member warns from 80% of its own value, but only the leader's value is enforced:
    * - A command that would grow the data beyond the quota is refused with `quota-exceeded`. It changes
@@ -237,7 +277,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    *
    * With `openNode`, the default is `(heap - 2 * histories) / 6`, and at least `heap / 16`. Here `heap` is
    * `--max-old-space-size` or its `-percentage` form, or else 90% of V8's heap limit, and `histories` is the
-   * sum of the machines' `history.maxBytes`.
+   * sum of the machines' `history.maxBytes`. Each machine thus lowers the default by about 5 MiB.
    * @defaultValue with `openNode`, about a sixth of the heap; otherwise 256 MiB
    */
   readonly maxDataBytes?: number | undefined
@@ -273,7 +313,10 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    * `start` rejects. `stop()` waits for this callback, so the callback must not wait for `stop()`.
    */
   readonly onStopped?: (() => void | Promise<void>) | undefined
-  /** Advanced options, passed to the underlying `RawNode`. */
+  /**
+   * Advanced options, passed to the underlying `RawNode`. Sending many small entries to a lagging follower can
+   * block the leader for about 50 ms. To shorten that pause, lower `maxInflightBytes` and `maxSizePerMsg`.
+   */
   readonly raft?:
     | Pick<
         RaftOptions,

@@ -23,7 +23,7 @@ import { type Cluster, formatClusterId, isSameCluster } from '../peers/identity/
 import type { Identity } from '../peers/identity/identity.ts'
 import { type Description, discover } from './discovery.ts'
 
-export const growthGuide = 'quorate-raft/docs/guide/operations.md#growing-a-cluster-of-one'
+export const growthGuide = 'quorate-raft/docs/guide/membership.md#growing-a-cluster-of-one'
 
 /**
  * A standalone node cannot tell a lost disk from its first start. If it had peers, it would then create a

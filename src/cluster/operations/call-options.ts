@@ -25,7 +25,7 @@ export interface StopOptions {
    * 3. Leader tasks are aborted, and finish: 85%.
    * 4. A leader transfers leadership: 95%.
    * 5. Pending requests complete: 100%. So does a snapshot, if the log at the start was already twice as long
-   *    as the {@link SnapshotPolicy} allows.
+   *    as the {@link SnapshotPolicy} allows, and the node does not lead other voters.
    *
    * 0 skips all phases. `writeTimeoutMs` applies afterwards.
    * @defaultValue 5,000 for running jobs, 1,000 for each other phase, and the rest of those 9,000 for a
@@ -34,7 +34,8 @@ export interface StopOptions {
   readonly timeoutMs?: number | undefined
   /**
    * Timeout in milliseconds for storage writes and state machine calls in flight. May be `Infinity`.
-   * After this timeout, the directory stays locked until the write has ended.
+   * After this timeout, the directory stays locked until the write has ended. If the disk hangs, the process
+   * needs `SIGKILL`, because even `process.exit` waits for file operations.
    * @defaultValue 10,000
    */
   readonly writeTimeoutMs?: number | undefined

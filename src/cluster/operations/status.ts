@@ -27,7 +27,10 @@ export interface NodeStatus extends Omit<Status, 'leader'> {
    * - `stopped`: the node was stopped or has failed. It reports itself as a follower without a leader.
    */
   readonly state: 'starting' | 'running' | 'removed' | 'shut-out' | 'stopped'
-  /** The unique id of the cluster. `null` while starting. */
+  /**
+   * The unique id that the cluster got when it was created, or `null` while starting. A recovery replaces it.
+   * Nodes with different ids ignore each other and emit `clusterMismatch`, even if their options are the same.
+   */
   readonly clusterId: string | null
   /** The version of the application in effect, as of the last applied entry. */
   readonly version: number

@@ -2,7 +2,11 @@
 
 /**
  * The result of {@link RaftNode.health}. Every value except `ready` is a reason why the member cannot serve
- * requests.
+ * requests. The event `healthChanged` reports each change.
+ *
+ * A leader whose disk or state machine has stalled for ten election timeouts transfers its leadership, if
+ * another voter is ready. A follower that applies commands too slowly falls behind. If the quorum depends on
+ * that follower, the cluster slows down to its speed.
  */
 export type Health =
   /**

@@ -9,18 +9,26 @@ export interface VersionContext {
   readonly version: number
 }
 
-/** The time of a cluster, in whole milliseconds. */
+/**
+ * The time of a cluster, in whole milliseconds. A wrong wall clock never ends a lease early, but an outage can
+ * extend one. While a member's host is suspended, both times may fall behind, `timestamp` only until that
+ * member has compared the clocks again.
+ */
 export interface ClusterTime {
   /**
    * The time since the epoch, for dates. It follows the majority of the voters' clocks: a minority of wrong
    * clocks changes it by at most one second. It may decrease: slightly at a leader change, and by any amount
    * when that majority is set back. Order commands by their `revision`, and measure durations with `elapsed`.
+   *
+   * While no majority agrees on the time, it continues at its normal speed. After an outage or a restore, it
+   * jumps to the present. A member logs a warning if its own clock is wrong, and at a large step.
    */
   readonly timestamp: number
   /**
    * The time for which the cluster has run, for leases and timeouts. It is measured with monotonic clocks, so
    * no wall clock affects it. It never decreases, never advances faster than real time, and stands still
-   * while all members are down.
+   * while all members are down. It may also omit the outage of a majority, and after a restore it continues
+   * from the backup.
    */
   readonly elapsed: number
 }
@@ -30,6 +38,14 @@ export interface ClusterTime {
  * unique, the same on every node, and higher for each later command, also after a restore or a recovery on a
  * host with a correct clock. Revisions may have gaps. They are not log indexes, because a log entry may
  * hold several commands.
+ *
+ * A restored or recovered cluster starts its terms, indexes and revisions from numbers that are derived from
+ * the current time. A new cluster from `openNode` does so only for its revisions, and any other starts from 1.
+ *
+ * If a wrong clock has left the numbers in a backup ahead of the time, each restore of that backup still
+ * starts above the earlier restores of it, provided that the backup was taken after the clock was corrected.
+ * Revisions can decrease if you restore different backups before the time has passed their numbers, or after
+ * you have restored one that a wrong clock dated years back.
  */
 export type Revision = number
 

@@ -17,6 +17,9 @@ export type LogFields = Readonly<Record<string, unknown>>
  *
  * In `fields`, `node` is the name of the node, and `err` is set if an error is the cause. Control
  * characters and invisible characters in `message` are escaped.
+ *
+ * The default logger, `console` and winston receive only the code and the stack trace of an error, because
+ * its other properties may hold credentials. Any other logger receives the whole error.
  */
 export interface Logger {
   /** Receives elections, membership changes and snapshots. */

@@ -7,7 +7,12 @@ import { isPlainObject } from '../../common/encoding/plain-data.ts'
 /**
  * The access of each client to each machine, as in `{ gateway: { flags: 'read', limits: 'write' } }`. `read`
  * allows the queries and watchers of a machine, and `write` also its commands. The key `'*'` stands for the
- * machines that a client's entry does not name.
+ * machines that a client's entry does not name. A `fence` needs `read` on the machine that granted it.
+ *
+ * Any other call fails with `ERR_PERMISSION_DENIED`, and the member logs it. A lock, an election, `register`
+ * and `follow` reject with that error. A job logs it, and keeps trying.
+ *
+ * To test a table, pass it to `startTestCluster`, and call `cluster.connect({ name: 'gateway' })`.
  */
 export type ClientPermissions = Readonly<Record<string, Readonly<Record<string, 'read' | 'write'>>>>
 

@@ -1,6 +1,6 @@
 /**
  * Starts a node on its directory, and replaces it with a new member if the data is corrupt
- * (docs/guide/operations.md#corrupt-data).
+ * (docs/guide/failures.md#corrupt-data).
  *
  * A member that has lost part of its log may have forgotten a vote or an entry that it has acknowledged, so
  * it must not continue under its id (thesis §3.8). It joins under a new one, which it stores beside the

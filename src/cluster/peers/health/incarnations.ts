@@ -31,7 +31,7 @@
  * accepted a copy of the sole voter does not return to the original, and has the health `no-quorum` until an
  * operator empties it.
  *
- * Four kinds of copies are detected too late (docs/guide/operations.md#undetectable-copies):
+ * Four kinds of copies are detected too late (docs/guide/failures.md#undetectable-copies):
  *
  * - A copy that lacks at most two election timeouts of progress looks like a restart, until the original is
  *   heard from or a leader misses acknowledged entries. If both processes have acknowledged writes by then,
