@@ -1,6 +1,16 @@
 /**
  * Encoding of raftpb.Entry and its configuration changes. Hex literals are field tags; see `wireType` in
  * bytes.ts.
+ *
+ *     Entry         1 Type (absent for EntryNormal), 2 Term, 3 Index, 4 Data
+ *     ConfChange    2 type, 3 node_id, 4 context
+ *     ConfChangeV2  1 transition, 2 changes (1 type, 2 node_id), 3 context
+ *
+ * Field 1 of a ConfChange (`id`) is skipped, and is lost if quorate forwards the change.
+ *
+ * Absent `Data` decodes as `null`, and empty `Data` as an empty array. The data of a configuration entry is
+ * an encoded change. An EntryConfChangeV2 with absent or empty data has `change: null`, which leaves a joint
+ * configuration.
  */
 
 import { confChangeSize, entrySize, varintSize } from '../core/entry-size.ts'

@@ -1,6 +1,12 @@
 /**
  * Encoding of raftpb.HardState, ConfState and Snapshot. Hex literals are field tags; see `wireType` in
  * bytes.ts.
+ *
+ *     HardState  1 term, 2 vote (0 for none), 3 commit
+ *     ConfState  1 voters, 2 learners, 3 voters_outgoing, 4 learners_next, 5 auto_leave
+ *     Snapshot   1 data (absent if empty), 2 metadata (1 conf_state, 2 index, 3 term)
+ *
+ * Lists are written unpacked, and both forms are accepted.
  */
 
 import { bytesSize, varintSize } from '../core/entry-size.ts'

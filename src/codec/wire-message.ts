@@ -1,6 +1,25 @@
 /**
- * Encoding of raftpb.Message. Field numbers above 1000 are quorate extensions
- * (docs/reference/formats.md). Hex literals are field tags; see `wireType` in bytes.ts.
+ * Encoding of raftpb.Message. Hex literals are field tags; see `wireType` in bytes.ts. Zero-valued fields are
+ * written wherever etcd writes them, and an absent field decodes as 0 or `null`.
+ *
+ * | Field | Name         | Used by                                                                          |
+ * |-------|--------------|----------------------------------------------------------------------------------|
+ * | 1     | `type`       | All; the numbers are etcd's                                                      |
+ * | 2, 3  | `to`, `from` | All                                                                              |
+ * | 4     | `term`       | All except MsgProp and MsgReadIndex                                              |
+ * | 5     | `logTerm`    | MsgApp `prevLogTerm`; MsgVote, MsgPreVote `lastLogTerm`; MsgAppResp `hint.term`  |
+ * | 6     | `index`      | MsgApp `prevLogIndex`; MsgVote, MsgPreVote `lastLogIndex`; MsgAppResp `match` or |
+ * |       |              | `rejected`; MsgReadIndexResp `index`                                             |
+ * | 7     | `entries`    | MsgApp; MsgProp, without term and index; MsgReadIndex, MsgReadIndexResp: one     |
+ * |       |              | entry whose data is `context`                                                    |
+ * | 8     | `commit`     | MsgApp, MsgHeartbeat                                                             |
+ * | 9     | `snapshot`   | MsgSnap                                                                          |
+ * | 10    | `reject`     | MsgAppResp, MsgVoteResp, MsgPreVoteResp; only written if it is set               |
+ * | 11    | `rejectHint` | MsgAppResp `hint.index`                                                          |
+ * | 12    | `context`    | MsgHeartbeat, MsgHeartbeatResp; MsgVote, MsgPreVote with `transfer`              |
+ *
+ * Fields 13 and 14 (`vote`, `responses`) belong to etcd's local storage messages, and are skipped. Field
+ * numbers above 1000 are quorate extensions; see {@link tags}.
  */
 
 import { bytesSize, contentSize, entrySize, varintSize } from '../core/entry-size.ts'
@@ -61,7 +80,20 @@ export class WireMessage {
   }
 }
 
-/** Tags of the fields that etcd does not have: `fieldNumber * 8 + wireType`. */
+/**
+ * Tags of the fields that etcd does not have, and skips: `fieldNumber * 8 + wireType`. Each field is absent
+ * if it is `null`, as are a `priority` of 0 and a false `requireQuorum`.
+ *
+ * | Field      | Type    | Used by                                                                    |
+ * |------------|---------|----------------------------------------------------------------------------|
+ * | 1001       | uint64  | MsgApp, MsgAppResp, MsgSnap (ADR 0005)                                     |
+ * | 1002       | int64   | MsgVote, MsgPreVote                                                        |
+ * | 1003, 1004 | uint64  | MsgVote, MsgPreVote and their responses                                    |
+ * | 1005       | bytes   | All, if the codec has the `cluster` option: that name in UTF-8             |
+ * | 1006       | bool    | MsgReadIndex: confirm with a quorum even if the leader holds a lease       |
+ * | 1007       | fixed64 | All: identifies the cluster of the sending `RaftNode`                      |
+ * | 1008       | fixed64 | All: identifies the sending process                                        |
+ */
 const tags = {
   session: 1001 * 8,
   priority: 1002 * 8,

@@ -37,8 +37,8 @@ export interface ProposeOptions extends CallOptions {
    * dropped before its key, and a retry then fails with `ResultOutdatedError`.
    *
    * Another command with the same key is refused with `idempotency-key-reused`. Commands are compared by 128
-   * bits of the SHA-256 of their encoding. A key that was stored below format level 2 has only a CRC-32, which
-   * a crafted command can match.
+   * bits of the SHA-256 of their encoding. A key that was stored below format level 2 has only a CRC-32,
+   * which a crafted command can match.
    */
   readonly idempotencyKey?: string | undefined
   /**

@@ -1,5 +1,5 @@
 /**
- * The encoding of normal log entries (docs/reference/formats.md).
+ * The encoding of normal log entries.
  *
  * An entry holds the cluster time and one or more envelopes. An envelope holds one operation, and says who
  * proposed it. An operation is a command for the state machine, or one of the node's own changes to the
@@ -8,6 +8,13 @@
  * A proposer encodes each envelope as an entry of its own (`encodeEnvelope`), and joins small entries
  * (`packEntries`). The leader fills in the time (`setTime`), and every node decodes the committed entry
  * (`decodeEnvelopes`).
+ *
+ *     entry    = timestamp:u48 elapsed:u48 count:u8 envelope+
+ *     envelope = incarnation proposal kind:u8 fields
+ *
+ * The times are big-endian milliseconds, and are ignored unless an operation has a time (`hasTime`). Other
+ * integers are unsigned LEB128 varints. A string or a command is preceded by its length in bytes. The
+ * operations of an entry have the same time and consecutive revisions. An entry without data is skipped.
  */
 
 import { withHead } from '../../base/headroom.ts'
@@ -102,13 +109,42 @@ export interface Envelope {
   readonly operation: Operation
 }
 
-/** The byte that identifies an operation. The fields of the operation follow it. */
+/**
+ * The byte that identifies an operation. The fields of the operation follow it:
+ *
+ * | Kind                  | Fields                                                                       |
+ * |-----------------------|------------------------------------------------------------------------------|
+ * | `command`             | Command                                                                      |
+ * | `sessionCommand`      | Session id, sequence number, acknowledged sequence number, command           |
+ * | `keyedCommand`        | Key, command                                                                 |
+ * | `keyedSessionCommand` | Key, then the fields of `sessionCommand`                                     |
+ * | `openSession`         | A random number, from which the id is derived                                |
+ * | `closeSession`        | Session id                                                                   |
+ * | `admit`               | Node id, storage id                                                          |
+ * | `requestChecksums`    | None                                                                         |
+ * | `reportChecksum`      | Node id, index, checksum string, the node's version of the application       |
+ * | `activateVersion`     | Version, format level, `confIndex` or 0                                      |
+ * | `revertVersion`       | Version                                                                      |
+ * | `skipTo`              | Index                                                                        |
+ * | `startRevisions`      | Revision. The operation is ignored unless the cluster's revision is 0        |
+ *
+ * These prefixes may precede the kind of a command, in this order:
+ *
+ * | Kind                  | Fields                                                                       |
+ * |-----------------------|------------------------------------------------------------------------------|
+ * | `evaluated`           | Counter; term and counter of the previous effect; the command's CRC-32, or 0 |
+ * |                       | without a key; revision, term, timestamp, elapsed time, version              |
+ * | `evaluatedWithDigest` | The 16 bytes of the digest, then the fields of `evaluated`                   |
+ * | `called`              | `minVersion` and version of the caller's definition                          |
+ * | `conditional`         | A fence, as the JSON array of the machine, the lease's key and the token     |
+ * | `versioned`           | Version                                                                      |
+ */
 const kinds = {
   command: 0,
   sessionCommand: 1,
   closeSession: 3,
   admit: 4,
-  /** The two legacy kinds are only read. */
+  /** The two legacy kinds are only read. They have the fields of the keyed kinds. */
   legacyKeyedCommand: 5,
   requestChecksums: 6,
   reportChecksum: 7,

@@ -8,9 +8,10 @@
  *   result (`results.ts`).
  * - `#results` holds the latest large results.
  *
- * 1.0.0-rc.1 kept every key in `#results` alone. Its commands are marked with `hasLegacyKey`, and replay
- * under that legacy rule. Otherwise a key that was evicted and used again would count as a retry, and an
- * acknowledged command would vanish. The first keyed command without the mark copies the keys to `#outcomes`.
+ * 1.0.0-rc.1 kept every key in `#results` alone: the latest 100,000 keys and 32 MiB, for at most 24 hours.
+ * Its commands are marked with `hasLegacyKey`, and replay under that legacy rule. Otherwise a key that was
+ * evicted and used again would count as a retry, and an acknowledged command would vanish. The first keyed
+ * command without the mark copies the keys to `#outcomes`.
  */
 
 import type { Revision } from '../../common/api/state-machine.ts'

@@ -37,8 +37,8 @@ interface Block {
    */
   readonly data: ByteWriter
   /**
-   * `digestBytes` for each key, up to the last key that has a digest. Zeros stand for a key without one. Bytes
-   * that have been written never change.
+   * `digestBytes` for each key, up to the last key that has a digest. Zeros stand for a key without one.
+   * Bytes that have been written never change.
    */
   readonly digests: ByteWriter
   readonly keys: string[]

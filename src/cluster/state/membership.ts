@@ -29,7 +29,8 @@ import {
 } from '../api/members.ts'
 
 /**
- * What a configuration change does besides changing the `ConfState`. It is stored in the context, as JSON.
+ * What a configuration change does besides changing the `ConfState`. It is stored in the context, as JSON,
+ * such as `{"addresses":{"4":"10.0.0.4:7000"},"names":{"4":"app-3"}}`. Any other context is ignored.
  */
 export interface ChangeContext {
   readonly addresses?: Addresses

@@ -13,7 +13,20 @@ export type RecordChanges = Map<string, Uint8Array | null>
 /** The key of the record that binds a database to one log. */
 export const ownerKey = 'owner'
 
-/** The part of each key before its first slash. */
+/**
+ * The part of each key before its first slash.
+ *
+ * | Type                | Value                                                                          |
+ * |---------------------|--------------------------------------------------------------------------------|
+ * | `applied`           | Varints: last applied index and term, timestamp, elapsed time, revision        |
+ * | `membership`        | JSON (`membership.ts`)                                                         |
+ * | `version`           | The version of the application in decimal, if it is above 1                    |
+ * | `formatLevel`       | The format level in decimal, if it is above 1                                  |
+ * | `head`              | JSON: the term and the counter of the last applied effect, if there is one     |
+ * | `session`, `result` | Client sessions (`session-table.ts`)                                           |
+ * | `outcomes`, `keys`  | Blocks of idempotency keys (`idempotency-keys.ts`, `key-table.ts`)             |
+ * | `digests`           | From format level 2 on, the digests of the block named by the rest of the key  |
+ */
 const recordTypes = /* @__PURE__ */ new Set([
   ownerKey,
   'applied',

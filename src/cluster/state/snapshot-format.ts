@@ -5,7 +5,8 @@
  *     header = "qs" version:u8 frame* end
  *     frame  = length:u32 (key value)*
  *
- * `end` is a frame of length 0. Lengths are big-endian.
+ * `end` is a frame of length 0. The length of a frame is big-endian. A key and a value are each preceded by
+ * their length as a varint (`records.ts` lists the keys). Version 4 has no records of the type `outcomes`.
  */
 
 import { isUnsupportedFormat } from '../../base/errors.ts'

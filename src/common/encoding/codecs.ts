@@ -1,8 +1,14 @@
 /**
  * Built-in codecs for commands and results.
  *
- * The default codec writes JSON if that represents the value exactly, and otherwise `!` followed by typed
- * JSON. Machines also write a long string as `'` followed by the string (docs/reference/formats.md).
+ * The default codec encodes a value as a text in UTF-8, whose first character gives its form. A command or a
+ * result that is `undefined` has no bytes.
+ *
+ * - `!` precedes typed JSON (`typed-json.ts`), for a value that JSON cannot represent exactly.
+ * - `'` precedes a string as it is. Only machines use this form, for a long string without a lone surrogate.
+ * - `~` precedes the form that only 1.0.0-rc.1 wrote (`old-values.ts`). The results of its keyed commands
+ *   keep that form, because their sizes decide which keys are evicted.
+ * - Any other text is JSON.
  */
 
 import { unshared } from '../../base/headroom.ts'

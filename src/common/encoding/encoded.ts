@@ -1,6 +1,9 @@
 /**
- * Encoded values, and the container in which they travel (docs/reference/formats.md). A large value is
- * bytes, which are copied without escaping or conversion. A small value is a string, which takes less memory.
+ * Encoded values, and the container in which they travel. A large value is bytes, which are copied without
+ * escaping or conversion. A small value is a string, which takes less memory.
+ *
+ * A container is the byte `ff`, and then a text and its attachments, each preceded by its length in bytes as
+ * a varint. A value is bytes if it is a container, or has at least 2,048 characters.
  */
 
 import { allocateBody, withHead } from '../../base/headroom.ts'

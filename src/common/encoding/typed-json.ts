@@ -2,6 +2,18 @@
  * Typed JSON represents the values that JSON lacks, at nearly the speed of JSON. It is a pair of a list of
  * marks and a JSON value. The values in the latter are counted depth-first, each container before its items.
  * A mark is two numbers: the distance from the previous marked value, and the type that the value stands for.
+ * The count starts at 1, so `![[2,3,1,2],[0,"7"]]` is `[new Date(0), 7n]`.
+ *
+ * | Type | Stands for                    | JSON                                                  |
+ * |------|-------------------------------|-------------------------------------------------------|
+ * | 0    | `undefined`                   | `null`                                                |
+ * | 1    | `NaN`, an infinity or `-0`    | A string                                              |
+ * | 2    | `BigInt`                      | A decimal string                                      |
+ * | 3    | `Date`                        | Milliseconds since 1970, or `null` if it is invalid   |
+ * | 4    | `Map`                         | An array of pairs                                     |
+ * | 5    | `Set`                         | An array                                              |
+ * | 6    | An object without a prototype | An object                                             |
+ * | 7, 8 | `Uint8Array`, `Buffer`        | A string in base64, or `null` for the next attachment |
  *
  * This is not a library, because a library would replace neither the validation of each value at its write
  * (ADR 0022) nor the reader of rc.1's values.

@@ -101,8 +101,8 @@ export class Permissions {
    * result, or make that caller's command pass for a retry.
    *
    * Such a key must therefore start with the client's name. That also lets the client retry its own commands
-   * from before the activation of digests. The member must not add the prefix itself: a retry through a member
-   * with other permissions would have another key, and would be applied again.
+   * from before the activation of digests. The member must not add the prefix itself: a retry through a
+   * member with other permissions would have another key, and would be applied again.
    */
   #assertSafeKey(owners: readonly string[], key: string, machine: string, keys: KeyState): void {
     const client = owners.find((name) => !key.startsWith(`${name}:`))

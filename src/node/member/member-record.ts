@@ -1,6 +1,8 @@
 /**
- * A small file beside the log that names a member's cluster and its peers (docs/reference/formats.md).
+ * A small file beside the log that names a member's cluster and its peers.
  * A member whose log is corrupt needs it to find that cluster again, because its options may be obsolete.
+ *
+ * The file has a line of JSON, and then that line's CRC-32 in decimal.
  */
 
 import { basename, dirname } from 'node:path'

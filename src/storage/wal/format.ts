@@ -1,6 +1,13 @@
 /**
- * The on-disk format of records, segment headers and the manifest. See
- * docs/reference/formats.md#storage-format.
+ * The on-disk format of records, segment headers and the manifest. ADR 0011 explains the design, and
+ * docs/reference/formats.md#storage-format lists the files.
+ *
+ * - Fixed-width integers are little-endian. All others are unsigned protobuf varints, at most 2^53 - 1.
+ * - A string is a varint length followed by UTF-8. Bytes have the same length prefix.
+ * - Checksums are zlib's CRC-32.
+ *
+ * Any change to a binary layout needs a new version. A later release may add fields to JSON metadata, which
+ * earlier releases ignore and may drop.
  */
 
 import { crc32 } from 'node:zlib'
@@ -16,6 +23,24 @@ export const maxPayloadSize: number = 2 ** 30
 
 const padding = 0xa5
 
+/**
+ * A record has a 32-byte header, a payload, and 1 to 8 padding bytes that align the next record to 8 bytes.
+ * Each field of the header is a u32:
+ *
+ * | Offset | Field                                                                         |
+ * |--------|-------------------------------------------------------------------------------|
+ * | 0      | Length of the payload                                                         |
+ * | 4      | XOR mask applied to the payload, low byte first; usually 0                    |
+ * | 8      | Record number modulo 2^32, starting at 1 and continuing across segments       |
+ * | 12     | Reserved; 0                                                                   |
+ * | 16     | Offset of the record in its file                                              |
+ * | 20     | Checksum of the previous record; 0 for record 1                               |
+ * | 24     | CRC-32 of the masked payload                                                  |
+ * | 28     | Checksum: CRC-32 of bytes 0 to 27, seeded with the segment header's checksum  |
+ *
+ * The mask ensures that a record has a nonzero byte in every sector that it touches. The unwritten parts of a
+ * segment are zeros, so recovery can recognize an unwritten sector.
+ */
 export interface RecordHeader {
   readonly length: number
   readonly mask: number
@@ -230,6 +255,14 @@ export function parseSequence(name: string): number | null {
   return /^[0-9a-f]{16}\.wal$/.test(name) ? Number.parseInt(name, 16) : null
 }
 
+/**
+ * A segment is a header of 512 bytes, then records, then zeros.
+ *
+ *     header   = "QRTE-WAL" version:u32 identity sequence firstNumber prevChecksum size zeros checksum:u32
+ *     identity = cluster:string node:string walId:string
+ *
+ * The checksum covers all preceding bytes.
+ */
 export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   const writer = new ByteWriter(segmentHeaderSize)
   beginHeader(writer, segmentMagic)
@@ -265,7 +298,7 @@ export function decodeSegmentHeader(bytes: Uint8Array, file: string): SegmentHea
 
 /**
  * Writes the magic and the version. These and the final checksum must keep their positions in every format
- * version.
+ * version, so that a newer format is not mistaken for corruption.
  */
 function beginHeader(writer: ByteWriter, magic: string): void {
   writer.raw(new TextEncoder().encode(magic))
@@ -352,7 +385,15 @@ export interface Manifest {
   readonly segments: readonly ListedSegment[]
 }
 
-/** Replaces the manifest atomically. */
+/**
+ * Replaces the manifest atomically.
+ *
+ *     manifest = "QRTE-MAN" version:u32 identity 0:u8 count segment* 0:u8 checksum:u32
+ *     segment  = sequence seed start [end]
+ *
+ * `start` and `end` are each a record number and the checksum of the record before it. The newest segment has
+ * no `end`. Records after `end` are ignored.
+ */
 export function* writeManifest(directory: string, manifest: Manifest): FileSteps {
   yield* writeFileAtomic(directory, manifestFile, encodeManifest(manifest))
 }

@@ -1,6 +1,5 @@
 /**
- * Both ends of an `admin` connection, which carries one request of the `quorate-raft` command
- * (docs/reference/formats.md).
+ * Both ends of an `admin` connection, which carries one request of the `quorate-raft` command.
  *
  * The dialer sends a `request` frame. The listener sends any number of `data` frames, then a `response`
  * frame, and a `pong` at each ping interval in between. The dialer cancels the request by closing the

@@ -1,6 +1,6 @@
 /**
- * Both ends of a `client` connection (docs/reference/formats.md). Each `data` frame carries one message of
- * a client or of its member.
+ * Both ends of a `client` connection. Each `data` frame carries one message of a client or of its member
+ * (client/protocol.ts).
  */
 
 import { isUtf8 } from 'node:buffer'

@@ -1,10 +1,17 @@
 /**
- * The rule for source addresses, for members and clients (docs/reference/formats.md#source-addresses).
+ * The rule for source addresses, for members and clients.
  *
  * After a member has moved, a DNS cache may return its former IP address for a while. The source address of
  * the member's connections is then the only way to find the member. A source is just a guess, because the
  * address may belong to a proxy, or by now to another process. If that process were believed, a member would
  * warn about correct addresses, or take another cluster with the same credentials for its own.
+ *
+ * - A source is tried only if the member's recorded address has a host name, and fails.
+ * - A member tells the peers that connect to it, and its clients, the sources that it has observed itself:
+ *   one per member, and never a loopback address. Sources are not stored or relayed, and never replace the
+ *   recorded address.
+ * - Only the expected member of the same cluster is accepted at a source. Anything else counts as
+ *   unreachable, without a warning.
  */
 
 import { isIP } from 'node:net'

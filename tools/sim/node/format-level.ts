@@ -1,4 +1,6 @@
-/** Checks what a cluster writes at each format level. With the fault kind `activation`, it starts at level 1. */
+/**
+ * Checks what a cluster writes at each format level. With the fault kind `activation`, it starts at level 1.
+ */
 
 import { Buffer } from 'node:buffer'
 import type { StateObserver } from '../../../src/cluster/api/internals.ts'

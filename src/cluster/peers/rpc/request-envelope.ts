@@ -1,6 +1,5 @@
 /**
- * The encoding of everything that is sent with `ClusterTransport.request`, and of the responses
- * (docs/reference/formats.md).
+ * The encoding of everything that is sent with `ClusterTransport.request`, and of the responses.
  *
  * A request is a length-prefixed JSON header followed by length-prefixed payloads. The header's
  * `type` selects the row of {@link validators} that validates the header. A response is JSON:
