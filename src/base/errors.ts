@@ -2,54 +2,230 @@
 
 /** Stable error codes. Messages may change between versions; codes do not. */
 export type RaftErrorCode =
-  | 'ERR_INVALID_OPTION'
-  | 'ERR_INVALID_ARGUMENT'
-  | 'ERR_INVALID_MESSAGE'
-  | 'ERR_LOCAL_MESSAGE'
-  | 'ERR_CONF_CHANGE'
-  | 'ERR_READY_MISUSE'
-  | 'ERR_REENTRANT'
-  | 'ERR_UNAVAILABLE'
-  | 'ERR_SNAPSHOT_OUT_OF_DATE'
-  | 'ERR_LOG_LOST'
-  | 'ERR_SHUT_OUT'
-  | 'ERR_STORAGE'
-  | 'ERR_UNSUPPORTED_FORMAT'
-  | 'ERR_UNSUPPORTED_RUNTIME'
-  | 'ERR_CODEC'
-  | 'ERR_INVARIANT'
+  // Requests.
+  /**
+   * `RefusedError`: the request had no effect, so a retry is safe. Its `reason` says whether a retry can
+   * help.
+   */
   | 'ERR_REFUSED'
-  | 'ERR_PERMISSION_DENIED'
+  /**
+   * `OutcomeUnknownError`: the request may have taken effect, or may do so later. A retry is safe only with
+   * the same idempotency key, and does not help if the `reason` is `session-expired`.
+   */
   | 'ERR_OUTCOME_UNKNOWN'
-  | 'ERR_CHANGE_INCOMPLETE'
-  | 'ERR_SHUTDOWN_TIMEOUT'
-  | 'ERR_STATE_MACHINE'
-  | 'ERR_DATABASE_MISMATCH'
-  | 'ERR_INITIAL_STATE'
-  | 'ERR_APP_VERSION'
+  /**
+   * The member's `permissions` do not allow the client's call, which had no effect. Grant the access that the
+   * message names. If the message concerns the idempotency key, run `quorate-raft activate`, and never change
+   * the key of a retry. If an earlier attempt is in doubt, the caller receives an `OutcomeUnknownError`
+   * instead.
+   */
+  | 'ERR_PERMISSION_DENIED'
+  /** `CommandRejectedError`: the state machine rejected the command, with its own `reason` and `details`. */
   | 'ERR_COMMAND_REJECTED'
+  /**
+   * `HandlerError`: a command, a query or a schema of a machine has failed, and the call has changed nothing.
+   * The `reason` is `exception`, `too-slow` or `too-large`. A retry usually needs corrected code. If a
+   * failover has left an earlier attempt in doubt, the caller receives an `OutcomeUnknownError` instead.
+   */
   | 'ERR_HANDLER_FAILED'
-  | 'ERR_JOIN'
-  | 'ERR_BACKUP'
-  | 'ERR_CONFORMANCE'
+  /**
+   * `ResultCodecError`: the command was applied, but its result cannot be serialized. Do not retry, but
+   * change the result or the codec.
+   */
   | 'ERR_RESULT_CODEC'
+  /**
+   * `ResultOutdatedError`: an earlier call with the same idempotency key was applied, but its result is no
+   * longer stored, or is from another version. Read the current state with a query.
+   */
   | 'ERR_RESULT_OUTDATED'
+  /**
+   * `PositionError`: a watcher cannot continue from its position, which is `expired` or `unknown`. Read the
+   * state, and watch from its position.
+   */
   | 'ERR_WATCH_POSITION'
+  /**
+   * `LockLostError`: a lock is no longer held. You may request it again, but another holder may have run
+   * since.
+   */
   | 'ERR_LOCK_LOST'
-  | 'ERR_TRANSPORT_LISTEN'
-  | 'ERR_TRANSPORT_INSECURE'
-  | 'ERR_TRANSPORT_HANDSHAKE'
-  | 'ERR_TRANSPORT_CONNECTION'
-  | 'ERR_TRANSPORT_MESSAGE'
-  | 'ERR_TRANSPORT_HANDLER'
-  | 'ERR_TRANSPORT_REQUEST_FAILED'
-  | 'ERR_TRANSPORT_STOPPED'
-  | 'ERR_WAL_CORRUPT'
-  | 'ERR_WAL_ID_MISMATCH'
+  /**
+   * `IncompleteChangeError`: a membership change stopped between two steps, for its `reason`. Repeating the
+   * change resumes it.
+   */
+  | 'ERR_CHANGE_INCOMPLETE'
+  /**
+   * `UsageError`: the call is invalid and had no effect. Examples are an empty batch, and a command that
+   * cannot be encoded or exceeds `maxCommandBytes`.
+   */
+  | 'ERR_INVALID_ARGUMENT'
+  /**
+   * `OptionsError`: the option named by `option` is unknown, invalid or conflicts with another. The call had
+   * no effect.
+   */
+  | 'ERR_INVALID_OPTION'
+  // Starting, running and stopping.
+  /**
+   * `JoinError`: a new node could not join. After `unreachable` or `timeout`, start it again once the cluster
+   * has a quorum and can reach it. After `rejected`, `name-in-use` or `other-cluster`, follow the message.
+   */
+  | 'ERR_JOIN'
+  /**
+   * `StateMachineError`: the state machine threw `cause`. Fatal, except in `snapshot` and `checksum`. A
+   * restart helps if the cause is local and has ended. See
+   * `quorate-raft/docs/guide/raft-node.md#when-apply-throws`.
+   */
+  | 'ERR_STATE_MACHINE'
+  /**
+   * `DatabaseMismatchError`, fatal: the database of an on-disk state machine does not match the log. See
+   * `quorate-raft/docs/guide/on-disk-state.md#when-the-database-and-the-log-disagree`.
+   */
+  | 'ERR_DATABASE_MISMATCH'
+  /**
+   * Fatal: an initial member was interrupted while it bootstrapped, and has restarted with an initial state
+   * other than the agreed one. Start it with its earlier state, or delete its data.
+   */
+  | 'ERR_INITIAL_STATE'
+  /**
+   * `VersionError`, fatal: the cluster or the backup needs the version `required` of the application, which
+   * this code does not support or skips. No data is lost. Run a release that has that version.
+   */
+  | 'ERR_APP_VERSION'
+  /**
+   * This version of quorate cannot read the format of a write-ahead log, a backup, a snapshot or a log entry,
+   * or the cluster has a later format level. That is fatal for a node, but no data is lost. Upgrade
+   * `quorate-raft`. Data of an earlier format needs the version that wrote it.
+   */
+  | 'ERR_UNSUPPORTED_FORMAT'
+  /** The runtime is too old, so upgrade it. Nothing was written. */
+  | 'ERR_UNSUPPORTED_RUNTIME'
+  /**
+   * `ShutOutError`: the node's data was cloned or rolled back. It keeps running, and refuses requests with
+   * the reason `shut-out`. Follow the advice of `quorate-raft status`.
+   */
+  | 'ERR_SHUT_OUT'
+  /**
+   * `LogLostError`, fatal: a `RawNode`, or a node with an `id`, has lost some or all of the data that it had
+   * stored durably. Add it under a new id.
+   */
+  | 'ERR_LOG_LOST'
+  /**
+   * `StorageError`, fatal: a read of the storage threw `cause`, or the storage violated its contract. Start
+   * the node again once the storage works. If a write of your own storage fails, the node stops with another
+   * error.
+   */
+  | 'ERR_STORAGE'
+  /**
+   * `InvariantError`, fatal: an internal invariant is violated, by a library bug, mutated data, or a `trace`
+   * or `random` function that threw. A restart helps unless the cause recurs. Report it if your code is not
+   * the cause.
+   */
+  | 'ERR_INVARIANT'
+  /**
+   * `ShutdownTimeoutError`: the node has stopped, but a write or a call to the state machine is still in
+   * flight. Exit the process.
+   */
+  | 'ERR_SHUTDOWN_TIMEOUT'
+  /** `BackupError`: a backup is truncated or corrupt. Nothing was restored. Use another backup. */
+  | 'ERR_BACKUP'
+  // The write-ahead log.
+  /**
+   * `WalError`: the directory is open in this process or another. Retry once that node has stopped, and after
+   * a worker thread has failed, wait for its `exit` event. A copy of a running member's directory includes
+   * its lock, so use an empty one instead. If the other node cannot be checked, see
+   * `quorate-raft/docs/reference/formats.md#locking`.
+   */
   | 'ERR_WAL_LOCKED'
+  /**
+   * `WalError`: the directory belongs to another member or cluster. Check `directory`, `name` and `cluster`.
+   */
+  | 'ERR_WAL_ID_MISMATCH'
+  /**
+   * `WalError`: durable data is damaged, missing or unreadable. It is kept. `openNode` repairs it, and
+   * rejects only if it cannot. The `cause` is then the `JoinError` or the I/O error, so retry once that has
+   * ended. With `RaftNode.start`, replace the member's data if the other members have a quorum.
+   */
+  | 'ERR_WAL_CORRUPT'
+  /** `WalError`: the disk is full, and the call had no effect. Retry once there is free space. */
   | 'ERR_WAL_FULL'
+  /**
+   * `WalError`: an I/O error occurred. Check the disk, the permissions and the limit on open files. After a
+   * failed write, open the log again before you retry.
+   */
   | 'ERR_WAL_FAILED'
+  /** `WalError`: the log has been closed. Open it again. */
   | 'ERR_WAL_CLOSED'
+  // The TCP transport.
+  /**
+   * `TransportError`: the node cannot start, because it cannot listen. Usually the port is in use, or the
+   * address is not local. Workers of `node:cluster` cannot share a port.
+   */
+  | 'ERR_TRANSPORT_LISTEN'
+  /**
+   * `TransportError`: the node cannot start, because an address is not loopback, and the connection would not
+   * be encrypted. Pass `secret` or `tls`.
+   */
+  | 'ERR_TRANSPORT_INSECURE'
+  /**
+   * `TransportError`: the peer has another cluster name, identity, secret, CA or protocol, or a member's
+   * `permissions` do not list the client. Compare the options of both sides.
+   */
+  | 'ERR_TRANSPORT_HANDSHAKE'
+  /**
+   * `TransportError`: a connection could not be opened or accepted, timed out, or delivered an invalid frame.
+   * A retry can help.
+   */
+  | 'ERR_TRANSPORT_CONNECTION'
+  /**
+   * `TransportError`: one message or snapshot could not be sent or received. A retry can help, unless it is
+   * too large or malformed.
+   */
+  | 'ERR_TRANSPORT_MESSAGE'
+  /** `TransportError`: this node's `TransportHandler` threw. Correct the handler. */
+  | 'ERR_TRANSPORT_HANDLER'
+  /** `TransportError`: a request got no response. A retry is safe if `mayHaveArrived` is `false`. */
+  | 'ERR_TRANSPORT_REQUEST_FAILED'
+  /** `TransportError`: the transport was used before `start` or after `stop`. */
+  | 'ERR_TRANSPORT_STOPPED'
+  // These reach only code that uses RawNode, a storage or the codec directly.
+  /**
+   * `MessageError`: a message is malformed or misrouted, or contradicts the protocol. It had no effect.
+   * Discard it, and check the peer and the transport.
+   */
+  | 'ERR_INVALID_MESSAGE'
+  /**
+   * `MessageError`: `step` received a local message, such as `MsgHup`, or a storage response that is not its
+   * own. It had no effect. Call the corresponding method instead.
+   */
+  | 'ERR_LOCAL_MESSAGE'
+  /**
+   * `ReadyMisuseError`: the caller violated the contract of `Ready`. The call had no effect. Correct the
+   * loop.
+   */
+  | 'ERR_READY_MISUSE'
+  /**
+   * `UsageError`: `RawNode` was called from `trace`, `random` or a storage method. The call had no effect.
+   * Repeat it once the current call has returned.
+   */
+  | 'ERR_REENTRANT'
+  /** `ConfChangeError`: a change violates its `rule` in the current configuration, and had no effect. */
+  | 'ERR_CONF_CHANGE'
+  /**
+   * A storage call named an index after the allowed range, and had no effect. Retry once the log has reached
+   * that index.
+   */
+  | 'ERR_UNAVAILABLE'
+  /** The storage already has a snapshot at least as recent, or the index is 0. The call had no effect. */
+  | 'ERR_SNAPSHOT_OUT_OF_DATE'
+  /**
+   * A message or an entry cannot be encoded or decoded. The call had no effect, and a retry does not help.
+   */
+  | 'ERR_CODEC'
+  // Test tools.
+  /**
+   * A test tool found that your storage, transport, Ready loop or state machine violates its contract, or
+   * that replicas differ.
+   */
+  | 'ERR_CONFORMANCE'
 
 /** Stands in for a value that may be a secret. */
 export const redacted: unique symbol = Symbol('redacted')

@@ -2,6 +2,7 @@
 
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { extname, posix } from 'node:path'
+import { withErrorSections } from './errors.ts'
 import { lessons } from './lessons.ts'
 import { slugify } from './links.ts'
 
@@ -14,7 +15,7 @@ const linkOutsideCode = /^ *```[^]*?^ *```$|`[^`\n]*`|!\[[^\]]*\]\(([^)]+\.svg)\
 /** This page has a section for each lesson of the visualizer, with the lesson's title as its heading. */
 export const lessonsPage = 'docs/guide/concepts.md'
 
-/** This page has a table row for each error code. */
+/** On the site, this page also describes each error code and refusal reason. */
 export const errorsPage = 'docs/reference/errors.md'
 
 /** Returns the path on the site of a file or a directory of the repository. */
@@ -79,22 +80,6 @@ function withRepositoryLinks(text: string, directory: string): string {
     /`([\w/.-]+\.md)(#[\w-]+)?`\s+in\s+the\s+repository/g,
     (_, file: string, anchor: string | undefined) =>
       `[${titleOf(readFileSync(file, 'utf8'))}](${posix.relative(directory, file)}${anchor ?? ''})`,
-  )
-}
-
-/**
- * Turns the row of each error code into a section, because a search result or a link can point only to a
- * heading.
- */
-function withErrorSections(text: string): string {
-  return text.replaceAll(
-    /^\| Code.* \| (.+) \|\n\|-.*\n((?:\|.*\n)+)/gm,
-    (_, question: string, rows: string) =>
-      rows.replaceAll(
-        /^\| `(\w+)`(?:<br>(\S+))? \| (.+) \| (.+) \|$/gm,
-        (_row, code: string, type: string | undefined, meaning: string, answer: string) =>
-          `### ${code}\n\n${type === undefined ? '' : `${type}: `}${meaning}\n\n**${question}** ${answer}\n`,
-      ),
   )
 }
 

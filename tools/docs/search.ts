@@ -8,8 +8,8 @@ import { basename, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import MiniSearch, { type Options, type SearchOptions } from 'minisearch'
 import { searches } from './contents.ts'
+import { errorCodes } from './errors.ts'
 import { listFiles } from './files.ts'
-import { errorsPage } from './pages.ts'
 
 export const options: Pick<Options, 'tokenize' | 'processTerm'> = {
   // An error code is also a term as a whole, because its words are common.
@@ -68,13 +68,13 @@ export async function checkSearch(outDir: string): Promise<string[]> {
     if (found.some((id) => id.endsWith(expected))) return []
     return [`The search for "${query}" finds ${found.join(', ') || 'nothing'} instead of ${expected}`]
   }
-  const codes = new Set(readFileSync(errorsPage, 'utf8').match(/(?<=`)ERR_\w+(?=`)/g))
+  const codes = errorCodes().map(({ name }) => name)
   const exportPages = listFiles(outDir, '.html').filter((page) => /\/(classes|functions)\//.test(page))
   const methodsOf = (page: string): string[] =>
     readFileSync(join(outDir, page), 'utf8').match(/(?<=<h3 id="\w+"[^>]*>)\w+(?=\(\))/g) ?? []
   return [
     ...Object.entries(searches).flatMap(([query, expected]) => check(query, expected, 1)),
-    ...[...codes].flatMap((code) => check(code, `reference/errors.html#${code.toLowerCase()}`, 1)),
+    ...codes.flatMap((code) => check(code, `reference/errors.html#${code.toLowerCase()}`, 1)),
     ...exportPages.flatMap((page) => {
       const name = basename(page, '.html')
       return check(name, `${page}#${name.toLowerCase()}`, 3)

@@ -7,13 +7,19 @@ import { describeCause, isRaftError, isUnsupportedFormat, RaftError } from '../.
 import { LogLostError } from '../../core/errors.ts'
 import type { EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
 
-/** The reason for a {@link RefusedError}. */
+/**
+ * The reason for a {@link RefusedError}. A retry is always safe, but does not always help.
+ *
+ * Members give each other `not-leader`, `leadership-lost`, `transferring`, `unreachable` and `name-in-use`. A
+ * node handles these itself, so you see them only in logs or in a `cause`.
+ */
 export type RefusalReason =
   /** The node that was to carry out the request is not the leader, or not yet ready to act as one. */
   | 'not-leader'
   /**
-   * The request could not complete within its timeout at the current throughput, or too many requests are
-   * waiting.
+   * The request could not complete within its timeout at the current throughput, too many requests are
+   * waiting, `maxPendingBytes` is reached, or there is no room for a new idempotency key. Retry after
+   * `retryAfterMs`.
    */
   | 'overloaded'
   /** A leadership transfer is in progress. */
@@ -43,60 +49,107 @@ export type RefusalReason =
   | 'transferee-not-ready'
   /** A member with the same name is running. */
   | 'name-in-use'
-  /** The idempotency key was used with a different command. */
+  /** The idempotency key was used with a different command. Use a new key for each distinct command. */
   | 'idempotency-key-reused'
-  /** The lock, leadership or run of a job in the option `fence` is no longer held. */
+  /**
+   * The lock, leadership or run of a job in the option `fence` is no longer held. Stop the work, because a
+   * retry needs a new grant.
+   */
   | 'lock-lost'
-  /** The leader's codec cannot decode the command, although this node's can. */
+  /**
+   * The leader's codec cannot decode the command, although this node's can. Other commands are not affected.
+   * Check the command, and that all nodes use the same codec.
+   */
   | 'undecodable-command'
-  /** The leader, or the member of a client, runs a release that lacks the command or its machine. */
+  /**
+   * A name is misspelled, or the leader or the member of a client runs a release that lacks the command or
+   * its machine. During a rollout, retry once it has reached that member.
+   */
   | 'unknown-command'
   /**
    * The machine was waiting for a migration, or for its initial values, until the request timed out. A query
-   * of a map that meets an expired key may also have waited for a command of the leader.
+   * of a map that meets an expired key may also have waited for a command of the leader. / A `local` query
+   * does not wait for that command. A retry can help.
    */
   | 'migrating'
   /**
-   * The release does not understand the machine's data, and waiting does not change that. This reason is
-   * experimental.
+   * The release cannot run the machine on its data, as after a failed migration or a rename. From a watcher,
+   * it means that no migration converts an old event. Waiting does not help, so correct the release or roll
+   * it back. This reason is experimental.
    */
   | 'incompatible-data'
   /**
-   * The client's definition of the machine is older than the `minVersion` of the cluster's release. This
-   * reason is experimental.
+   * The client's definition of the machine is older than the `minVersion` of the cluster's release, or than
+   * an event of its watcher. Retry from a current client. This reason is experimental.
    */
   | 'outdated-client'
-  /** The command would grow the data of the machines beyond the leader's `maxDataBytes`. */
+  /**
+   * The command would grow the data of the machines beyond the leader's `maxDataBytes`. Retry once there is
+   * room.
+   */
   | 'quota-exceeded'
-  /** The command or the machine needs a later version of the application than the one in effect. */
+  /**
+   * The command or the machine needs a later version of the application than the one in effect. Retry once
+   * that version is activated.
+   */
   | 'version-not-active'
-  /** A version cannot be activated, because a member is down or runs an earlier one. */
+  /**
+   * A version cannot be activated, because a member is down or runs an earlier one. Upgrade, start or remove
+   * the members that the message names.
+   */
   | 'version-blocked'
-  /** A new cluster cannot derive its first revision, because the voters' clocks are beyond the year 2200. */
+  /**
+   * A new cluster cannot derive its first revision, because the voters' clocks are beyond the year 2200.
+   * Correct the clocks.
+   */
   | 'wrong-clock'
-  /** The request timed out before submission. */
+  /**
+   * The request timed out before it could take effect. This is the usual result of a lost quorum or a missing
+   * leader. If it persists, check that a majority of the voters is running, and that `apply` is not slow.
+   */
   | 'timeout'
-  /** The signal was aborted before submission. */
+  /** The signal was aborted before submission. A retry needs another signal. */
   | 'aborted'
-  /** The member is still loading its data or joining its cluster. */
+  /**
+   * The member that the `quorate-raft` command asked is still loading its data or joining its cluster, or has
+   * yet to receive the revoked names. Retry later.
+   */
   | 'starting'
-  /** The node is stopping or has stopped. After a fatal error of this node, that error is the `cause`. */
+  /**
+   * The node is stopping or has stopped. After a fatal error of this node, that error is the `cause`. Retry
+   * on another node.
+   */
   | 'stopped'
-  /** The node has been removed from the cluster. */
+  /** The node has been removed from the cluster. Stop it, and retry on another node. */
   | 'removed'
-  /** The node has been shut out. The `cause` is a {@link ShutOutError}. */
+  /** The node has been shut out. The `cause` is a {@link ShutOutError}. Retry on another node. */
   | 'shut-out'
-  /** The cluster was restored or recovered, and another one has a leader. See {@link Health}. */
+  /**
+   * The cluster was restored or recovered, and another one has a leader. See {@link Health}. An operator must
+   * end the split.
+   */
   | 'split'
-  /** A majority of the voters has reported another checksum of the state than this node. */
+  /**
+   * A majority of the voters has reported another checksum of the state than this node. Retry on another
+   * node.
+   */
   | 'diverged'
-  /** The voters that still have their data directories are no majority, so a command would not be durable. */
+  /**
+   * The voters that still have their data directories are no majority, so a command would not be durable. An
+   * operator must bring back or replace the directories.
+   */
   | 'directory-lost'
-  /** The addresses of a client lead to another cluster than the one that it has used, as after a restore. */
+  /**
+   * The addresses of a client lead to another cluster than the one that it has used, as after a restore.
+   * Retry with a new client.
+   */
   | 'cluster-replaced'
-  /** The name in the certificate of a client has been revoked. */
+  /** The name in the certificate of a client has been revoked. Connect with another certificate. */
   | 'revoked'
-  /** The member of a watcher with `failIfStale` is cut off, or has fallen far behind. */
+  /**
+   * The member of a watcher with `failIfStale` is cut off, stalled, lagging or diverged. Watch on another
+   * node, or once this one is ready.
+   */
   | 'stale'
   /** The transport could not deliver the request to a peer. */
   | 'unreachable'
@@ -303,7 +356,10 @@ function saysNotApplied(error: unknown): boolean {
  */
 export class CommandRejectedError<Details = unknown> extends RaftError {
   static override readonly name = 'CommandRejectedError'
-  /** The application's code for the rejection. */
+  /**
+   * The application's code for the rejection. It is `undecodable-rejection` if this node cannot decode the
+   * reason and the `details` that the state machine has passed.
+   */
   readonly reason: string
   /** `undefined` if the state machine passed none. */
   readonly details: Details

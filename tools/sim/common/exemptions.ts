@@ -4,7 +4,7 @@
  */
 
 export const nodeExemptions = [
-  // A failure of the disk or of the state machine is fatal (reference/errors.md). It must have been injected
+  // A failure of the disk or of the state machine is fatal (`RaftErrorCode`). It must have been injected
   // into that process.
   'fault: node stopped',
   'fault: snapshot or backup failed',
@@ -69,11 +69,11 @@ export const nodeExemptions = [
   'jobs: slot of an unknown schedule not checked',
 
   // A release refuses to run once a later version is active, or with machines, once its migration has
-  // completed (reference/errors.md).
+  // completed (`ERR_APP_VERSION`).
   'releases: previous release stopped',
   // The model has only the queries of the next release.
   'releases: query of the previous release not compared',
-  // See `migrating`, `version-not-active` and `incompatible-data` in reference/errors.md.
+  // See `migrating`, `version-not-active` and `incompatible-data` in `RefusalReason`.
   'releases: query refused without initial values',
   'releases: query refused by a paused machine',
   // Until the leader has stored a machine's initial values, they are part of each command's effect

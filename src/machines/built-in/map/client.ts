@@ -56,14 +56,15 @@ export interface MapMethods<Value> {
    * only if this call creates the key, and an existing key keeps its time to live.
    * Fails with `ERR_INVALID_ARGUMENT` unless `by` is a finite number.
    * @throws CommandRejectedError (`not-a-number`) if the key has another type of value, or (`inexact-result`)
-   * if the sum would be rounded, or would exceed `Number.MAX_SAFE_INTEGER` in magnitude
+   * if the sum would be rounded, or would exceed `Number.MAX_SAFE_INTEGER` in magnitude. Count in whole
+   * units, or reset the key
    */
   readonly increment: (key: string, by?: number, options?: SetOptions) => Promise<number>
   /**
    * Returns entries in the order of their keys. A page ends at `limit`, or once the page has 10,000 entries
    * or 1 MiB.
    * @throws CommandRejectedError (`range-too-large`) if there is no `limit`, and the range does not fit into
-   * one page
+   * one page. Pass `limit`, and read the range in pages
    */
   readonly list: (range?: MapRange) => Promise<MapPage<Value>>
 }

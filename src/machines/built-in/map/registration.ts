@@ -34,6 +34,8 @@ export interface Registration extends AsyncDisposable {
    * key, the abort follows the next renewal, which is due four times per `ttlMs`. If this process registers
    * the key again, the abort directly follows the resolution of that call, and has the default reason, an
    * `AbortError`, as after `unregister`.
+   *
+   * Registering again takes the key back, so first check whether a successor of this process has it.
    */
   readonly signal: AbortSignal
   /**
