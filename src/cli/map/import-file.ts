@@ -13,7 +13,9 @@ import type { PendingChange, RemoteMap } from './remote-map.ts'
 export interface ImportFile {
   readonly changes: ReadonlyMap<string, PendingChange>
   readonly omissions: Omissions
-  /** The other maps from which the file was exported. Empty without `--overwrite`, which alone can lose data. */
+  /**
+   * The other maps from which the file was exported. Empty without `--overwrite`, which alone can lose data.
+   */
   readonly otherMaps: readonly string[]
   /** Present only for `--prune`. The file then has all keys that the map is to have under this prefix. */
   readonly prunedPrefix?: string

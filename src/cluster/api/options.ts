@@ -173,8 +173,8 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    * after the node's storage was wiped. Such a node stops with `ERR_LOG_LOST`.
    *
    * The initial members pass the same `bootstrap`. Any other node starts without it, and waits until you call
-   * `changeMembership({ add: id, address })`, optionally with `as: 'learner'`. Where the API returns a name, as
-   * in `leader`, such a node has its id as a string.
+   * `changeMembership({ add: id, address })`, optionally with `as: 'learner'`. Where the API returns a name,
+   * as in `leader`, such a node has its id as a string.
    *
    * These nodes have no autopilot. A voter that is down can lose its vote when another voter leaves, and you
    * must then promote it again.
@@ -314,8 +314,9 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly onStopped?: (() => void | Promise<void>) | undefined
   /**
-   * Advanced options, passed to the underlying `RawNode`. Sending many small entries to a lagging follower can
-   * block the leader for about 50 ms. To shorten that pause, lower `maxInflightBytes` and `maxSizePerMsg`.
+   * Advanced options, passed to the underlying `RawNode`. Sending many small entries to a lagging follower
+   * can block the leader for about 50 ms. To shorten that pause, lower `maxInflightBytes` and
+   * `maxSizePerMsg`.
    */
   readonly raft?:
     | Pick<

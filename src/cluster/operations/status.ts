@@ -29,7 +29,8 @@ export interface NodeStatus extends Omit<Status, 'leader'> {
   readonly state: 'starting' | 'running' | 'removed' | 'shut-out' | 'stopped'
   /**
    * The unique id that the cluster got when it was created, or `null` while starting. A recovery replaces it.
-   * Nodes with different ids ignore each other and emit `clusterMismatch`, even if their options are the same.
+   * Nodes with different ids ignore each other and emit `clusterMismatch`, even if their options are the
+   * same.
    */
   readonly clusterId: string | null
   /** The version of the application in effect, as of the last applied entry. */

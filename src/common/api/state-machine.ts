@@ -10,8 +10,8 @@ export interface VersionContext {
 }
 
 /**
- * The time of a cluster, in whole milliseconds. A wrong wall clock never ends a lease early, but an outage can
- * extend one. While a member's host is suspended, both times may fall behind, `timestamp` only until that
+ * The time of a cluster, in whole milliseconds. A wrong wall clock never ends a lease early, but an outage
+ * can extend one. While a member's host is suspended, both times may fall behind, `timestamp` only until that
  * member has compared the clocks again.
  */
 export interface ClusterTime {
@@ -40,7 +40,8 @@ export interface ClusterTime {
  * hold several commands.
  *
  * A restored or recovered cluster starts its terms, indexes and revisions from numbers that are derived from
- * the current time. A new cluster from `openNode` does so only for its revisions, and any other starts from 1.
+ * the current time. A new cluster from `openNode` does so only for its revisions, and any other starts from
+ * 1.
  *
  * If a wrong clock has left the numbers in a backup ahead of the time, each restore of that backup still
  * starts above the earlier restores of it, provided that the backup was taken after the clock was corrected.

@@ -4,7 +4,8 @@ let problem: string | null | undefined
 
 /**
  * npm only warns about `engines`, and knows nothing of other runtimes, so this tests the behavior.
- * @throws RaftError (`ERR_UNSUPPORTED_RUNTIME`) if the runtime would corrupt data, is unsafe or lacks a built-in
+ * @throws RaftError (`ERR_UNSUPPORTED_RUNTIME`) if the runtime would corrupt data, is unsafe or lacks a
+ * built-in
  */
 export function assertSupportedRuntime(): void {
   if (problem === undefined) problem = findProblem()

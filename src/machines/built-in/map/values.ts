@@ -11,9 +11,9 @@
  * a large value              its encoding, as bytes        the same bytes
  * ```
  *
- * A small value whose encoding has an attachment (common/encoding/encoded.ts) is treated like a small byte array. A
- * packed value that is a byte array is always an encoding. `pack` and `unpack` convert between the first two
- * forms, and `toStored` and `fromStored` between the last two.
+ * A small value whose encoding has an attachment (common/encoding/encoded.ts) is treated like a small byte
+ * array. A packed value that is a byte array is always an encoding. `pack` and `unpack` convert between the
+ * first two forms, and `toStored` and `fromStored` between the last two.
  */
 
 import { argumentError } from '../../../base/errors.ts'

@@ -1,4 +1,6 @@
-/** Requests for locks that meet a fault. The leases are long, so that no expiry or renewal hides a mistake. */
+/**
+ * Requests for locks that meet a fault. The leases are long, so that no expiry or renewal hides a mistake.
+ */
 
 import { type HeldLock, locks, map } from 'quorate-raft/machines'
 import { describe, expect, vi } from 'vitest'
