@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { guidePorts } from '../../tools/support/ports.ts'
 import { TestProcess } from '../../tools/support/processes.ts'
-import { cluster, runnable, useProject } from './project.ts'
+import { cluster, useProject } from './project.ts'
 
 const ports = await guidePorts()
 const cwd = join(useProject(ports.substitute), 'docs/guide')
@@ -52,7 +52,7 @@ function writeServer(file: string): void {
 test('two added voters, and then two moved voters, reach each other after a restart', async () => {
   writeServer('growing-server.ts')
   for (const id of ['1', '2', '3'])
-    expect(await new TestProcess([runnable(cwd, 'raw-init.ts'), id], { cwd }).exited).toBe(0)
+    expect(await new TestProcess([join(cwd, 'raw-init.ts'), id], { cwd }).exited).toBe(0)
   const nodes = cluster('growing-server.ts', cwd)
   const ids = [1, 2, 3, 4, 5]
 
@@ -152,7 +152,7 @@ async function runSteps(name: string, steps: string): Promise<void> {
     }
     ${steps}`
   writeFileSync(join(cwd, name), program)
-  expect(await new TestProcess([runnable(cwd, name)]).result()).toEqual({ code: 0, out: '', error: '' })
+  expect(await new TestProcess([join(cwd, name)]).result()).toEqual({ code: 0, out: '', error: '' })
 }
 
 test('a promotion keeps the address, and an ignored change connects to no node', () =>

@@ -11,7 +11,7 @@ import { readSource, repository } from '../../tools/support/repository.ts'
 import { execFileSync, spawnSync } from '../../tools/support/sync-processes.ts'
 import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { quorate } from '../support/command.ts'
-import { cluster, runnable, useProject } from './project.ts'
+import { cluster, useProject } from './project.ts'
 
 const ports = await guidePorts()
 const project = useProject(ports.substitute)
@@ -42,7 +42,7 @@ test('the guide leads to three members, an operator and two restricted clients',
   await vi.waitFor(async () => expect((await statusAs('alice')).out).toContain('HEALTHY'), 60_000)
   expect((await statusAs('gateway')).error).toContain('Expected a certificate for quorate-admin://orders/')
 
-  const run = (name: string) => new TestProcess([runnable(cwd, 'secure-client.ts'), name], { cwd }).result()
+  const run = (name: string) => new TestProcess([join(cwd, 'secure-client.ts'), name], { cwd }).result()
   expect(await run('gateway')).toMatchObject({ code: 0, out: '1\n' })
   const refused = await run('reports')
   expect(refused.code).toBe(1)

@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { expect } from 'vitest'
 import { repository } from '../../tools/support/repository.ts'
 import { spawnSync } from '../../tools/support/sync-processes.ts'
-import { runnable } from './project.ts'
 import type { Edit } from './service-variants.ts'
 
 const testFile = 'simulation/service.test.ts'
@@ -34,7 +33,7 @@ export function runVariant(project: string, edits: Edit[], variables: Variables 
   }
   for (const { name, text } of files) writeFileSync(join(directory, name), text)
 
-  return spawnSync(process.execPath, ['--test-reporter=tap', runnable(directory, testFile)], {
+  return spawnSync(process.execPath, ['--test-reporter=tap', join(directory, testFile)], {
     encoding: 'utf8',
     env: { ...process.env, SEED: '1', RUNS: undefined, ...variables },
     timeout: 550_000,

@@ -7,7 +7,7 @@ import { guidePorts } from '../../tools/support/ports.ts'
 import { type NodeProcesses, TestProcess } from '../../tools/support/processes.ts'
 import { execFileSync } from '../../tools/support/sync-processes.ts'
 import { quorate } from '../support/command.ts'
-import { cluster, runnable, useProject } from './project.ts'
+import { cluster, useProject } from './project.ts'
 
 const ports = await guidePorts()
 const project = useProject(ports.substitute)
@@ -30,7 +30,7 @@ async function post(n: number, path: string, headers: Record<string, string> = {
 function runInHost(file: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
   const cwd = join(project, 'docs/guide')
   const host = "process.on('uncaughtException', console.error); setTimeout(() => process.exit(0), 30_000)"
-  return new TestProcess(['--import', `data:text/javascript,${host}`, runnable(cwd, file), ...args], {
+  return new TestProcess(['--import', `data:text/javascript,${host}`, join(cwd, file), ...args], {
     cwd,
     env,
   }).result()
@@ -61,7 +61,7 @@ test('the script of the guide to clients prints its result and exits, also after
   const cwd = join(project, 'docs/guide')
   rmSync(join(cwd, 'data'), { recursive: true, force: true })
   const nodes = cluster('app.ts', cwd, ['a', 'b', 'c'])
-  const run = () => new TestProcess([runnable(cwd, 'maintenance.ts')], { cwd }).result()
+  const run = () => new TestProcess([join(cwd, 'maintenance.ts')], { cwd }).result()
   nodes.start(0, 1, 2)
   await vi.waitFor(() => expect(outputs(nodes).length).toBe(3), 60_000)
   expect(await run()).toMatchObject({ code: 0, out: 'read-only is true\n' })
@@ -161,7 +161,7 @@ test('the counter survives the loss of each node and of all nodes, and accepts a
 test('the service on RawNode needs a bootstrap, and keeps its total after the loss of all nodes', async () => {
   const cwd = join(project, 'docs/guide')
   const ids = ['1', '2', '3']
-  const run = (file: string, id: string) => new TestProcess([runnable(cwd, file), id], { cwd }).result()
+  const run = (file: string, id: string) => new TestProcess([join(cwd, file), id], { cwd }).result()
   expect(await run('raw-server.ts', '1')).toMatchObject(failure('Node 1 has no data'))
   for (const id of ids) expect(await run('raw-init.ts', id)).toMatchObject({ code: 0 })
 
@@ -225,7 +225,7 @@ test.for([
     rmSync(join(cwd, 'data'), { recursive: true, force: true })
     if (setUp !== undefined)
       for (const name of names)
-        expect(await new TestProcess([runnable(cwd, setUp), name], { cwd }).exited).toBe(0)
+        expect(await new TestProcess([join(cwd, setUp), name], { cwd }).exited).toBe(0)
     const nodes = cluster(file, cwd, names)
     nodes.start(0)
     const node = nodes.get(0)!

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { readSource, repository, repositoryFiles } from '../../tools/support/repository.ts'
 import { spawnSync } from '../../tools/support/sync-processes.ts'
-import { runnable, useProject } from './project.ts'
+import { useProject } from './project.ts'
 import { copiedPrograms, excerpts, guideProgram, snippets } from './snippets.ts'
 
 const project = useProject()
@@ -66,14 +66,9 @@ test.each(snippets.filter(({ file }) => file.endsWith('js')))('Node.js parses $l
 test.each(snippets.filter(({ output }) => output !== undefined))(
   '$location prints the output that follows it',
   ({ file, output }) => {
-    expect(runNode([runnable(project, file)], project)).toEqual({ status: 0, stdout: output, stderr: '' })
+    expect(runNode([join(project, file)], project)).toEqual({ status: 0, stdout: output, stderr: '' })
   },
 )
-
-test('tsx runs a TypeScript snippet, as the docs say', () => {
-  const { file, output } = snippets.find((one) => one.file.endsWith('.ts') && one.output !== undefined)!
-  expect(runNode(['--import', 'tsx', file], project)).toEqual({ status: 0, stdout: output, stderr: '' })
-})
 
 test.each([
   ['succeeds', ['sh', '-c', 'printf all'], 'all'],
@@ -82,7 +77,7 @@ test.each([
 ])('the recipe for snapshots handles a child process that %s', (_, command, expected) => {
   const program = `
     import { text } from 'node:stream/consumers'
-    import { outputOf } from ${JSON.stringify(runnable(project, 'docs/guide/child-output.ts'))}
+    import { outputOf } from ${JSON.stringify(join(project, 'docs/guide/child-output.ts'))}
     const [command, ...args] = ${JSON.stringify(command)}
     console.log(await text(outputOf(command, args)).catch((error) => error.message))`
   const result = runNode(['--input-type=module', '--eval', program], project)
@@ -98,7 +93,7 @@ test.each([
     import { Minipass } from 'minipass'
     import { Writable } from 'streamx'
     import tar from 'tar-stream2'
-    import { chunksOf, writeChunks } from ${JSON.stringify(runnable(project, 'docs/guide/snapshot-streams.ts'))}
+    import { chunksOf, writeChunks } from ${JSON.stringify(join(project, 'docs/guide/snapshot-streams.ts'))}
 
     // This is what tar-fs 2 does if a file vanishes.
     function truncatedArchive() {
@@ -128,11 +123,7 @@ const suiteTimeoutMs = 600_000
 test.each([...snippets, ...copiedPrograms].filter(({ file }) => file.endsWith('.test.ts')))(
   'the tests in $file pass',
   ({ file }) => {
-    const { status, stdout } = runNode(
-      ['--test-reporter=tap', runnable(project, file)],
-      project,
-      suiteTimeoutMs,
-    )
+    const { status, stdout } = runNode(['--test-reporter=tap', join(project, file)], project, suiteTimeoutMs)
     expect(stdout).toMatch(/^# pass [1-9]\d*\n# fail 0$/m)
     expect(status).toBe(0)
   },
@@ -169,7 +160,7 @@ test('the rollout property finds the bug that the testing guide plants', () => {
   const code = guideProgram('rollout.test.ts')
   const planted = code.replace('version < 2 ? euros : 100 * euros', '100 * euros')
   writeFileSync(join(project, 'planted.ts'), planted.replace('numRuns:', 'seed: 1, endOnFailure: true, $&'))
-  const { status, stdout } = runNode(['--test-reporter=tap', runnable(project, 'planted.ts')], project)
+  const { status, stdout } = runNode(['--test-reporter=tap', join(project, 'planted.ts')], project)
   expect(stdout).toContain('Counterexample')
   expect(status).toBe(1)
 })
@@ -200,7 +191,7 @@ test.each([
     .replace('numRuns:', 'seed: 1, endOnFailure: true, $&')
   writeFileSync(join(project, `${name}-cluster.ts`), guideProgram('raw-cluster.ts').replace(from, to))
   writeFileSync(join(project, `${name}.ts`), property)
-  const { status, stdout } = runNode(['--test-reporter=spec', runnable(project, `${name}.ts`)], project)
+  const { status, stdout } = runNode(['--test-reporter=spec', join(project, `${name}.ts`)], project)
   expect(stdout).toContain('Counterexample')
   expect(stdout).toContain(error)
   expect(status).toBe(1)
@@ -210,7 +201,7 @@ test.each([
 function runBesideGuides(name: string, code: string) {
   const file = `docs/guide/${name}`
   writeFileSync(join(project, file), code)
-  return runNode([runnable(project, file)], project)
+  return runNode([join(project, file)], project)
 }
 
 test.each([
@@ -363,7 +354,7 @@ test('the test of the tutorial fails for a state machine that stores nothing', (
     guideProgram('seats.ts').replace('this.bookings.set(seat, booking)', ''),
   )
   writeFileSync(join(project, 'seats.test.ts'), guideProgram('seats.test.ts'))
-  const { status, stdout } = runNode(['--test-reporter=tap', runnable(project, 'seats.test.ts')], project)
+  const { status, stdout } = runNode(['--test-reporter=tap', join(project, 'seats.test.ts')], project)
   expect(stdout).toContain('AssertionError')
   expect(status).toBe(1)
 })
@@ -372,7 +363,7 @@ test('the on-disk counter repeats commands without the option `applied`, as its 
   const code = guideProgram('disk-restart.ts')
   const file = 'docs/guide/without-applied.ts'
   writeFileSync(join(project, file), code.replace(', applied: machine.state.applied', ''))
-  const { stdout } = runNode([runnable(project, file)], project)
+  const { stdout } = runNode([join(project, file)], project)
   expect(stdout.match(/total: \d+/g)).toEqual(['total: 5', 'total: 15', 'total: 30'])
 })
 
@@ -392,7 +383,7 @@ test('the restoreFrom of the state machine guide accepts chunks of every size', 
       deepStrictEqual(target.values, source.values)
     }`
   writeFileSync(join(project, 'chunks.ts'), code + check)
-  expect(runNode([runnable(project, 'chunks.ts')], project)).toMatchObject({ status: 0, stderr: '' })
+  expect(runNode([join(project, 'chunks.ts')], project)).toMatchObject({ status: 0, stderr: '' })
 })
 
 test('the compact of the RawNode guide skips a state that is too large, until it has shrunk', () => {

@@ -14,7 +14,7 @@ export const nodeExemptions = [
   // joined.
   'fault: join not completed',
   // A node without a name, or whose peers have no quorum, cannot repair itself
-  // (guide/operations.md#corrupt-data).
+  // (guide/failures.md#corrupt-data).
   'fault: corrupt files restored by the operator',
 
   // The mistakes are `wipe`, `wrongBootstrap`, `recovery`, a change of address before the initial members
@@ -49,7 +49,7 @@ export const nodeExemptions = [
   'orchestrator: restarting replicas counted as running',
   'orchestrator: grace period extended',
 
-  // The timestamp follows a majority of clocks that agree within a second (guide/operations.md#time).
+  // The timestamp follows a majority of clocks that agree within a second (`ClusterTime`).
   'clocks: timestamp not checked without a correct majority',
   'clocks: current time and jobs not checked with skew',
   // Elapsed time is measured by the leader's clock.
@@ -88,7 +88,7 @@ export const nodeExemptions = [
   // A copy may have a corrupt snapshot, and the simulator does not copy the database of the application.
   'copies: copy failed instead of being shut out',
   // Only a member that has heard of the original can recognize a copy
-  // (guide/operations.md#undetectable-copies).
+  // (guide/failures.md#undetectable-copies).
   'copies: no other member is left',
   'copies: node could not have recognized the copy of a sole voter',
 
