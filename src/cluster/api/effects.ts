@@ -9,6 +9,12 @@
  * - The head is the last effect that a replica has applied.
  * - An effect is stale if it was not computed for its place in the log. Every replica skips a stale effect
  *   (`state/command-executor.ts`), and the proposer submits the command again.
+ *
+ * Each effect has an id, the id of the effect before it, and the context that its command received. A replica
+ * applies an effect only if it follows the head, and if its context is that of its place in the log. By
+ * induction, the command has then seen the applied state. A stale effect takes a revision and changes
+ * nothing. A correct leader produces one only when a client session ends while one of its commands is in
+ * flight.
  */
 
 import type { ApplyContext } from '../../common/api/state-machine.ts'
