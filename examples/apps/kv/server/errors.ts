@@ -25,6 +25,7 @@ const refusalStatus: Partial<Record<RefusalReason, number>> = {
   'undecodable-command': 422,
 }
 
+export const unknownOutcomeFix = 'The request may still take effect. Check the current state before retrying'
 const noQuorumFix = 'Restart or reconnect the other voters, or send the request to another node'
 
 /** Returns a 503 error, so that clients try another node. */
@@ -58,8 +59,7 @@ function toHttpError(error: unknown): HttpError {
     return fromRaftError(refusalStatus[reason] ?? 503, error, details)
   }
   if (error instanceof OutcomeUnknownError) {
-    const fix = 'The request may still take effect. Check the current state before retrying'
-    return fromRaftError(504, error, { fix, applied: 'unknown' })
+    return fromRaftError(504, error, { fix: unknownOutcomeFix, applied: 'unknown' })
   }
   // The range of a prefix may have more keys than one command can delete.
   if (error instanceof HandlerError && error.reason !== 'exception') {

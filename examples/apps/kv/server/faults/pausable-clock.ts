@@ -12,6 +12,11 @@ export class PausableClock implements Clock {
   #pausedAt: number | null = null
   #pausedMs = 0
 
+  /** How long the clock has been stopped in total. */
+  get pausedMs(): number {
+    return this.#pausedMs + (this.#pausedAt === null ? 0 : performance.now() - this.#pausedAt)
+  }
+
   now(): number {
     return (this.#pausedAt ?? performance.now()) - this.#pausedMs
   }

@@ -1,10 +1,13 @@
 /** Fault injection with `--faults`. */
 
+import { fastify } from 'fastify'
 import type { TransportMessage } from 'quorate-raft'
 import type { ClusterTransport, ClusterTransportHandler } from 'quorate-raft/cluster'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Faults } from '../../api.ts'
+import { sendError } from '../../server/errors.ts'
 import { FaultInjector } from '../../server/faults/injector.ts'
+import { addFaultRoutes } from '../../server/routes/faults.ts'
 import { eventually, expectExit, TestCluster } from '../support/cluster.ts'
 
 describe('FaultInjector', () => {
@@ -69,6 +72,40 @@ describe('FaultInjector', () => {
     await transport.stop()
     await vi.advanceTimersByTimeAsync(10)
     expect(delivered).toEqual([3])
+  })
+})
+
+describe('a request during which the node is stopped', () => {
+  /** Returns a server whose handler injects `faults`, and then needs 1 ms on the node's clock. */
+  function start(faults: Partial<Faults>) {
+    const injector = new FaultInjector()
+    const app = fastify().setErrorHandler(sendError)
+    onTestFinished(() => app.close())
+    addFaultRoutes(app, injector)
+    app.all('/kv/*', async () => {
+      injector.update(faults)
+      await new Promise<void>((resolve) => injector.clock.setTimer(1, resolve))
+      return {}
+    })
+    return { app, injector }
+  }
+
+  test.each([
+    ['PUT', { failed: true }, 504, 'unknown'],
+    ['DELETE', { paused: true }, 504, 'unknown'],
+    ['GET', { failed: true }, 503, 'no'],
+  ] as const)('ends at its timeout: %s with %j', async (method, faults, status, applied) => {
+    const response = await start(faults).app.inject({ method, url: '/kv/a?timeout=5' })
+    expect(response.statusCode).toBe(status)
+    expect(response.json()).toMatchObject({ code: 'ERR_FAULT_INJECTED', applied })
+  })
+
+  test('succeeds if the node resumes before the timeout', async () => {
+    const { app, injector } = start({ paused: true })
+    const response = app.inject({ method: 'PUT', url: '/kv/a' }).then(({ statusCode }) => statusCode)
+    await eventually(() => injector.faults.paused)
+    injector.update({ paused: false })
+    expect(await response).toBe(200)
   })
 })
 
