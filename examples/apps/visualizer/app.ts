@@ -1,6 +1,6 @@
 /** Application state and the render loop. Times are in microseconds unless a name ends in `Ms`. */
 
-import type { Action, Recording, SimConfig, Target } from '../../../tools/sim/core/index.ts'
+import type { Action, Recording, Target } from '../../../tools/sim/core/index.ts'
 import { Caption } from './panels/caption.ts'
 import { initPresses } from './panels/presses.ts'
 import { type Refusal, RefusalMessage } from './panels/refusal.ts'
@@ -76,15 +76,6 @@ export class App {
     if (recording.checkRecovery && at === null) source.advance(Number.MAX_SAFE_INTEGER)
     this.player.isPlaying = !recording.checkRecovery && at === null
     this.player.seek(at ?? source.endTime, source)
-  }
-
-  /** Replays the actions of a simulated run up to the displayed time, with a changed config. */
-  replayWith(changes: Partial<SimConfig>): void {
-    const { source, player } = this
-    if (source.kind === 'live') return
-    const { recording } = source
-    this.source = new SimSource({ ...recording, config: { ...recording.config, ...changes } })
-    this.seek(player.t)
   }
 
   /** Switches to a live cluster. */

@@ -5,7 +5,7 @@
  */
 
 export { faultFreeConfig, randomConfig, type SimConfig } from './config.ts'
-export type { Rule } from './env/rules.ts'
+export { isInitiallyEnabled, type Rule, rules, type SwitchableRule } from './env/rules.ts'
 export { maxNodes } from './faults/targets.ts'
 export type { Action, ScheduledAction, Target } from './interactive/action.ts'
 export type { SimEvent } from './interactive/events.ts'

@@ -15,6 +15,7 @@ import type { CoveragePoint } from './coverage.ts'
 import { Clients, type Operation } from './env/clients.ts'
 import type { Disk } from './env/disk.ts'
 import { SimNode } from './env/node.ts'
+import { RuleSwitches } from './env/rules.ts'
 import { Faults } from './faults/faults.ts'
 import { Nemesis } from './faults/nemesis.ts'
 import { Recorder, type TraceSink } from './recorder.ts'
@@ -43,12 +44,14 @@ interface InternalOptions extends SimulationOptions {
   /** An additional observer, which sees each event before the checkers do. */
   readonly observer?: Partial<Observer> | undefined
   readonly traffic?: Traffic | undefined
+  /** Lets the caller switch rules during the run. */
+  readonly rules?: RuleSwitches | undefined
 }
 
 /** Connects the nodes, network, clients, fault injection and checkers of one run. */
 export class Simulation implements World, CheckerContext {
   readonly config: SimConfig
-  readonly isChecked: boolean
+  readonly rules: RuleSwitches | null
   readonly scheduler: Scheduler = new Scheduler()
   readonly rng: Rng
   readonly faults: Faults
@@ -63,6 +66,7 @@ export class Simulation implements World, CheckerContext {
   readonly #coverage = new Map<CoveragePoint, number>()
   readonly #keptDown = new Set<NodeId>()
   readonly #rngs = new Map<string, Rng>()
+  readonly #isUnchecked: boolean
   #corruptDisks = 0
 
   constructor(
@@ -73,21 +77,23 @@ export class Simulation implements World, CheckerContext {
       sink,
       observer,
       traffic,
+      rules,
       unchecked = false,
       skipRules = false,
       maxTraceEvents = Infinity,
     }: InternalOptions = {},
   ) {
     this.config = config
-    this.isChecked = !unchecked && config.disabledRules.length === 0
+    this.#isUnchecked = unchecked
+    this.rules = rules ?? (config.disabledRules.length > 0 ? new RuleSwitches(config) : null)
     this.rng = new Rng(config.seed).fork('run')
     this.faults = new Faults(config.faults, excludedFaults ?? new Set(), recordFaults)
     const confState = initialConfState(config)
     this.oracle = new Oracle(this, 1, confState)
     this.recorder = new Recorder(this.scheduler, sink ?? null, maxTraceEvents)
-    const rules = this.isChecked && !skipRules ? new RuleObserver(this) : undefined
+    const ruleObserver = this.isChecked && !skipRules ? new RuleObserver(this) : undefined
     this.observer = combineObservers(
-      [observer, this.recorder, this.oracle, rules].filter((o) => o !== undefined),
+      [observer, this.recorder, this.oracle, ruleObserver].filter((o) => o !== undefined),
     )
     const delivery: Delivery = {
       arrive: (to, message) => {
@@ -102,6 +108,11 @@ export class Simulation implements World, CheckerContext {
     for (let i = 0; i < config.voters + config.learners; i++) this.newNode().disk.format(bootstrapSnapshot)
     this.clients = new Clients(this, this)
     this.#nemesis = new Nemesis(this, this)
+  }
+
+  /** False once a rule has been switched. See `SimConfig.disabledRules`. */
+  get isChecked(): boolean {
+    return !this.#isUnchecked && (this.rules?.areUntouched ?? true)
   }
 
   get nodes(): readonly SimNode[] {

@@ -10,6 +10,7 @@ import type { Scheduler } from '../common/env/scheduler.ts'
 import type { SimConfig } from './config.ts'
 import type { CoveragePoint } from './coverage.ts'
 import type { Disk, DiskRecovery } from './env/disk.ts'
+import type { RuleSwitches } from './env/rules.ts'
 import type { ApplyResult, SimStateMachine } from './env/state-machine.ts'
 import type { Faults } from './faults/faults.ts'
 
@@ -126,6 +127,8 @@ export interface World {
   readonly config: SimConfig
   /** Whether nodes run the core's invariant checks. */
   readonly isChecked: boolean
+  /** Null if the nodes are plain `RawNode`s, whose rules cannot be switched. */
+  readonly rules: RuleSwitches | null
   readonly scheduler: Scheduler
   readonly faults: Faults
   readonly rng: Rng

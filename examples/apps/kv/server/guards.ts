@@ -78,7 +78,7 @@ export function allowLocalPages(app: FastifyInstance): void {
       .code(204)
       .headers({
         'access-control-allow-methods': 'PUT, PATCH, DELETE',
-        'access-control-allow-headers': 'content-type, if-match',
+        'access-control-allow-headers': 'content-type, if-match, if-none-match',
       })
       .send()
   })

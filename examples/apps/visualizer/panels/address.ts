@@ -13,12 +13,12 @@ import { showNotice } from './notice.ts'
 export interface Position {
   readonly t: number
   readonly isPlaying: boolean
-  /** Whether the run comes from a lesson, and the user has not changed it. */
-  readonly isLessonRun: boolean
+  /** A run that comes from a lesson becomes an experiment when the user acts in it. */
+  readonly origin: 'user' | 'lesson' | 'experiment'
 }
 
 /** What the history entry holds. */
-interface Saved extends Omit<Position, 'isLessonRun'> {
+interface Saved extends Omit<Position, 'origin'> {
   readonly source: Frame['source']
   readonly actionCount: number
 }
@@ -32,7 +32,7 @@ export class Address implements Panel {
   #saved: Saved | null = null
   #savedAtMs = 0
   #hash = ''
-  #isLessonRun = false
+  #origin: Position['origin'] = 'user'
 
   constructor(app: App) {
     this.#app = app
@@ -42,17 +42,17 @@ export class Address implements Panel {
   follow(): void {
     this.#saved = this.#current()
     this.#hash = location.hash
-    this.#isLessonRun = (history.state as Position | null)?.isLessonRun === true
+    this.#origin = (history.state as Position | null)?.origin ?? 'user'
   }
 
-  /** Stops following the run. If it is the user's own, the link to free play returns to it. */
+  /** Stops following the run. The link to free play may return to it. */
   async leave(): Promise<void> {
     const { source, player } = this.#app
     const wasFollowing = this.#saved !== null
     this.#saved = null
-    if (!wasFollowing || this.#isLessonRun || source.kind === 'live') return
+    if (!wasFollowing || source.kind === 'live') return
     try {
-      saveLastRun(await runLink(source.recording, player.t))
+      this.#remember(source, await runLink(source.recording, player.t))
     } catch (error) {
       if (!(error instanceof LinkError)) throw error
     }
@@ -69,11 +69,16 @@ export class Address implements Panel {
       hasMoved && !source.recording.checkRecovery && performance.now() - this.#savedAtMs >= intervalMs
     if (!hasNewRun && !isDue) return
 
-    if (hasNewRun) this.#isLessonRun = false
+    if (hasNewRun && this.#origin === 'lesson') this.#origin = 'experiment'
     this.#saved = current
     this.#savedAtMs = performance.now()
     if (hasNewRun || !current.isPlaying) void this.#saveRun(source, current)
     else this.#write(this.#hash, current)
+  }
+
+  #remember({ recording }: SimSource, link: string): void {
+    if (this.#origin === 'experiment') saveLastRun(link, 'experiment')
+    if (this.#origin === 'user') saveLastRun(link, recording.script.length > 0 ? 'built' : 'empty')
   }
 
   #current(): Saved {
@@ -89,7 +94,7 @@ export class Address implements Panel {
     } catch (error) {
       if (!(error instanceof LinkError)) throw error
       this.#saved = null
-      saveLastRun(this.#hash)
+      this.#remember(source, this.#hash)
       showNotice(`${error.message}. A reload loses your actions from here on. Reset starts a new run.`)
     }
   }
@@ -97,7 +102,7 @@ export class Address implements Panel {
   #write(hash: string, { t, isPlaying }: Saved): void {
     // The address changes some time before the `hashchange` event.
     if (location.hash !== this.#hash) return
-    history.replaceState({ t, isPlaying, isLessonRun: this.#isLessonRun } satisfies Position, '', hash)
+    history.replaceState({ t, isPlaying, origin: this.#origin } satisfies Position, '', hash)
     this.#hash = hash
   }
 }

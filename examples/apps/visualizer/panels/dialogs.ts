@@ -32,7 +32,7 @@ const sharedHelp = {
 const help = {
   ...sharedHelp,
   Client:
-    'The list beside the command chooses its recipient. To write to an old leader, cut off the leader, switch off the rule that appears in the inspector, and choose that node.',
+    'The list beside the command chooses its recipient. To write to an old leader, cut off the leader, switch off the rule that appears in the inspector before it steps down, and choose that node.',
   Timeline:
     '★ marks a new leader, ✕ a crash and ↑ a start. Drag to rewind. Acting in the past discards the future.',
   Keyboard:
@@ -88,7 +88,7 @@ function linkDialog(url: string): void {
   dialog('Share this run', h('p', {}, text), h('div', { class: 'copy' }, input, copy))
 }
 
-/** Opens a dialog. A click beside it closes it, unless it has the attribute `data-unsaved`. */
+/** Opens a dialog. Escape or a click beside it closes it, unless it has the attribute `data-unsaved`. */
 export function dialog(title: string, ...content: HTMLElement[]): HTMLDialogElement {
   const element = h('dialog', { 'aria-label': title }) as HTMLDialogElement
   const close = h('button', { class: 'plain', 'aria-label': 'Close', onclick: () => element.close() }, '✕')
@@ -104,7 +104,16 @@ export function dialog(title: string, ...content: HTMLElement[]): HTMLDialogElem
     const isDismissed = target === element && isOnBackdrop && !element.hasAttribute('data-unsaved')
     if (isLink || isDismissed) element.close()
   })
-  element.addEventListener('close', () => element.remove())
+  // A browser lets a page prevent only the first `cancel` event of a series, so this prevents the key instead.
+  // The listener is on the window, because a click on a button leaves the focus outside the dialog.
+  const protectEdit = (event: KeyboardEvent): void => {
+    if (event.key === 'Escape' && element.hasAttribute('data-unsaved')) event.preventDefault()
+  }
+  addEventListener('keydown', protectEdit)
+  element.addEventListener('close', () => {
+    removeEventListener('keydown', protectEdit)
+    element.remove()
+  })
   document.body.append(element)
   element.showModal()
   return element

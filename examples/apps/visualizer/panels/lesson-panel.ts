@@ -10,7 +10,8 @@ import { lessonLink } from '../session/link.ts'
 import { fullScope } from '../stage/scope.ts'
 import type { Position } from './address.ts'
 import { byId, h, render, setAttr, setText } from './dom.ts'
-import { ruleSwitch, safetyBadge } from './safety.ts'
+import { ruleSwitch } from './rule-switch.ts'
+import { safetyBadge } from './safety.ts'
 
 /** The maximum playback time between two steps, in microseconds of real time. */
 const maxStepWait = 4_000_000
@@ -201,7 +202,7 @@ export class LessonPanel {
     const { t } = player
     const script = source.recording.script.filter(({ at }) => at <= t)
     location.hash = await runLink({ ...source.recording, script }, t)
-    history.replaceState({ t, isPlaying: false, isLessonRun: true } satisfies Position, '')
+    history.replaceState({ t, isPlaying: false, origin: 'lesson' } satisfies Position, '')
   }
 }
 

@@ -1,9 +1,10 @@
 /** The five safety properties of figure 3, and the switches for the rules that guarantee them. */
 
-import type { Rule } from '../../../../tools/sim/core/index.ts'
+import { rules } from '../../../../tools/sim/core/index.ts'
 import type { App, Frame } from '../app.ts'
 import type { ClusterView } from '../trace/view.ts'
 import { byId, h, render, setAttr, setText } from './dom.ts'
+import { actionSwitch, isRuleEnabled } from './rule-switch.ts'
 
 interface Property {
   readonly holds: string
@@ -47,21 +48,6 @@ const properties: Readonly<Record<string, Property>> = {
   },
 }
 
-const ruleLabels: Readonly<Record<Rule, string>> = {
-  'one-vote': 'A node votes once per term',
-  'up-to-date': 'Vote only for an up-to-date log',
-  'current-term': 'Count copies only for the current term',
-}
-
-export function ruleSwitch(rule: Rule, isEnabled: boolean, onchange: () => void): HTMLElement {
-  return labeledSwitch(ruleLabels[rule], isEnabled, onchange)
-}
-
-export function labeledSwitch(label: string, checked: boolean, onchange: () => void): HTMLElement {
-  const input = h('input', { type: 'checkbox', role: 'switch', checked, onchange, 'data-key': label })
-  return h('label', { class: 'rule' }, input, label)
-}
-
 /** Updates the badge on the stage. It shows the violated property, or else the one that a lesson is about. */
 export function safetyBadge({ violation }: ClusterView, property: string | undefined): void {
   const badge = byId('safety')
@@ -83,8 +69,9 @@ export class SafetyPanel {
     this.#app = app
   }
 
-  draw({ view: { violation }, source }: Frame): void {
-    const isLive = source.kind === 'live'
+  draw(frame: Frame): void {
+    const { violation } = frame.view
+    const isLive = frame.source.kind === 'live'
     render(this.#properties, [violation, isLive], () =>
       Object.entries(properties).map(([invariant, { holds, name, explanation }]) => {
         const isViolated = violation?.invariant === invariant
@@ -98,20 +85,15 @@ export class SafetyPanel {
         )
       }),
     )
-    const disabled = isLive ? null : source.recording.config.disabledRules
-    render(this.#rules, [disabled], () => this.#renderRules(disabled))
-  }
-
-  #renderRules(disabled: readonly Rule[] | null): HTMLElement[] {
-    if (disabled === null) return [h('p', {}, 'These properties are not checked in live mode.')]
-    return [
-      h('h3', {}, 'Rules'),
-      h('p', {}, 'Switch one off to replay your run without it, then try to violate a property.'),
-      ...(Object.keys(ruleLabels) as Rule[]).map((rule) => {
-        const isEnabled = !disabled.includes(rule)
-        const changed = isEnabled ? [...disabled, rule] : disabled.filter((other) => other !== rule)
-        return ruleSwitch(rule, isEnabled, () => this.#app.replayWith({ disabledRules: changed }))
-      }),
-    ]
+    const enabled = rules.filter((rule) => isRuleEnabled(rule, frame))
+    render(this.#rules, [isLive, ...enabled], () =>
+      isLive
+        ? [h('p', {}, 'These properties are not checked in live mode.')]
+        : [
+            h('h3', {}, 'Rules'),
+            h('p', {}, 'Switch one off, then try to violate a property. A switch applies from now on.'),
+            ...rules.map((rule) => actionSwitch(this.#app, rule, enabled.includes(rule))),
+          ],
+    )
   }
 }

@@ -84,6 +84,14 @@ export class Sidebar implements Panel {
   }
 
   draw(frame: Frame): void {
-    this.#tabs[this.#activeIndex]?.draw(frame)
+    const tab = this.#tabs[this.#activeIndex] as Tab
+    tab.draw(frame)
+    byId('side').classList.toggle('has-more', continuesBelow(tab.element))
   }
+}
+
+/** Returns whether content lies below the visible part of a panel. Both the panel and the page can scroll. */
+function continuesBelow(panel: HTMLElement): boolean {
+  const visibleBottom = Math.min(...[panel, byId('main')].map((box) => box.getBoundingClientRect().bottom))
+  return (panel.lastElementChild?.getBoundingClientRect().bottom ?? 0) > visibleBottom + 1
 }

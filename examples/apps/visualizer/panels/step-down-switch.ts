@@ -1,8 +1,9 @@
 /** The switch for `checkQuorum` (thesis §6.2), with which a leader that is cut off soon stops leading. */
 
 import type { App, Frame, Panel } from '../app.ts'
+import { nodeOf } from '../trace/view.ts'
 import { h, render } from './dom.ts'
-import { labeledSwitch } from './safety.ts'
+import { actionSwitch, isRuleEnabled } from './rule-switch.ts'
 
 export class StepDownSwitch implements Panel {
   readonly #app: App
@@ -24,21 +25,30 @@ export class StepDownSwitch implements Panel {
     this.#mustReveal = false
   }
 
-  #render({ source, view }: Frame): void {
+  #render(frame: Frame): void {
+    const { source, view } = frame
     // Leases require `checkQuorum`.
-    const raft = source.kind === 'live' ? null : source.recording.config.raft
-    const isShown = raft?.readOnly === 'safe' && (view.separated.length > 0 || !raft.checkQuorum)
-    this.element.hidden = !isShown
-    if (!isShown) return
+    const isSwitchable = source.kind === 'simulated' && source.recording.config.raft.readOnly === 'safe'
+    const isEnabled = isRuleEnabled('step-down', frame)
+    this.element.hidden = !isSwitchable || (isEnabled && view.separated.length === 0)
+    if (this.element.hidden) return
 
-    const { checkQuorum } = raft
-    const toggle = (): void => this.#app.replayWith({ raft: { ...raft, checkQuorum: !checkQuorum } })
-    const advice = checkQuorum
-      ? 'Switch this off to replay your run with an old leader that still accepts commands.'
-      : 'To write to an old leader, choose it in the list beside the command.'
-    render(this.element, [raft], () => [
-      labeledSwitch('A leader without a majority steps down', checkQuorum, toggle),
+    const hasCutOffLeader = view.separated.some((id) => {
+      const node = nodeOf(view, id)
+      return node?.isUp === true && node.status?.role === 'leader'
+    })
+    const advice = advise(isEnabled, hasCutOffLeader)
+    render(this.element, [isEnabled, advice], () => [
+      actionSwitch(this.#app, 'step-down', isEnabled),
       h('p', {}, advice),
     ])
   }
+}
+
+function advise(isEnabled: boolean, hasCutOffLeader: boolean): string {
+  if (!hasCutOffLeader)
+    return 'The switch applies from now on. To get an old leader, cut off the leader while it is off.'
+  return isEnabled
+    ? 'Switch this off before the leader steps down, and it keeps accepting commands.'
+    : 'To write to an old leader, choose it in the list beside the command.'
 }

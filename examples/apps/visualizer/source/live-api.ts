@@ -6,15 +6,22 @@ import { fromBase64 } from '../trace/text.ts'
 import { isOverview } from './validate-line.ts'
 
 const readTimeoutMs = 5000
+/** A process that hangs never responds, so the page has a timeout of its own. */
+const writeTimeoutMs = 10_000
+/** The node's timeout is shorter, because its response tells more, such as that the write was not applied. */
+const nodeTimeoutMs = 9000
 
 export interface VersionedValue {
   readonly bytes: Uint8Array
   readonly version: number
 }
 
+/** The version that a key must have for a write to take effect, or `null` if the key must not exist. */
+export type ExpectedVersion = number | null
+
 type WriteOutcome =
   | { readonly status: 'done' }
-  | { readonly status: 'lost' | 'unknown'; readonly reason: string }
+  | { readonly status: 'lost' | 'unknown'; readonly reason: string; readonly isConflict?: true }
 
 /** Returns why a key cannot be sent, or `null`. In these cases the node's response would not tell. */
 export function findKeyProblem(key: string, isDeletion: boolean): string | null {
@@ -66,18 +73,23 @@ export class LiveApi {
    * Writes a key, or deletes it if `value` is `null`. Returns the outcome, with the reason for a failure.
    * @param version - If set, the write is rejected unless the key still has this version.
    */
-  async write(key: string, value: string | null, version?: number): Promise<WriteOutcome> {
+  async write(key: string, value: string | null, version?: ExpectedVersion): Promise<WriteOutcome> {
     try {
-      const url = `${this.#origin}/kv/${encodeURIComponent(key)}`
-      const condition = version === undefined ? {} : { headers: { 'if-match': `"${version}"` } }
+      const url = `${this.#origin}/kv/${encodeURIComponent(key)}?timeout=${nodeTimeoutMs}`
+      const headers = version === null ? { 'if-none-match': '*' } : { 'if-match': `"${version}"` }
       const response = await fetch(url, {
         method: value === null ? 'DELETE' : 'PUT',
         body: value,
-        ...condition,
+        signal: AbortSignal.timeout(writeTimeoutMs),
+        ...(version !== undefined && { headers }),
       })
       if (response.ok) return { status: 'done' }
       if (response.status === 412)
-        return { status: 'lost', reason: 'This key has been changed or deleted since you opened it' }
+        return {
+          status: 'lost',
+          reason: 'This key has been changed or deleted since you opened it',
+          isConflict: true,
+        }
       const { error, applied } = (await response.json()) as { error: string; applied?: string }
       return { status: response.status < 500 || applied === 'no' ? 'lost' : 'unknown', reason: error }
     } catch {

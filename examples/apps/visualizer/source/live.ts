@@ -12,7 +12,7 @@ import type { StoreQuery } from '../trace/store.ts'
 import { formatCount } from '../trace/text.ts'
 import { Trace } from '../trace/trace.ts'
 import { leaderOf } from '../trace/view.ts'
-import { findKeyProblem, type LiveApi, type VersionedValue } from './live-api.ts'
+import { type ExpectedVersion, findKeyProblem, type LiveApi, type VersionedValue } from './live-api.ts'
 import { type Feed, LiveFeeds } from './live-feeds.ts'
 import { LiveNode, type LiveSink, type Untimed } from './live-node.ts'
 import { toStoreView } from './live-store.ts'
@@ -48,6 +48,13 @@ const changeLines = new Set<FeedLine['type']>([
 /** Also true before the node has responded to `GET /faults`, so that an early click takes effect. */
 function mayAcceptFaults({ disconnectedAt, faults }: Feed): boolean {
   return disconnectedAt === null && faults !== null
+}
+
+export interface WriteFailure {
+  /** The message for the user. */
+  readonly text: string
+  /** Whether the key does not have the expected version. */
+  readonly isConflict: boolean
 }
 
 export class LiveSource implements Source {
@@ -126,7 +133,7 @@ export class LiveSource implements Source {
     if (kind === 'submit') {
       const result = this.write(action.key, action.value)
       if (typeof result === 'string') return result
-      void result.then((failure) => failure !== null && !this.#isClosed && onFailure(failure))
+      void result.then((failure) => failure !== null && !this.#isClosed && onFailure(failure.text))
       return null
     }
     if (kind !== 'crash' && kind !== 'restart' && kind !== 'pause' && kind !== 'resume')
@@ -141,10 +148,10 @@ export class LiveSource implements Source {
 
   /**
    * Writes a key through the leader, or deletes it if `value` is `null`. Returns the reason if that is
-   * impossible. Otherwise, resolves with the message for a failure, or with `null`.
+   * impossible. Otherwise, resolves with the failure, or with `null`.
    * @param version - If set, the write fails unless the key still has this version.
    */
-  write(key: string, value: string | null, version?: number): string | Promise<string | null> {
+  write(key: string, value: string | null, version?: ExpectedVersion): string | Promise<WriteFailure | null> {
     const leader = findKeyProblem(key, value === null) ?? this.#resolve('leader')
     return typeof leader === 'string' ? leader : this.#send(leader.feed, leader.id, key, value, version)
   }
@@ -157,9 +164,9 @@ export class LiveSource implements Source {
     return this.#ask('leader', (api) => api.hasAny(keys))
   }
 
-  /** Resolves with a node's whole value of a key, or with the reason why it is not available. */
-  async read(node: number, key: string): Promise<VersionedValue | string> {
-    return (await this.#ask(node, (api) => api.read(key))) ?? `${nodeName(node)} no longer has this key`
+  /** Resolves with a node's whole value of a key, `null` if it has none, or the reason why that is not known. */
+  read(node: Target, key: string): Promise<VersionedValue | null | string> {
+    return this.#ask(node, (api) => api.read(key))
   }
 
   /** Resolves with the result of a read from a node's store, or with the reason why there is none. */
@@ -204,9 +211,18 @@ export class LiveSource implements Source {
     if (side?.hasMajority === false && (silent.length === 0 || leaderOf(view) === null))
       return { text: `no quorum, ${formatCounts(side)}`, state: 'warning' }
 
-    if (silent.length === 0) return { text: `live, ${formatCount(feeds.length, 'node')}`, state: 'live' }
-    const names = silent.map(({ node, host }) => (node === null ? host : nodeName(node.id))).join(', ')
-    return { text: `live, ${names} silent for ${silentSeconds} s`, state: 'warning' }
+    const hasLeader = leaderOf(view) !== null
+    const summary = hasLeader ? 'live' : 'no leader'
+    if (silent.length > 0) {
+      const names = silent.map(({ node, host }) => (node === null ? host : nodeName(node.id))).join(', ')
+      return { text: `${summary}, ${names} silent for ${silentSeconds} s`, state: 'warning' }
+    }
+
+    const nodes = formatCount(feeds.length, 'node')
+    const reachable = feeds.filter(({ faults }) => !faults?.failed && !faults?.paused).length
+    if (reachable < feeds.length)
+      return { text: `${summary}, ${reachable} of ${nodes} reachable`, state: 'warning' }
+    return { text: `${summary}, ${nodes}`, state: hasLeader ? 'live' : 'warning' }
   }
 
   /**
@@ -248,14 +264,16 @@ export class LiveSource implements Source {
     node: number,
     key: string,
     value: string | null,
-    version?: number,
-  ): Promise<string | null> {
+    version?: ExpectedVersion,
+  ): Promise<WriteFailure | null> {
     const id = ++this.#lastRequestId
+    const request = { key, value, isDeletion: value === null }
     // The node can append the entry within a millisecond, so the request is drawn at the node at once.
-    this.#emit({ type: 'requested', id, node, key, value, isDeletion: value === null, arrival: 0 })
+    this.#emit({ type: 'requested', id, node, ...request, arrival: 0 })
     const outcome = await api.write(key, value, version)
-    this.#emit({ type: 'responded', id, node, value: null, ...outcome })
-    return outcome.status === 'done' ? null : formatFailure(outcome)
+    this.#emit({ type: 'responded', id, node, request, value: null, ...outcome })
+    if (outcome.status === 'done') return null
+    return { text: formatFailure({ request, ...outcome }), isConflict: outcome.isConflict === true }
   }
 
   async #pollFaults(feed: Feed): Promise<void> {

@@ -1,14 +1,13 @@
 /** Draws the client, and its requests and responses on their way to and from the nodes. */
 
 import type { Frame } from '../app.ts'
-import { byId, h, render, s } from '../panels/dom.ts'
+import { byId, h, render, s, setText } from '../panels/dom.ts'
 import { byLastChange, formatOutcome, formatRequest, positionOf, type RequestView } from '../trace/client.ts'
 import { shorten } from '../trace/text.ts'
 import { curveAround, labelStop, type Layout, pathOf, type Point, translate } from './geometry.ts'
 import type { LabelSpace } from './label-space.ts'
 import { Pill, pillSize } from './pill.ts'
 
-const listedRequests = 3
 const maxLabelLength = 24
 
 export class ClientLayer {
@@ -16,21 +15,18 @@ export class ClientLayer {
   readonly paths = s('g', { 'aria-hidden': 'true' })
   /** Belongs in front of the nodes. */
   readonly labels = s('g', { 'aria-hidden': 'true' })
+  /** A narrow box has one row. This counts the others, which appear while the box has the focus. */
+  readonly #more = h('small', {})
   readonly #list = h('ul', {})
 
   constructor() {
-    byId('client').append(h('b', {}, 'Client'), this.#list)
+    byId('client').append(h('b', {}, 'Client', this.#more), this.#list)
   }
 
   /** @param origin - The point on the client's edge at which the paths start. */
   draw(frame: Frame, origin: Point, layout: Layout, space: LabelSpace, reducedMotion: boolean): void {
     const { view, t, scope } = frame
-    const rows = rowsOf(frame)
-    render(this.#list, rows.flat(), () =>
-      rows.map(([text, outcome, status]) =>
-        h('li', { 'data-status': status }, h('span', {}, text), ' ', h('em', {}, outcome)),
-      ),
-    )
+    this.#drawList(rowsOf(frame))
 
     this.paths.replaceChildren()
     this.labels.replaceChildren()
@@ -40,6 +36,21 @@ export class ClientLayer {
     const underway = view.requests.filter((request) => positionOf(request, t) !== null)
     for (const request of new Map(underway.map((item) => [item.node, item])).values())
       this.#drawRequest(request, reducedMotion ? 1 : (positionOf(request, t) ?? 0), origin, layout, space)
+  }
+
+  #drawList(rows: readonly Row[]): void {
+    const hasChanged = render(this.#list, rows.flat(), () =>
+      rows.map(([text, outcome, status]) =>
+        h('li', { 'data-status': status }, h('span', {}, text), ' ', h('em', {}, outcome)),
+      ),
+    )
+    if (!hasChanged) return
+
+    const others = rows.slice(0, -1)
+    const waiting = others.filter(([, , status]) => status === 'waiting').length
+    const count = waiting > 0 ? `+${waiting} waiting` : `+${others.length} more`
+    setText(this.#more, others.length === 0 ? '' : count)
+    this.#list.scrollTo(0, this.#list.scrollHeight)
   }
 
   #drawRequest(
@@ -76,7 +87,7 @@ export class ClientLayer {
 
 type Row = readonly [request: string, outcome: string, status: string]
 
-/** Returns the rows of the client's box. A narrow box shows only the last, which is the latest change. */
+/** Returns the rows of the client's box. The last is the latest change. */
 function rowsOf({ view, t, refusal }: Frame): Row[] {
   const rows = byLastChange(view.requests, t).map((request): Row => {
     // The client learns an outcome when the response arrives, not when it leaves.
@@ -94,5 +105,5 @@ function rowsOf({ view, t, refusal }: Frame): Row[] {
   if (action?.kind === 'submit' || action?.kind === 'read')
     rows.push([formatRequest({ value: null, ...action }), 'refused', 'refused'])
 
-  return rows.slice(-listedRequests)
+  return rows
 }

@@ -12,8 +12,10 @@ const timerRadius = radius + 7
 const maxQueueBars = 6
 /** The width available for the value below a node. */
 const valueWidth = 100
-/** Text never shrinks below this fraction of its full size. */
+/** Text shrinks below this fraction of its full size only if it would no longer fit on its node. */
 const minTextScale = 0.84
+/** How much larger than usual the text can be, relative to its node. */
+const maxEnlargement = 2
 /** The area of the name and the term. */
 const centerSize = { width: 52, height: 44 }
 
@@ -104,7 +106,7 @@ export class NodeGlyph {
     setAttr(this.element, 'transform', translate(position, scale))
     this.#position = position
     this.#scale = scale
-    this.#textScale = Math.max(1, minTextScale / scale)
+    this.#textScale = Math.min(maxEnlargement, Math.max(1, minTextScale / scale))
     setAttr(this.element, 'style', `--text-scale: ${this.#textScale.toFixed(2)}`)
   }
 

@@ -51,7 +51,8 @@ export class Stage {
       flights.labels,
       client.labels,
     )
-    new ResizeObserver(() => (this.#lastInputs = [])).observe(this.#element)
+    const observer = new ResizeObserver(() => (this.#lastInputs = []))
+    for (const element of [this.#element, byId('client')]) observer.observe(element)
   }
 
   draw(frame: Frame): void {

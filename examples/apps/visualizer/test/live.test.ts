@@ -222,7 +222,10 @@ test.each([
   const action = parseCommand('submit', text)
   if (action?.kind !== 'submit') throw new Error('the command was refused')
   expect(await new LiveApi('node').write(action.key, action.value)).toEqual({ status: 'done' })
-  expect(fetch).toHaveBeenCalledWith(`http://node${path}`, { method: 'PUT', body })
+  expect(fetch).toHaveBeenCalledWith(
+    `http://node${path}?timeout=9000`,
+    expect.objectContaining({ method: 'PUT', body }),
+  )
 })
 
 test.each([

@@ -1,6 +1,6 @@
 /** The client's requests and their responses. */
 
-import type { TraceRecord } from './record.ts'
+import type { RequestContent, TraceRecord } from './record.ts'
 import { formatKey, formatPair, formatText, shorten } from './text.ts'
 
 type Response = Extract<TraceRecord, { type: 'responded' }>
@@ -49,22 +49,33 @@ export function byLastChange(requests: readonly RequestView[], t: number): reado
   return requests.toSorted((a, b) => changedAt(a) - changedAt(b))
 }
 
+export function isRead({ value, isDeletion }: RequestContent): boolean {
+  return value === null && isDeletion !== true
+}
+
 /** Formats a request, such as `set x=1`. */
-export function formatRequest(request: Pick<RequestView, 'key' | 'value' | 'isDeletion'>): string {
+export function formatRequest(request: RequestContent): string {
   const key = shorten(formatKey(request.key), maxTextWidth)
   if (request.value === null) return `${request.isDeletion ? 'del' : 'read'} ${key}`
   return `set ${key}=${formatText(shorten(request.value, maxTextWidth))}`
 }
 
 /** Tells the user why a request has not succeeded. */
-export function formatFailure({ status, reason }: Pick<Response, 'status' | 'reason'>): string {
-  return `${status === 'lost' ? 'Rejected' : 'The write may still take effect'}: ${reason}`
+export function formatFailure({
+  request,
+  status,
+  reason,
+}: Pick<Response, 'request' | 'status' | 'reason'>): string {
+  if (status === 'lost') return `Rejected: ${reason}`
+  return `${isRead(request) ? 'No response' : 'The write may still take effect'}: ${reason}`
 }
 
 /** Formats the outcome of a request, such as `OK`, `x=1` or `waiting`. */
-export function formatOutcome({ key, value, isDeletion, response }: RequestView): string {
+export function formatOutcome(request: RequestView): string {
+  const { key, response } = request
   if (response === null) return 'waiting'
-  if (response.status !== 'done') return response.status === 'lost' ? 'failed' : 'unknown'
-  if (value !== null || isDeletion) return 'OK'
+  if (response.status === 'lost') return 'failed'
+  if (!isRead(request)) return response.status === 'done' ? 'OK' : 'unknown'
+  if (response.status === 'unknown') return 'no response'
   return response.value === null ? 'not set' : formatPair({ key, value: response.value })
 }

@@ -5,9 +5,10 @@ import type { Action } from '../../../../tools/sim/core/index.ts'
 import { reasons } from '../../reasons.ts'
 import { formatEntries, formatMessage } from '../stage/format-message.ts'
 import { messageName, styleOf } from '../stage/message-style.ts'
-import { formatRequest } from './client.ts'
+import { formatRequest, isRead } from './client.ts'
 import { nodeName } from './names.ts'
 import type { TraceRecord } from './record.ts'
+import { ruleLabels } from './rules.ts'
 
 /** A filter category of the event list. */
 export type Topic = 'election' | 'log' | 'message' | 'node' | 'member' | 'action' | 'other'
@@ -102,12 +103,7 @@ const recordFormatters: RecordFormatters = {
   },
   requested: (record) =>
     notable('action', record.node, `The client asks ${nodeName(record.node)} to ${formatRequest(record)}`),
-  responded: ({ node, status, reason }) =>
-    notable(
-      'action',
-      node,
-      `The request to ${nodeName(node)} ${outcomes[status]}${reason === undefined ? '' : `: ${reason}`}`,
-    ),
+  responded: (record) => notable('action', record.node, formatResponse(record)),
   failed: (record) => notable('other', null, `✗ ${record.invariant}: ${record.message}`),
   raw: ({ node, text }) => notable('other', node, text),
   arrived: () => null,
@@ -135,6 +131,17 @@ const outcomes = {
   lost: 'has failed',
   unknown: 'may or may not take effect',
 } as const
+
+function formatResponse({
+  node,
+  request,
+  status,
+  reason,
+}: Extract<TraceRecord, { type: 'responded' }>): string {
+  const outcome = status === 'unknown' && isRead(request) ? 'has no response' : outcomes[status]
+  const text = `The request to ${formatRequest(request)} at ${nodeName(node)} ${outcome}`
+  return reason === undefined ? text : `${text}: ${reason}`
+}
 
 type EventFormatters = {
   readonly [Type in TraceEvent['type']]: (event: Extract<TraceEvent, { readonly type: Type }>) => Description
@@ -337,6 +344,8 @@ function formatAction(action: Action): string | null {
         : `A partition cuts off ${action.nodes.map((id) => nodeName(id)).join(', ')}`
     case 'delay':
       return `Messages are delayed by ${action.delay / 1000} ms`
+    case 'rule':
+      return `The rule “${ruleLabels[action.rule]}” is ${action.isEnabled ? 'on' : 'off'} from now on`
   }
 }
 

@@ -184,6 +184,8 @@ function onTraced(view: ClusterView, { node: id, event }: RecordOf<'traced'>): C
 
 function onAction(view: ClusterView, { action }: RecordOf<'action'>): ClusterView {
   if (action.kind === 'partition') return { ...view, separated: action.nodes }
+  if (action.kind === 'rule')
+    return { ...view, switchedRules: { ...view.switchedRules, [action.rule]: action.isEnabled } }
   return action.kind === 'delay' ? { ...view, delay: action.delay } : view
 }
 

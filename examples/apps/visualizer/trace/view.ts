@@ -1,6 +1,7 @@
 /** The immutable state of the cluster at one point in time. */
 
 import type { ConfState, PeerMessage, Status } from 'quorate-raft'
+import type { SwitchableRule } from '../../../../tools/sim/core/index.ts'
 import type { RequestView } from './client.ts'
 import { type LogView, slotAt } from './log.ts'
 import { nodeName } from './names.ts'
@@ -73,6 +74,8 @@ export interface ClusterView {
   readonly separated: readonly number[]
   /** The delay that the user has added to every message. */
   readonly delay: number
+  /** The rules that the user has switched, and whether each is enabled now. */
+  readonly switchedRules: Readonly<Partial<Record<SwitchableRule, boolean>>>
   /** The configuration most recently reported by a leader or applied by any node. */
   readonly config: ConfState
   /** The newest state that any node has reached. */
@@ -96,6 +99,7 @@ export const emptyView: ClusterView = {
   losses: [],
   separated: [],
   delay: 0,
+  switchedRules: {},
   config: noConfig,
   state: null,
   requests: [],

@@ -16,7 +16,7 @@ type TickedServer = Server & { ticks: number }
  */
 export class RuleObserver implements Partial<Observer> {
   readonly #context: CheckerContext
-  readonly #checker = new SafetyChecker()
+  readonly #safety = new SafetyChecker()
   /** The latest start of each node. */
   readonly #servers = new Map<NodeId, TickedServer>()
 
@@ -41,16 +41,16 @@ export class RuleObserver implements Partial<Observer> {
       ticks: this.#servers.get(id)?.ticks ?? 0,
     }
     this.#servers.set(id, server)
-    this.#checker.started(server)
+    this.#checker?.started(server)
   }
 
   traced(event: TraceEvent): void {
     // The constructor of a RawNode emits events before the node has started.
-    if (this.#context.raw(event.node) !== null) this.#checker.traced(this.#server(event.node), event)
+    if (this.#context.raw(event.node) !== null) this.#checker?.traced(this.#server(event.node), event)
   }
 
   received(id: NodeId, message: Message): void {
-    if (isFromPeer(id, message)) this.#checker.received(this.#server(id), message)
+    if (isFromPeer(id, message)) this.#checker?.received(this.#server(id), message)
   }
 
   ticking(id: NodeId): void {
@@ -58,7 +58,7 @@ export class RuleObserver implements Partial<Observer> {
   }
 
   called(id: NodeId): void {
-    this.#checker.called(this.#server(id))
+    this.#checker?.called(this.#server(id))
   }
 
   /** One piece of work can apply several changes, each of which may confirm reads. */
@@ -67,23 +67,28 @@ export class RuleObserver implements Partial<Observer> {
   }
 
   sent(id: NodeId, message: PeerMessage): void {
-    this.#checker.sent(this.#server(id), message)
+    this.#checker?.sent(this.#server(id), message)
   }
 
   synced(id: NodeId): void {
-    this.#checker.synced(this.#server(id))
+    this.#checker?.synced(this.#server(id))
   }
 
   applied(id: NodeId, entry: Entry): void {
-    this.#checker.applied(this.#server(id), entry)
+    this.#checker?.applied(this.#server(id), entry)
   }
 
   readRequested(id: NodeId, context: Uint8Array): void {
-    this.#checker.readRequested(this.#server(id), context, false)
+    this.#checker?.readRequested(this.#server(id), context, false)
   }
 
   readConfirmed(id: NodeId, context: Uint8Array, index: LogIndex): void {
-    this.#checker.readConfirmed(this.#server(id), context, index)
+    this.#checker?.readConfirmed(this.#server(id), context, index)
+  }
+
+  /** Null once a rule has been switched, because the nodes then take illegal steps on purpose. */
+  get #checker(): SafetyChecker | null {
+    return this.#context.isChecked ? this.#safety : null
   }
 
   #server(id: NodeId): TickedServer {

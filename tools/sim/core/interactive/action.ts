@@ -1,5 +1,6 @@
 import type { ConfChangeSingle, ConfChangeTransition, NodeId } from '../../../../src/core/types.ts'
 import type { Micros } from '../../common/env/scheduler.ts'
+import type { SwitchableRule } from '../env/rules.ts'
 
 /** A node id, or `leader` for the leader with the highest term at the time of the action. */
 export type Target = NodeId | 'leader'
@@ -30,6 +31,8 @@ export type Action =
   | { readonly kind: 'partition'; readonly nodes: readonly NodeId[] }
   /** Sets an additional delay for every message. */
   | { readonly kind: 'delay'; readonly delay: Micros }
+  /** Switches a rule off or on for all nodes, from now on. */
+  | { readonly kind: 'rule'; readonly rule: SwitchableRule; readonly isEnabled: boolean }
 
 /** An action with its time. It runs after all other events scheduled for that time. */
 export interface ScheduledAction {

@@ -100,7 +100,9 @@ export type SimEvent = { readonly at: Micros } & (
       /** The `id` of the request. */
       readonly id: number
       readonly node: NodeId
-      /** `done`: took effect. `lost`: will never take effect. `unknown`: may take effect. */
+      /** The `key` and `value` of the request. */
+      readonly request: { readonly key: string; readonly value: string | null }
+      /** `done`: took effect. `lost`: never will. `unknown`: has no response, so a write may take effect. */
       readonly status: 'done' | 'lost' | 'unknown'
       /** Why the status is not `done`, in words. */
       readonly reason?: string

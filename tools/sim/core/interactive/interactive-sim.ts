@@ -1,5 +1,6 @@
 import type { Micros } from '../../common/env/scheduler.ts'
 import type { SimConfig } from '../config.ts'
+import { RuleSwitches } from '../env/rules.ts'
 import { RecoveryPhase } from '../recovery-phase.ts'
 import { checkHistory } from '../simulate.ts'
 import { Simulation } from '../simulation.ts'
@@ -54,12 +55,14 @@ export class InteractiveSim {
       },
       onEvent,
     )
+    const rules = new RuleSwitches(recording.config)
     this.#sim = new Simulation(recording.config, {
       excludedFaults: new Set(recording.excludedFaults),
       observer: this.#reporter,
       traffic: this.#reporter,
+      rules,
     })
-    this.#actions = new ActionRunner(this.#sim, this.#reporter)
+    this.#actions = new ActionRunner(this.#sim, rules, this.#reporter)
     this.#guarded(() => {
       this.#sim.start()
     })

@@ -63,19 +63,24 @@ export class Requests {
     }
 
     const delay = config.minDelayMs * 1000
-    const written = request.kind === 'submit' ? request.value : null
+    const content = { key: request.key, value: request.kind === 'submit' ? request.value : null }
     const arrival = scheduler.now + delay
-    this.#reporter.emit({ type: 'requested', id, node: node.id, key: request.key, value: written, arrival })
+    this.#reporter.emit({ type: 'requested', id, node: node.id, ...content, arrival })
     let isAccepted = false
     let hasEnded = false
     const end = (outcome: Outcome): void => {
       if (hasEnded) return
       hasEnded = true
-      this.#reporter.emit({ type: 'responded', id, node: node.id, value: null, ...outcome })
+      this.#reporter.emit({ type: 'responded', id, node: node.id, request: content, value: null, ...outcome })
     }
     const reply = (result: ClientResult): void => {
       const { status } = result
-      if (status !== 'done') return end({ status, reason: explainFailure(node, status, data, isAccepted) })
+      if (status !== 'done') {
+        // A node that crashes sends no response, not even to a read.
+        const hasCrashed = isAccepted && !node.isUp
+        const reason = explainFailure(node, status, data, isAccepted)
+        return end({ status: hasCrashed ? 'unknown' : status, reason })
+      }
       const number = data === null ? Number(result.value) : 0
       end({ status, value: this.#texts[number - firstNumber] ?? null })
     }
@@ -101,7 +106,7 @@ export class Requests {
     if (status?.role === 'leader') return this.#watchLeader(request, status.term)
 
     const reason = `n${node.id} has not responded within ${config.timeoutMs / 1000} s`
-    scheduler.after(config.timeoutMs * 1000, () => giveUp(request, reason))
+    scheduler.after(config.timeoutMs * 1000, () => request.end({ status: 'unknown', reason }))
   }
 
   /** Checks a request that its node has accepted as the leader of `term`, once per tick until it ends. */
@@ -114,7 +119,7 @@ export class Requests {
     const members = this.#sim.leader()?.raw?.status().progress
     const isRemoved = members?.every(({ id }) => id !== node.id) === true
     if (isRemoved && node.raw?.status().role !== 'leader')
-      return giveUp(request, `n${node.id} is no longer a member`)
+      return request.end({ status: 'unknown', reason: `n${node.id} is no longer a member` })
 
     const { scheduler, config } = this.#sim
     scheduler.after(config.tickMs * 1000, () => this.#watchLeader(request, term))
@@ -133,11 +138,6 @@ export class Requests {
     if (!this.#texts.includes(text)) this.#texts.push(text)
     return firstNumber + this.#texts.indexOf(text)
   }
-}
-
-/** A write may still take effect after its client has stopped waiting. A read has no effect. */
-function giveUp(request: Pending, reason: string): void {
-  request.end({ status: request.isWrite ? 'unknown' : 'lost', reason })
 }
 
 function explainFailure(

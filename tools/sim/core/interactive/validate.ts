@@ -1,6 +1,6 @@
 /** Validation of actions and recordings from untrusted sources, such as shared links. */
 
-import { rules } from '../env/rules.ts'
+import { rules, switchableRules } from '../env/rules.ts'
 import { faultKinds } from '../faults/faults.ts'
 import { maxNodes } from '../faults/targets.ts'
 import type { Action } from './action.ts'
@@ -45,6 +45,11 @@ const validators: Readonly<Record<Action['kind'], Validator>> = {
       ? null
       : 'nodes must be an array of node ids',
   delay: ({ delay }) => (isIntegerIn(delay, 0, maxDelay) ? null : `delay must be from 0 to ${maxDelay} µs`),
+  rule: ({ rule, isEnabled }) => {
+    if (!switchableRules.some((name) => name === rule))
+      return `rule must be one of ${switchableRules.join(', ')}`
+    return typeof isEnabled === 'boolean' ? null : 'isEnabled must be a boolean'
+  },
 }
 
 /** Returns an error message, or null if `value` is a well-formed {@link Action}. */

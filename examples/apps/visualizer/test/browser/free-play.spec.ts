@@ -5,9 +5,10 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { deflateRawSync, gzipSync } from 'node:zlib'
 import type { Locator, Page } from 'playwright-core'
-import { beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { faultFreeConfig, type ScheduledAction, type SimConfig } from '../../../../../tools/sim/core/index.ts'
 import { toFragment } from '../../../../../tools/sim/run-link.ts'
+import { parseCommand } from '../../session/command.ts'
 import {
   advance,
   elected,
@@ -55,6 +56,8 @@ function runLink(overrides: Partial<SimConfig>, script: ScheduledAction[], at: n
   const config = { ...faultFreeConfig(7), ...overrides }
   return linkTo({ config, excludedFaults: [], script, checkRecovery: at === null }, at)
 }
+
+const stepDownRule = 'A leader without a majority steps down'
 
 const twoCandidates = [1, 2].map((node) => ({ at: 1, action: { kind: 'campaign', node } }) as const)
 
@@ -108,8 +111,7 @@ test('sends a command to the leader while a restarted node is selected', async (
 
 test('keeps an old leader that accepts a command, once it need not step down', async () => {
   await actOn(4, 'Cut off')
-  await advance(page, 2500)
-  await page.getByText('A leader without a majority steps down').click()
+  await page.getByText(stepDownRule).click()
   await advance(page, 5000)
   expect(await page.locator('.node[data-node="4"]').getAttribute('data-state')).toBe('old leader')
   // Space does not switch the rule on again.
@@ -134,10 +136,99 @@ test('ends the requests that a follower has forwarded into a partition, and says
   await click('Heal')
   await advance(page, 2000)
 
-  expect(await texts('#client li')).toEqual(['read x failed', 'set x=1 unknown'])
+  expect(await texts('#client li')).toEqual(['read x no response', 'set x=1 unknown'])
   expect(await readRefusal(button('Submit'))).toBe(
     'The write may still take effect: n1 has not responded within 2 s',
   )
+})
+
+test('says that a read has no response when it times out', async () => {
+  await actOn(1, 'Cut off')
+  await page.getByLabel('Send to').selectOption('to n1')
+  await click('Read')
+  await advance(page, 2100)
+  expect(await readRefusal(button('Read'))).toBe('No response: n1 has not responded within 2 s')
+})
+
+describe('a switch leaves the past as it is', () => {
+  // If leaders had never stepped down, n5 would lead, and its crash would prevent the write.
+  const script: ScheduledAction[] = [
+    { at: 1_100_000, action: { kind: 'partition', nodes: [4] } },
+    { at: 4_100_000, action: { kind: 'partition', nodes: [] } },
+    { at: 6_100_000, action: { kind: 'crash', node: 5 } },
+    { at: 6_100_000, action: { kind: 'submit', node: 'leader', key: 'x', value: '1' } },
+    { at: 6_400_000, action: { kind: 'restart', node: 5 } },
+    { at: 6_900_000, action: { kind: 'partition', nodes: [2] } },
+  ]
+  const readRecords = (): Promise<string[]> =>
+    page.evaluate('visualizer.source.trace.records.map((record) => JSON.stringify(record))')
+
+  test.each([
+    ['Inspect', stepDownRule],
+    ['Safety', 'A node votes once per term'],
+    ['Safety', 'Vote only for an up-to-date log'],
+    ['Safety', 'Count copies only for the current term'],
+  ])('%s: %s', async (tab, name) => {
+    await navigate(page, runLink({}, script, 6_900_000))
+    expect((await readHeader(page)).leader).toBe('n2')
+    const [past, logs] = [await readRecords(), await readLogs(page)]
+    expect(logs.filter((log) => log.includes('x=1'))).toHaveLength(5)
+
+    await openTab(tab)
+    const control = page.getByRole('switch', { name })
+    await control.click()
+    await advance(page, 100)
+    expect((await readRecords()).slice(0, past.length)).toEqual(past)
+    expect([await readLogs(page), await texts('#client li')]).toEqual([logs, ['set x=1 OK']])
+
+    // The address holds the switch, and the timeline shows it as it was at each time.
+    await page.waitForFunction('history.state?.t === visualizer.player.t')
+    const records = await readRecords()
+    await navigate(page, new URL(page.url()).hash)
+    expect([await readRecords(), await control.isChecked()]).toEqual([records, false])
+    await advance(page, -200)
+    await expect.poll(() => page.locator('[role=switch]:visible:not(:checked)').count()).toBe(0)
+  })
+})
+
+test.each([
+  [1440, 900],
+  [360, 640],
+])('follows each of seven writes to its outcome on a screen of %i by %i', async (width, height) => {
+  await page.setViewportSize({ width, height })
+  onTestFinished(() => page.setViewportSize({ width: 1440, height: 900 }))
+  const readClient = async (): Promise<string[]> => {
+    await page.locator('#client').click()
+    for (const row of await page.locator('#client li').all()) expect(await isUncovered(row)).toBe(true)
+    return texts('#client li')
+  }
+  const [oldWrites, newWrites] = [
+    ['a=1', 'a=2', 'a=3', 'a=4'],
+    ['b=1', 'b=2', 'b=3'],
+  ]
+  const rows = (writes: string[], outcome: string): string[] => writes.map((text) => `set ${text} ${outcome}`)
+
+  const script: ScheduledAction[] = [
+    { at: 1_100_000, action: { kind: 'partition', nodes: [4] } },
+    { at: 1_100_000, action: { kind: 'rule', rule: 'step-down', isEnabled: false } },
+    ...[...oldWrites, ...newWrites].map((text, index) => ({
+      at: 4_000_000 + index * 100_000,
+      action: parseCommand('submit', text, oldWrites.includes(text) ? 4 : 'leader')!,
+    })),
+  ]
+  await navigate(page, runLink({}, script, 5_000_000))
+  expect(await texts('#client small')).toEqual(['+4 waiting'])
+  expect(await readClient()).toEqual([...rows(oldWrites, 'waiting'), ...rows(newWrites, 'OK')])
+
+  await click('Heal')
+  await advance(page, 1000)
+  expect((await readClient()).sort()).toEqual([...rows(oldWrites, 'failed'), ...rows(newWrites, 'OK')])
+  await openTab('Events')
+  await page.getByLabel('Filter by node').selectOption('All nodes')
+  await page.getByLabel('Filter by topic').selectOption('Actions')
+  for (const command of oldWrites)
+    await page.locator('.event', { hasText: `The request to set ${command} at n4 has failed` }).waitFor()
+  await page.getByLabel('Filter by topic').selectOption('All but messages')
 })
 
 test('lists every key of a node', async () => {
@@ -393,6 +484,28 @@ test('on a phone, a node’s actions leave the logs in view, and a tab opens abo
   await phone.context().close()
 })
 
+test('on a very small phone, no role covers a name, and the panel shows that it scrolls', async () => {
+  await page.setViewportSize({ width: 320, height: 568 })
+  onTestFinished(() => page.setViewportSize({ width: 1440, height: 900 }))
+  await actOn(2, 'Cut off')
+  await actOn(3, 'Cut off')
+  await advance(page, 0)
+  const coveredNames = await page.locator('.node').evaluateAll(
+    (nodes) =>
+      nodes.filter((node) => {
+        const name = node.querySelector('.name')!.getBoundingClientRect()
+        // The top third of a line of text is above its lowercase letters.
+        return node.querySelector('.role')!.getBoundingClientRect().bottom > name.top + name.height / 3
+      }).length,
+  )
+  expect(coveredNames).toBe(0)
+
+  await page.locator('#side.has-more').waitFor()
+  for (const area of ['#main', '#panel-0'])
+    await page.locator(area).evaluate((box) => box.scrollTo(0, 10_000))
+  await page.locator('#side:not(.has-more)').waitFor()
+})
+
 test('rewinds on the timeline, shares the run, and discards the future after an action', async () => {
   await submit('x=1')
   const logs = await readLogs(page)
@@ -440,7 +553,7 @@ test('keeps the run through a reload, a lesson and a reset', async () => {
   await expect.poll(readRun).toEqual(run)
 })
 
-test('returns to the user’s run after an experiment with a lesson, unless the user has acted in it', async () => {
+test('returns to the user’s run after an experiment with a lesson, or to the experiment if there is none', async () => {
   async function visitExperiment(act: () => Promise<void>): Promise<string> {
     await navigate(page, '#lesson=replication&step=2')
     await click('Experiment')
@@ -453,9 +566,11 @@ test('returns to the user’s run after an experiment with a lesson, unless the 
     return (await readLogs(page)).join()
   }
 
+  expect(await visitExperiment(() => submit('tried=1'))).toContain('tried=1')
+  await navigate(page, elected)
   await submit('mine=1')
   expect(await visitExperiment(() => advance(page, 100))).toContain('mine=1')
-  expect(await visitExperiment(() => submit('newer=1'))).toContain('newer=1')
+  expect(await visitExperiment(() => submit('newer=1'))).toContain('mine=1')
 })
 
 test('opens a rewound run with its future, which an action discards', async () => {
@@ -553,10 +668,16 @@ describe('a refusal changes nothing, and appears above its control', () => {
 
 describe('a failing run', () => {
   test('results from switching off a rule', async () => {
-    await navigate(page, runLink({}, twoCandidates, 500_000))
+    await navigate(page, runLink({}, twoCandidates, 10_000))
     await openTab('Safety')
-    await page.getByRole('switch', { name: 'votes once' }).click()
+    const control = page.getByRole('switch', { name: 'votes once' })
+    await control.click()
+    await advance(page, 500)
     await expect.poll(() => texts('.properties [data-state="violated"] b')).toEqual(['✗ One leader per term'])
+
+    await control.click()
+    expect(await readRefusal(control)).toContain('the run has ended')
+    expect(await control.isChecked()).toBe(false)
   })
 
   test('opens at its violation, or reports that it no longer fails', async () => {

@@ -11,7 +11,7 @@ import { Rng } from '../../../../../tools/sim/common/env/rng.ts'
 import { freeBasePort } from '../../../../../tools/support/ports.ts'
 import { TestProcess } from '../../../../../tools/support/processes.ts'
 import { temporaryDirectory } from '../../../../../tools/support/temporary.ts'
-import type { KeyPage } from '../../../kv/api.ts'
+import type { Faults, KeyPage } from '../../../kv/api.ts'
 import { bundle, eventually, TestCluster } from '../../../kv/test/support/cluster.ts'
 import { LiveApi } from '../../source/live-api.ts'
 import { isUncovered, pressEnterTwice, readHeader, readLogs, violations, waitForLeader } from './site.ts'
@@ -21,6 +21,12 @@ import { useSite } from './use-site.ts'
 const site = await useSite({ allowErrors: true })
 
 const pollOptions = { timeout: 15_000 }
+
+/** A script that makes the page's timeout of 10 seconds expire early. */
+const shortenWriteTimeouts = `{
+  const { timeout } = AbortSignal
+  AbortSignal.timeout = (ms) => timeout.call(AbortSignal, ms === 10_000 ? 100 : ms)
+}`
 
 /** A live page never pauses, so it must not outlive its test. */
 async function openLive(hosts: string): Promise<Page> {
@@ -166,6 +172,7 @@ async function injectFaults(page: Page, port: number): Promise<void> {
   await button(page, 'Fail').click()
   await expect.poll(stateOfFirst, pollOptions).toBe('down')
   await waitForLeader(page, first)
+  await textOf(page, '.source[data-state="warning"]').toBe('live, 2 of 3 nodes reachable')
   expect(await page.locator('.faults-hint').isVisible()).toBe(false)
   await submit(page, 'x=1', 2)
   // The failover has had pre-votes, and one election per term.
@@ -196,6 +203,34 @@ async function injectFaults(page: Page, port: number): Promise<void> {
   await submit(page, 'x=3', 3)
 }
 
+/** Saves the key `x`, and fails the leader before it can commit the write. Then delays every election. */
+async function interruptWrite(page: Page, port: number): Promise<void> {
+  const nodes = [0, 1, 2].map((offset) => new LiveApi(`127.0.0.1:${port + offset}`))
+  const inject = (faults: Partial<Faults>) => Promise.all(nodes.map((node) => node.faults(faults)))
+  // The node's own timeout must end the write, but the test need not wait for all of it.
+  await page.route('**/kv/x*', async (route) => {
+    const url = new URL(route.request().url())
+    url.searchParams.set('timeout', '1500')
+    await inject({ delayMs: 1000 })
+    await route.continue({ url: url.href })
+  })
+  const leader = nodes[Number((await waitForLeader(page)).slice(1)) - 1]!
+
+  await button(page, 'x').click()
+  await page.getByRole('textbox', { name: 'Value' }).fill('4')
+  await button(page, 'Save').click()
+  await expect.poll(async () => (await readLogs(page)).join(), pollOptions).toContain('x=4')
+  await leader.faults({ failed: true })
+  await textOf(page, '#key [role="alert"]').toContain('The write may still take effect')
+  await button(page, 'Close').click()
+
+  await leader.faults({ failed: false })
+  await textOf(page, '.source[data-state="warning"]').toBe('no leader, 3 nodes')
+  await page.unrouteAll()
+  await inject({ delayMs: 0 })
+  await textOf(page, '.source[data-state="live"]').toBe('live, 3 nodes')
+}
+
 test('opens at the last address of `kv up`, injects faults, outlives a node and follows a new cluster', async () => {
   const port = await freeBasePort(3)
   const startUp = async (...command: string[]): Promise<TestProcess> => {
@@ -212,6 +247,7 @@ test('opens at the last address of `kv up`, injects faults, outlives a node and 
   const page = await openLive('')
   await page.goto(address)
   await injectFaults(page, port)
+  await interruptWrite(page, port)
 
   const failTwo = (failed: boolean): Promise<unknown> =>
     Promise.all([0, 1].map((offset) => new LiveApi(`127.0.0.1:${port + offset}`).faults({ failed })))
@@ -223,7 +259,8 @@ test('opens at the last address of `kv up`, injects faults, outlives a node and 
   const { pid } = (await (await fetch(`http://127.0.0.1:${port}/status`)).json()) as { pid: number }
   process.kill(pid, 'SIGKILL')
   await page.reload()
-  await textOf(page, '.node[data-node="2"] .value').toBe('x=3')
+  // The interrupted write may have taken effect.
+  await textOf(page, '.node[data-node="2"] .value').toMatch(/^x=[34]$/)
   await page.getByRole('tab', { name: 'Dashboard' }).click()
   await textOf(page, '.tile:has-text("Elections") span').toBe('Elections since loading')
   await page.getByRole('tab', { name: 'Inspect' }).click()
@@ -398,26 +435,62 @@ describe('with one node', () => {
 
     await button(page, 'Save').click()
     await textOf(page, '#key [role="alert"]').toBe(rejection)
+    const current = page.getByRole('textbox', { name: 'Now in the store' })
+    expect([await current.inputValue(), await valueField(page).inputValue()]).toEqual(['theirs', 'mine'])
+    expect(await violations(page, 'dialog')).toEqual([])
+
+    await put('shared', 'third')
     await button(page, 'Delete key').click()
     await button(page, 'Delete').click()
-    await textOf(page, '#key [role="alert"]').toBe(rejection)
-    expect([await get('shared'), await valueField(page).inputValue()]).toEqual(['theirs', 'mine'])
+    await expect.poll(() => current.inputValue(), pollOptions).toBe('third')
+    expect([await get('shared'), await valueField(page).inputValue()]).toEqual(['third', 'mine'])
 
     // The user learns of a failure even after closing the dialog.
     await cluster.request(1, 'DELETE', '/kv/shared')
     const release = await holdWrites(page)
-    await button(page, 'Save').click()
+    await button(page, 'Overwrite').click()
     await button(page, 'Close').click()
     release()
     await textOf(page, '#notice span').toBe(`Key shared: ${rejection}`)
     expect(await get('shared')).toContain('ERR_NOT_FOUND')
   })
 
-  test('keeps an edit after a click beside the dialog, and asks before it deletes a key', async () => {
+  test.each([
+    ['PUT', 'Overwrite'],
+    ['DELETE', 'Create again'],
+  ])('saves an edit after a conflict with a %s, once the user confirms it', async (method, label) => {
+    await put('conflict', 'old')
+    const page = await openLive(cluster.endpoints)
+    await edit(page, 'conflict', 'mine')
+    await cluster.request(1, method, '/kv/conflict', method === 'PUT' ? 'theirs' : undefined)
+    await button(page, 'Save').click()
+    await button(page, label).click()
+    await page.locator('dialog').waitFor({ state: 'detached' })
+    expect(await get('conflict')).toBe('mine')
+  })
+
+  test('ends a write to a node that never responds', async () => {
+    await put('hung', 'old')
+    const page = await openLive(cluster.endpoints)
+    await holdWrites(page)
+    await edit(page, 'hung', 'new')
+    await page.evaluate(shortenWriteTimeouts)
+    await button(page, 'Save').click()
+    await textOf(page, '#key [role="alert"]').toBe(
+      'The write may still take effect: The node did not respond',
+    )
+    expect([await valueField(page).inputValue(), await button(page, 'Save').isEnabled()]).toEqual([
+      'new',
+      true,
+    ])
+  })
+
+  test('keeps an edit after Escape or a click beside the dialog, and asks before it deletes a key', async () => {
     await put('draft', 'old')
     const page = await openLive(cluster.endpoints)
     await edit(page, 'draft', 'new')
     await page.mouse.click(4, 4)
+    for (let press = 0; press < 3; press++) await page.keyboard.press('Escape')
     await button(page, 'Delete key').click()
     await textOf(page, '#key [role="status"]').toContain('Delete this key?')
     expect(await violations(page, 'dialog')).toEqual([])

@@ -7,6 +7,7 @@ import {
   InteractiveSim,
   simulateRawNode,
   randomConfig,
+  type SwitchableRule,
   type Target,
 } from '../../index.ts'
 
@@ -46,6 +47,43 @@ describe('InteractiveSim', () => {
     expect(sim.failure?.invariant).toBe('ElectionSafety')
     expect(events.at(-1)?.type).toBe('failed')
     expect(sim.act({ kind: 'crash', node: 1 })).toBe('the run is over')
+  })
+
+  describe('switches a rule', () => {
+    const switchTo = (isEnabled: boolean, rule: SwitchableRule): Action => ({ kind: 'rule', rule, isEnabled })
+
+    test.each([
+      [[false], 'ElectionSafety'],
+      [[false, true], undefined],
+    ])('of safety to %j during a run', (settings, invariant) => {
+      const { sim } = start({})
+      for (const isEnabled of settings) sim.act(switchTo(isEnabled, 'one-vote'))
+      for (const node of [1, 2]) sim.act({ kind: 'campaign', node })
+      sim.run(second)
+      expect(sim.failure?.invariant).toBe(invariant)
+    })
+
+    test.each([true, false])('that makes a leader step down, with checkQuorum %s at first', (checkQuorum) => {
+      const config = faultFreeConfig(7)
+      const { sim, events } = start({ config: { ...config, raft: { ...config.raft, checkQuorum } } })
+      const stepDowns = () => ofType(events, 'traced').filter(({ event }) => event.type === 'steppedDown')
+      sim.run(2 * second)
+      sim.act({ kind: 'partition', nodes: [4] })
+      sim.act(switchTo(false, 'step-down'))
+      sim.run(6 * second)
+      expect(stepDowns()).toEqual([])
+
+      sim.act(switchTo(true, 'step-down'))
+      sim.run(8 * second)
+      expect(stepDowns()).toMatchObject([{ node: 4 }])
+      expect(sim.failure).toBeNull()
+    })
+
+    test('unless leases depend on it', () => {
+      const config = faultFreeConfig(7)
+      const { sim } = start({ config: { ...config, raft: { ...config.raft, readOnly: 'lease-based' } } })
+      expect(sim.act(switchTo(false, 'step-down'))).toBe('lease-based reads require that a leader steps down')
+    })
   })
 
   test.each<[string, Action]>([
@@ -110,7 +148,12 @@ describe('InteractiveSim', () => {
       [
         'a write and a read that a follower has forwarded into a partition',
         [cutOff(1), write(1), { kind: 'read', node: 1, key: 'x' }, 100, cutOff()],
-        ['unknown: n1 has not responded within 2 s', 'lost: n1 has not responded within 2 s'],
+        ['unknown: n1 has not responded within 2 s', 'unknown: n1 has not responded within 2 s'],
+      ],
+      [
+        'a read that a leader loses in a crash',
+        [cutOff(4), { kind: 'read', node: 4, key: 'x' }, 100, { kind: 'crash', node: 4 }],
+        ['unknown: n4 is down'],
       ],
       [
         'a write that a paused node loses in a crash',
