@@ -59,6 +59,8 @@ export class Clients {
   readonly #world: World
   /** The session that all clients use concurrently. It is never closed. */
   readonly #shared: { session?: Session } = {}
+  /** Commands with a key that have completed at format level 1, and are retried after the activation. */
+  readonly #beforeActivation: { readonly proposal: Proposal; readonly first: RunningProcess }[] = []
   #isStopped = false
   #turns = 0
 
@@ -212,6 +214,8 @@ export class Clients {
       this.#retry(proposal, first, idempotencyKey),
     )
     const outcome = await firstSuccess(attempts)
+    if (hasDigest) await this.#retryFromLevel1()
+    else this.#beforeActivation.push({ proposal, first })
     if (proposal.turn.client.rng.below(8) > 0) return outcome
     const id = this.#world.nextCommandId++
     const other = hasDigest ? withSameCrc(proposal.command, id) : { ...proposal.command, id }
@@ -229,6 +233,15 @@ export class Clients {
       if (hasDigest) this.#world.cover('command with the CRC-32 of another refused')
     })
     return outcome
+  }
+
+  async #retryFromLevel1(): Promise<void> {
+    const earlier = this.#beforeActivation.pop()
+    if (earlier === undefined) return
+    const { proposal, first } = earlier
+    await this.#retry(proposal, first, `key-${proposal.command.id}`).catch((error: unknown) => {
+      if (!isCallFailure(error)) throw error
+    })
   }
 
   /** Proposes a command to several nodes of a cluster, sometimes even after it has succeeded. */
