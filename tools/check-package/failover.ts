@@ -1,10 +1,10 @@
 /**
  * Runs three processes on another runtime. They must keep their writes when the leader is killed. With TLS,
- * they use certificates from the commands in docs/reference/formats.md, and must reload renewed ones.
+ * they use certificates from examples/tls/make-certificates.sh, and must reload renewed ones.
  */
 
 import assert from 'node:assert/strict'
-import { mkdtempSync, readFileSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { guidePorts } from '../support/ports.ts'
 import { NodeProcesses, TestProcess } from '../support/processes.ts'
@@ -20,9 +20,10 @@ export async function checkFailover(
   security: 'tls' | 'plaintext',
 ): Promise<void> {
   const cwd = mkdtempSync(join(project, 'failover-'))
-  const page = readFileSync(join(project, 'node_modules/quorate-raft/docs/reference/formats.md'), 'utf8')
-  const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(page) ?? []
-  if (security === 'tls') await run('sh', ['-ec', commands], cwd)
+  const script = join(project, 'node_modules/quorate-raft/examples/tls/make-certificates.sh')
+  const issue = (): Promise<unknown> =>
+    run('sh', [script, 'orders', ...names.map((name) => `member:${name}`)], cwd)
+  if (security === 'tls') await issue()
 
   const ports = await guidePorts()
   const addresses = Object.fromEntries(names.map((name, n) => [name, `127.0.0.1:${ports.raft(n)}`]))
@@ -52,8 +53,8 @@ export async function checkFailover(
     await writeThrough(everyone)
 
     if (security === 'tls') {
-      // The loop of the commands issues the members' certificates, and leaves the CA as it is.
-      await run('sh', ['-ec', commands.slice(commands.indexOf('for name in'))], cwd)
+      for (const name of names) rmSync(join(cwd, `tls/${name}.crt`))
+      await issue()
       for (const member of members.all)
         await until(/^info: .*reloaded the TLS files/m, () => Promise.resolve(member.output))
     }

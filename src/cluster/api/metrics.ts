@@ -32,7 +32,10 @@ export interface FollowerMetrics {
 /** A machine, according to this node's replicated state. */
 export interface MachineMetrics {
   readonly name: string
-  /** The estimated memory of the machine's rows and timers, which counts toward `maxDataBytes`. */
+  /**
+   * The estimated memory of the machine's rows and timers, which counts toward `maxDataBytes`. The formula is
+   * experimental.
+   */
   readonly dataBytes: number
   /**
    * The first of these problems that applies on this member, or `null`. `quorate-raft status` has the
@@ -54,7 +57,13 @@ export interface Metrics {
   readonly appliedIndex: LogIndex
   /** Counter: the leaders that the node has learned of, one per term. */
   readonly leaderChanges: number
-  /** Counter: the proposals that the node has refused with `overloaded`. */
+  /**
+   * Counter: the proposals that the node has refused with `overloaded`. A client has its own queue, whose
+   * refusals are not included.
+   *
+   * For about ten seconds after a refusal, `quorate-raft status` shows the cluster as `DEGRADED`. The node
+   * remains `ready`, so that a readiness probe does not move its load to the others.
+   */
   readonly overloadedProposals: number
   /** Counter: the snapshots that the node has received from a leader and restored. */
   readonly snapshotsInstalled: number

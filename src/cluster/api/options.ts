@@ -211,7 +211,12 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
     | undefined
   /**
    * Serializes commands, which are stored in the log, and results, which are cached for retries. Must be the
-   * same on every node.
+   * same on every node. A result always passes through its codec, so it is the same on every node and on a
+   * retry.
+   *
+   * `propose` decodes each command before it submits it, so a `decode` that throws fails only that call, with
+   * your `CommandRejectedError`, or with a `UsageError` whose `cause` is your exception. `decode` must accept
+   * all commands of earlier releases, so put any other check before the call to `propose`.
    * @defaultValue `jsonCodec()`
    */
   readonly codecs?: { readonly command?: Codec<Command>; readonly result?: Codec<Result> } | undefined
@@ -283,8 +288,9 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   readonly maxDataBytes?: number | undefined
   /**
    * Maximum memory in bytes for the commands that this node has proposed but not yet applied. Each command
-   * counts as its size plus 256 bytes. Further proposals are refused with `overloaded`. A leader also makes
-   * all proposals wait while it has this many bytes of entries to apply.
+   * counts as its size plus 256 bytes. The default holds about 200,000 small commands, but a lasting overload
+   * keeps the queue far shorter. Further proposals are refused with `overloaded`. A leader also makes all
+   * proposals wait while it has this many bytes of entries to apply.
    * @defaultValue 64 MiB
    */
   readonly maxPendingBytes?: number | undefined

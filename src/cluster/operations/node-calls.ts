@@ -24,7 +24,8 @@ export type Consistency =
   | 'lease'
   /**
    * Reads this node's state without contacting the leader. The result reflects this node's own writes since
-   * its start, but may be stale.
+   * its start, but may be stale. Just after a start, it may be older than before, or the initial state. The
+   * read is refused if the member has been removed or is shut out, or if its cluster is split.
    */
   | 'local'
 
@@ -32,13 +33,22 @@ export type Consistency =
 export interface ProposeOptions extends CallOptions {
   /**
    * Deduplicates retries from any node or process: a repeated command returns the first result. 1 to 256
-   * characters. The cluster keeps a key for at least two minutes, and for 24 hours while it has room. Beyond
-   * 500,000 keys in two minutes, it refuses new keys with `overloaded`. A result of more than 64 bytes may be
-   * dropped before its key, and a retry then fails with `ResultOutdatedError`.
+   * characters, without a lone surrogate.
    *
    * Another command with the same key is refused with `idempotency-key-reused`. Commands are compared by 128
    * bits of the SHA-256 of their encoding. A key that was stored below format level 2 has only a CRC-32,
    * which a crafted command can match.
+   *
+   * These limits apply, in the cluster's elapsed time:
+   *
+   * - A key lasts for at least two minutes. After that, it lasts until it is 24 hours old, or the newer keys
+   *   exceed 500,000 keys or 32 MiB.
+   * - While the cluster has 500,000 keys from the last two minutes, it refuses new keys with `overloaded`,
+   *   and `retryAfterMs` is the time until there is room. Retries are not affected.
+   * - A result or a rejection of more than 64 encoded bytes is dropped before its key if the newer such
+   *   results exceed 100,000 results or 32 MiB. A retry is then not applied, and fails with
+   *   `ResultOutdatedError`, or with a `CommandRejectedError` that lacks the original `message` and
+   *   `details`. A `reason` of more than 64 characters becomes `undecodable-rejection`.
    */
   readonly idempotencyKey?: string | undefined
   /**

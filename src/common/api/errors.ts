@@ -306,6 +306,11 @@ export class OutcomeUnknownError extends RaftError {
   /**
    * `'session-expired'` if the cluster has discarded the session of a client, or the result of this call.
    * Retrying will not help.
+   *
+   * The cluster keeps the 10,000 most recently used sessions, each for ten idle minutes and with up to 1,000
+   * unacknowledged results. Once the results of all sessions reach 8 MiB, the oldest are discarded. A command
+   * that a client sends again beyond these limits is not applied twice. It returns the stored result of its
+   * idempotency key, if it has one, and otherwise fails with this reason.
    */
   readonly reason: 'session-expired' | null
 

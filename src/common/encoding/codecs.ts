@@ -58,8 +58,9 @@ export const pooledBytesCodec: Codec<Uint8Array> = {
  * `Buffer`.
  *
  * `encode` throws a {@link UsageError} that names the property for anything else, such as a function, an
- * instance of another class, a circular reference, more than 200 levels of nesting or a BigInt of more than
- * 4,096 bits.
+ * instance of another class, a circular reference, an array with holes, more than 200 levels of nesting or a
+ * BigInt of more than 4,096 bits. It also refuses a value of more than 128 MiB, where each element counts as
+ * 32 bytes in addition to its characters or bytes. An object that occurs twice is decoded as two objects.
  *
  * A result of `JSON.rawJSON` is refused in commands, queries and machines. In a result of `apply`, and in a
  * direct call of `encode`, it becomes an object with the property `rawJSON`, because a log must always replay

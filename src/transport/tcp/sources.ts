@@ -12,6 +12,8 @@
  *   recorded address.
  * - Only the expected member of the same cluster is accepted at a source. Anything else counts as
  *   unreachable, without a warning.
+ *
+ * A member that can reach no other, and that none can reach, has to wait for the cache to expire.
  */
 
 import { isIP } from 'node:net'

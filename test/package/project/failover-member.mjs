@@ -15,7 +15,7 @@ const node = await openNode({
   directory: `data/${name}`,
   listen: members[name],
   members,
-  tls: security === 'tls' ? { ca: 'ca.crt', cert: `${name}.crt`, key: `${name}.key` } : undefined,
+  tls: security === 'tls' ? { ca: 'tls/ca.crt', cert: `tls/${name}.crt`, key: `tls/${name}.key` } : undefined,
   machines: { orders: map() },
   logger: { info: logAt('info'), warn: logAt('warn'), error: logAt('error') },
 })

@@ -1,7 +1,7 @@
 /**
  * Checks the codec against etcd's raftpb package in both directions. `npm run differential` gets the
  * responses from Go, and `npm test` uses recorded ones. The mapping to fields follows
- * docs/reference/formats.md and shares no code with the codec.
+ * the table in src/codec/wire-message.ts, and shares no code with the codec.
  */
 
 import assert from 'node:assert/strict'

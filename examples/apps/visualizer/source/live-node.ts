@@ -331,7 +331,7 @@ function decodeEntry(json: FeedJson<Entry>): Entry {
 }
 
 /**
- * Registers the names in the context of a configuration change (docs/reference/formats.md), which may be
+ * Registers the names in the context of a configuration change (`ChangeContext`), which may be
  * truncated.
  */
 function registerNames(contextBase64: string): void {
@@ -343,7 +343,7 @@ function registerNames(contextBase64: string): void {
 const rowPattern = /\["state\.items",("(?:[^"\\]|\\.)*"),(?:null|"\{\\"base64\\":\\"((?:[\w+/=]{4})*)(\\")?)/g
 
 /**
- * Labels an entry of examples/apps/kv with the first row that it writes (docs/reference/formats.md), or
+ * Labels an entry of examples/apps/kv with the first row that it writes (machines/replica/effect.ts), or
  * else with its size. The rows are JSON, which is matched as text because the feed may have cut it off.
  */
 function labelEntry(bytes: Uint8Array, length: number): string {

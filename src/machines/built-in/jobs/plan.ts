@@ -12,7 +12,11 @@ import type { ClusterTime } from '../../../common/api/state-machine.ts'
 import { endedPauses, isAhead, type Job, lastSlotOf, returnedSlot, type Schedule } from './row.ts'
 import { maxSkewMs, type Step } from './table.ts'
 
-/** A source of slots. A `Cron` of the croner package, from version 11, is one. */
+/**
+ * A source of slots. A `Cron` of the croner package, from version 11, is one. This is the only interface of
+ * the built-in machines that you implement. The others, such as `MapClient`, may gain methods in a minor
+ * version.
+ */
 export interface Calendar {
   /**
    * Returns the first slot that is later than `after`, or `null` if there is none. The result must depend
