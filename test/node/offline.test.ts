@@ -11,6 +11,7 @@ import { WalStorage } from 'quorate-raft/wal'
 import { expect, test } from 'vitest'
 import { crc32 } from '../../src/codec/crc32.ts'
 import { encodeUint32 } from '../../src/common/encoding/chunks.ts'
+import { systemClock } from '../../src/common/time/clock.ts'
 import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { bootstrapCluster, Member, untilMembers } from './nodes.ts'
 
@@ -108,8 +109,64 @@ test('the same functions work on a storage in place of a directory', async () =>
   await recoverCluster({ storage, acceptDataLoss: true })
   expect((await inspectLog({ storage })).lastIndex).toBeGreaterThan(restored.lastIndex)
 
-  await expect(inspectLog({ storage, directory: 'data' })).rejects.toMatchObject({ option: 'directory' })
   await expect(inspectLog({ storage: 'data' as never })).rejects.toMatchObject({ option: 'storage' })
+})
+
+test('inspection and recovery take the name of a storage, and refuse that of another member', async () => {
+  const storage = new MemStorage()
+  await restoreBackup({ storage, name: 'x', backup: (await (await Member.create('a')).open()).backup() })
+  const restored = await inspectLog({ storage, name: 'x' })
+  const metadata = storage.metadata()
+
+  const refusal = { code: 'ERR_INVALID_OPTION', option: 'name' }
+  await expect(inspectLog({ storage, name: 'y' })).rejects.toMatchObject(refusal)
+  await expect(recoverCluster({ storage, name: 'y', acceptDataLoss: true })).rejects.toMatchObject(refusal)
+  expect([await inspectLog({ storage }), storage.metadata()]).toEqual([restored, metadata])
+
+  await recoverCluster({ storage, name: 'x', directory: undefined, acceptDataLoss: true })
+  expect((await inspectLog({ storage })).lastIndex).toBeGreaterThan(restored.lastIndex)
+})
+
+test('the types refuse each combination of options that the functions refuse', async () => {
+  const inStorage = { name: 'a', storage: new MemStorage() }
+  const inDirectory = { name: 'a', directory: temporaryDirectory() }
+  const [backup, acceptDataLoss, random, clock] = [[], true, Math.random, systemClock]
+  const refuses = (option: string, call: Promise<unknown>) => expect(call).rejects.toMatchObject({ option })
+
+  // @ts-expect-error -- only one place
+  await refuses('directory', inspectLog({ ...inStorage, directory: 'data' }))
+  // @ts-expect-error -- a storage does not record its cluster
+  await refuses('cluster', inspectLog({ ...inStorage, cluster: 'app' }))
+  // @ts-expect-error -- only for a directory
+  await refuses('wal', inspectLog({ ...inStorage, wal: {} }))
+  // @ts-expect-error -- a directory needs a name
+  await refuses('name', inspectLog({ directory: 'data' }))
+
+  // @ts-expect-error -- only one place
+  await refuses('directory', recoverCluster({ ...inStorage, acceptDataLoss, directory: 'data' }))
+  // @ts-expect-error -- a storage does not record its cluster
+  await refuses('cluster', recoverCluster({ ...inStorage, acceptDataLoss, cluster: 'app' }))
+  // @ts-expect-error -- only for a directory
+  await refuses('wal', recoverCluster({ ...inStorage, acceptDataLoss, wal: {} }))
+  // @ts-expect-error -- only for a storage
+  await refuses('id', recoverCluster({ ...inDirectory, acceptDataLoss, id: 1 }))
+  // @ts-expect-error -- only for a storage
+  await refuses('random', recoverCluster({ ...inDirectory, acceptDataLoss, random }))
+  // @ts-expect-error -- only for a storage
+  await refuses('clock', recoverCluster({ ...inDirectory, acceptDataLoss, clock }))
+
+  // @ts-expect-error -- only one place
+  await refuses('directory', restoreBackup({ ...inStorage, backup, directory: 'data' }))
+  // @ts-expect-error -- a storage does not record its cluster
+  await refuses('cluster', restoreBackup({ ...inStorage, backup, cluster: 'app' }))
+  // @ts-expect-error -- only for a directory
+  await refuses('wal', restoreBackup({ ...inStorage, backup, wal: {} }))
+  // @ts-expect-error -- only for a storage
+  await refuses('id', restoreBackup({ ...inDirectory, backup, id: 1 }))
+  // @ts-expect-error -- only for a storage
+  await refuses('random', restoreBackup({ ...inDirectory, backup, random }))
+  // @ts-expect-error -- only for a storage
+  await refuses('clock', restoreBackup({ ...inDirectory, backup, clock }))
 })
 
 test('inspection and recovery refuse a damaged snapshot, and change nothing', async () => {
