@@ -1,7 +1,4 @@
-/**
- * Tests of the parts of `ClusterTransport` that named nodes require: `discover`, `advertisedAddress` and
- * `setPeer`.
- */
+/** Tests of the parts of `ClusterTransport` that named nodes use, such as `discover` and `setPeer`. */
 
 import type { ClusterTransport } from '../../transport/cluster-transport.ts'
 import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'
@@ -13,7 +10,7 @@ import {
   type TransportCase,
   type TransportFixture,
 } from './fixture.ts'
-import { heartbeat } from './messages.ts'
+import { appendMessage, heartbeat } from './messages.ts'
 
 function addressOf(peer: Peer): string {
   peer.skipWithout('advertisedAddress')
@@ -37,6 +34,15 @@ function assertTransientFailure(situation: string, outcome: Outcome): void {
     throw new ConformanceError(`Expected discovery to fail ${situation}, got ${show(outcome.response)}`)
   const { isPermanent } = (outcome.error ?? {}) as { readonly isPermanent?: unknown }
   assert(isPermanent !== true, `\`isPermanent\` not to be true ${situation}`, 'true')
+}
+
+function throws(action: () => void): boolean {
+  try {
+    action()
+    return false
+  } catch {
+    return true
+  }
 }
 
 export const discoveryCases: readonly TransportCase[] = [
@@ -93,11 +99,57 @@ export const discoveryCases: readonly TransportCase[] = [
   pairCase('changes its id if it is started again', async (fixture, node1, node2) => {
     node2.skipWithout('request', 'discover', 'setPeer', 'advertisedAddress')
     await fixture.deliver(node2, node1, [heartbeat(2, 1, 1)])
+    const address = addressOf(node2)
     const node3 = new Peer(3, node2.transport, fixture)
     await node3.transport.start(3, node3)
-    node1.transport.setPeer?.(3, addressOf(node3))
-    await fixture.deliver(node1, node3, [heartbeat(1, 3, 1)])
+    assertEqual('the address after the second start', addressOf(node3), address)
+    // Like a node that joins, node 3 is not known to the recipient yet.
     const request = (): void => void node3.transport.request?.(1, Uint8Array.of(7)).catch(() => {})
     await fixture.until('a request from the new id', () => node1.requests.includes(3), request)
+
+    node1.transport.setPeer?.(3, address)
+    await fixture.deliver(node1, node3, [heartbeat(1, 3, 1)])
+    node1.send([heartbeat(1, 2, 2)])
+    void node1.transport.request?.(2, Uint8Array.of(7)).catch(() => {})
+    await fixture.waitQuiet()
+    const delivered = [...node2.received, ...node2.requests, ...node3.requests]
+    assertEqual('the messages and requests for the earlier id', delivered, [])
+  }),
+  transportCase('follows a node to a new address', async (fixture) => {
+    const [node1, node2, node3] = (await fixture.peers([1, 2, 3])) as readonly [Peer, Peer, Peer]
+    node1.skipWithout('discover', 'setPeer', 'advertisedAddress')
+    node1.transport.setPeer?.(3, addressOf(node3))
+    await fixture.deliver(node1, node3, [heartbeat(1, 3, 1)])
+    await fixture.stop(node3)
+    const moved = new Peer(3, node2.transport, fixture)
+    await moved.transport.start(3, moved)
+    node1.transport.setPeer?.(3, addressOf(moved))
+    await fixture.deliver(node1, moved, [heartbeat(1, 3, 2)])
+  }),
+  pairCase('validates addresses as setPeer does, and changes none', async (fixture, node1, node2) => {
+    node1.skipWithout('setPeer', 'advertisedAddress')
+    const { transport } = node1
+    transport.validateAddress?.(2, addressOf(node1))
+    await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
+    if (transport.validateAddress === undefined || throws(() => transport.validateAddress?.(3, ''))) return
+    const isRejected = throws(() => transport.setPeer?.(3, ''))
+    assert(!isRejected, '`setPeer` to accept the empty address, as `validateAddress` does', 'an error')
+  }),
+  pairCase('still delivers to a peer that it has released', async (fixture, node1, node2) => {
+    await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
+    for (const id of [2, 2, 3]) node1.transport.releasePeer?.(id)
+    await fixture.deliver(node1, node2, [heartbeat(1, 2, 2)])
+  }),
+  pairCase('carries as much as maxMessageBytes declares, up to 16 MiB', async (fixture, node1, node2) => {
+    node1.skipWithout('request')
+    const payload = node1.payload(node1.transport.maxMessageBytes === undefined ? 1 : 2 ** 24)
+    await fixture.deliver(node1, node2, [appendMessage(1, 2, 1, payload)])
+    const outcome = fixture.watch('the request', (node1.transport as ClusterTransport).request(2, payload))
+    assertEqual('the outcome of the request', await outcome(), { response: payload })
+  }),
+  transportCase('can be stopped before it has started, and twice', async (fixture) => {
+    const [node1] = (await fixture.peers([1, 2], [1])) as readonly [Peer]
+    node1.skipWithout('discover')
+    for (const peer of [await fixture.open(2), node1, node1]) await fixture.stop(peer)
   }),
 ]

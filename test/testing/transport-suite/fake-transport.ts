@@ -57,6 +57,8 @@ export class FakeTransport implements ClusterTransport {
   protected handler: ClusterTransportHandler | null = null
   /** Reject functions of the requests that this node has sent or received. */
   protected readonly failOnStop: ((error: Error) => void)[] = []
+  /** The id of the first start. */
+  #address = ''
   readonly #queued = new Map<NodeId, number>()
 
   constructor(network: FakeNetwork) {
@@ -64,10 +66,12 @@ export class FakeTransport implements ClusterTransport {
   }
 
   get advertisedAddress(): string {
-    return String(this.self)
+    return this.#address
   }
 
   start(self: NodeId, handler: ClusterTransportHandler): Promise<void> {
+    if (this.network.running.get(this.self) === this) this.network.running.delete(this.self)
+    this.#address ||= String(self)
     this.self = self
     this.handler = handler
     this.network.running.set(self, this)
@@ -92,7 +96,7 @@ export class FakeTransport implements ClusterTransport {
   }
 
   /** The network routes by id. */
-  setPeer(): void {}
+  setPeer(_id: NodeId, _address: string): void {}
 
   discover(address: string, signal?: AbortSignal, isInvitation = false): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
