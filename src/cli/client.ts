@@ -183,6 +183,7 @@ export class Client {
           // A member may respond at several addresses, and a copy of it at another.
           const key = `${view.clusterId} ${view.name} ${view.health === 'shut-out'}`
           views.getOrInsert(key, view)
+          if (view.hasOwnTransport === true) return
           await visit(
             view.members.flatMap(({ name, address }) => (name === view.name ? [] : (address ?? []))),
           )
@@ -208,7 +209,8 @@ export class Client {
       throw new CommandError(error.code, error.message, exitCodes.cannotRun)
     }
 
-    this.#memberAddresses = best.members.flatMap(({ address }) => address ?? [])
+    if (best.hasOwnTransport !== true)
+      this.#memberAddresses = best.members.flatMap(({ address }) => address ?? [])
     return { views: [best, ...others], failures }
   }
 

@@ -91,7 +91,7 @@ export function formatStatus(
     const member = members.find(({ address }) => address === endpoint)
     if (member?.isAlive === false && isDown(error)) continue
     const advice =
-      member === undefined && members.length > 0 && isDown(error)
+      member === undefined && members.length > 0 && isDown(error) && views[0].hasOwnTransport !== true
         ? '. No member has this address. To let its node join, move any old directory aside, and start it with an empty one, and with a running member in `join`. Otherwise delete it from --endpoints.'
         : ''
     lines.push('', ...wrap(error.message + advice).map((line) => style('dim', line)))

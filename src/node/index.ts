@@ -1,6 +1,7 @@
 /**
  * Runs a durable cluster member in a Node.js process: {@link openNode} combines a `RaftNode`, a write-ahead
- * log and a TCP transport. The other functions work on the directory or the storage of a stopped node.
+ * log and a TCP transport, or a storage and a transport of your own. The other functions work on the
+ * directory or the storage of a stopped node.
  *
  * @example
  * ```ts
@@ -28,7 +29,7 @@
  * @module quorate-raft/node
  */
 
-export { openNode, type OpenNodeOptions } from './open-node.ts'
+export { openNode, type OpenNodeOptions, type OpenNodeStorageOptions } from './open-node.ts'
 export type { RaftNode } from '../cluster/raft-node.ts'
 export type { StateMachine } from '../common/api/state-machine.ts'
 export type { DirectoryOptions } from './member/directory.ts'

@@ -135,12 +135,12 @@ test('member revoke says whether `permissions` lists the name, and can revoke an
   expect(node.clusterStatus().revoked).toEqual(['alice'])
 })
 
-test('beside another transport, the port serves only the command', async () => {
+test('beside another transport, the port serves no member', async () => {
   const member = await Member.create('a')
   await member.open({ transport: new MemTransport(new MemNetwork(), { address: 'a' }) })
   expect(await quorate('member', 'list', ...at(member))).toMatchObject({ code: 0 })
   const joiner = await Member.create('b', { join: [member.address] })
-  await expect(joiner.open()).rejects.toThrow('serves only the quorate-raft command')
+  await expect(joiner.open()).rejects.toThrow('serves only clients and the quorate-raft command')
 })
 
 test('a service can make the command read-only, or turn it off', async () => {

@@ -9,6 +9,7 @@ import { nodeFileSystem } from '../../src/storage/fs/node-fs.ts'
 import { freePorts } from '../../tools/support/ports.ts'
 import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { until } from '../support/recorder.ts'
+import { onSecondStorage } from '../support/second-storage.ts'
 import { generousTimeouts } from '../support/tcp-network.ts'
 
 export type Node = RaftNode<number, number, null, number>
@@ -68,7 +69,9 @@ export class Member {
   }
 
   async open(options: Partial<Options> = {}): Promise<Node> {
-    const node = await openNode({ stateMachine: counter(), ...this.#allOptions(), ...options })
+    const node = await openNode(
+      onSecondStorage({ stateMachine: counter(), ...this.#allOptions(), ...options }),
+    )
     onTestFinished(() => node.stop({ transfer: false }))
     return node
   }

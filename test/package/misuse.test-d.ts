@@ -197,6 +197,17 @@ void openNode({ name: 'a', directory: 'data', stateMachine, transport: complete 
 // @ts-expect-error -- the node of `openNode` is named
 void openNode({ name: 'a', directory: 'data', stateMachine, transport: minimal })
 
+// A storage in place of a directory
+void openNode({ name: 'a', storage, stateMachine, transport: complete })
+void openNode({ name: 'a', storage, directory: 'data', stateMachine })
+void openNode({ name: 'a', storage, machines: {} }).then((node) => node.machines)
+// @ts-expect-error -- the log needs a directory or a storage
+void openNode({ name: 'a', stateMachine })
+// @ts-expect-error -- `wal` applies only to a directory
+void openNode({ name: 'a', storage, directory: 'data', wal: {}, stateMachine })
+// @ts-expect-error -- machines are in memory, so they need no directory
+void openNode({ name: 'a', storage, directory: 'data', machines: {} })
+
 // TCP
 declare const tcp: TcpTransport
 tcp.releasePeer(nodeId)

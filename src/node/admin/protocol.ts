@@ -42,6 +42,10 @@ export interface LocalFacts {
   readonly maxCommandBytes: number
   /** The member's option of this name, in sorted order. Absent if the member restricts no client. */
   readonly permissions?: object | undefined
+  /** Whether the member has the option `storage`, so that no subcommand can open its log. */
+  readonly hasOwnStorage?: boolean
+  /** Whether a transport replaces TCP, so that the members' addresses are no endpoints. */
+  readonly hasOwnTransport?: boolean
   /** Risks that do not affect the member's health. */
   readonly warnings: readonly string[]
 }

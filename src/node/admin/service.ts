@@ -160,7 +160,7 @@ function operationHandler(kind: 'read' | 'change'): Handlers['readMachine'] {
 }
 
 /** What `status` reports about the options with which the member was opened. */
-type SettingFacts = Pick<LocalFacts, 'permissions' | 'warnings'>
+type SettingFacts = Pick<LocalFacts, 'permissions' | 'warnings' | 'hasOwnStorage' | 'hasOwnTransport'>
 
 export class AdminService {
   readonly #name: string

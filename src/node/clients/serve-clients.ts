@@ -13,6 +13,7 @@ export function serveClients(
   handle: Readonly<MemberHandle>,
   transport: TcpTransport,
   permissions: Permissions | null,
+  hasOwnTransport: boolean,
 ): ClientHandler {
   return ({ caller, names, isMember }) => {
     const { member, node } = handle
@@ -28,7 +29,8 @@ export function serveClients(
         const expected = { id, instanceId, clusterId: node.identity.clusterId }
         return recorded === undefined ? [] : { address: formatAddress(source), recorded, expected }
       })
-    const serving = { machines, node: member, config: node.config, clients: node.monitor.clients, sources }
+    const { config, monitor } = node
+    const serving = { machines, node: member, config, clients: monitor.clients, sources, hasOwnTransport }
     return (channel) =>
       new ClientConnection(serving, channel, {
         name: caller,

@@ -40,6 +40,8 @@ export interface ServingMember {
   /** The set to which each connection belongs while the connection is open. */
   readonly clients?: Set<object>
   readonly sources?: () => MemberStatus['sources']
+  /** Whether a transport replaces TCP, so that a client cannot connect to the members' addresses. */
+  readonly hasOwnTransport?: boolean
 }
 
 export interface Caller {
@@ -314,8 +316,8 @@ export class ClientConnection implements ChannelListener {
   }
 
   #status(): MemberStatus {
-    const { machines, node, config, clients } = this.#member
-    const members = node.members()
+    const { machines, node, config, clients, hasOwnTransport } = this.#member
+    const members = hasOwnTransport === true ? [] : node.members()
     const leader = members.find(({ name }) => name === node.leader && name !== node.name)
     return {
       name: node.name,

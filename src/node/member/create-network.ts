@@ -17,11 +17,14 @@ import {
 import { PortlessTransport } from './portless-transport.ts'
 import type { MemberStore } from './store.ts'
 
+const tcpOnlyFix =
+  'It applies only to TCP. To serve clients and the quorate-raft command, pass `listen` and `secret`'
+
 interface Network {
   readonly transport: ClusterTransport
   /** The TCP transport that `transport` is or wraps, unless `transport` replaces TCP. */
   readonly tcp?: TcpTransport
-  /** Serves the `quorate-raft` command if `transport` replaces TCP. */
+  /** Serves clients and the `quorate-raft` command if `transport` replaces TCP. */
   readonly adminPort?: TcpTransport
   /** Whether the member listens on or advertises an address other than loopback. */
   readonly isRemote: boolean
@@ -40,10 +43,12 @@ export async function createNetwork(
   const isReplaced = custom !== undefined && typeof custom !== 'function'
   if (isReplaced) {
     if (!isObject(custom)) throw new OptionsError('transport', 'a transport or a function', custom)
-    // A port for the `quorate-raft` command would not learn which certificates the cluster has revoked.
-    for (const option of listen === undefined ? tcpOptionNames : (['advertise', 'tls'] as const))
+    // A port beside that transport would not learn which certificates the cluster has revoked.
+    for (const option of listen === undefined
+      ? tcpOptionNames
+      : (['advertise', 'tls', 'permissions'] as const))
       if (options[option] !== undefined)
-        throw new OptionsError(option, 'omitted with `transport`', redacted, 'It applies only to TCP')
+        throw new OptionsError(option, 'omitted with `transport`', redacted, tcpOnlyFix)
     if (listen === undefined) return { transport: custom, isRemote: hasRemoteAddress(options, custom) }
   }
 

@@ -11,17 +11,15 @@ import { runAsync } from '../../storage/fs/steps.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import { type DirectoryOptions, openStorage, toWalOptions } from './directory.ts'
 import { readRecord, recordFile } from './member-record.ts'
-import { checkPersistence } from './persistence.ts'
+import { checkDirectory } from './persistence.ts'
 import { MemberDirectory } from './repair.ts'
 import { replacedDataIn } from './replaced-data.ts'
 import { hasOwnDisk } from './set-aside.ts'
 import type { MemberStore } from './store.ts'
 import { watchDirectory } from './watch-directory.ts'
 
-type Options = DirectoryOptions & { readonly disposable?: boolean | undefined }
-
 export function directoryStore(
-  options: Options,
+  options: DirectoryOptions,
   member: Pick<FailedStart, 'isInitialMember' | 'hasOnDiskState'>,
   log: Log,
 ): MemberStore {
@@ -56,7 +54,8 @@ export function directoryStore(
       return typeof record === 'string' ? null : record.peers
     },
 
-    checkPersistence: (isRemote) => checkPersistence(options, walOptions, isRemote),
+    checkPersistence: (isRemote) =>
+      walOptions.fileSystem === undefined ? checkDirectory(options, path, isRemote) : null,
 
     start(startNode) {
       isNewDirectory = !existsSync(path)

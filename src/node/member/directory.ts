@@ -43,7 +43,12 @@ export function toWalOptions({
   checkName(name)
   checkCluster(cluster)
   if (typeof directory !== 'string' || directory === '')
-    throw new OptionsError('directory', 'a path', directory)
+    throw new OptionsError(
+      'directory',
+      'a path',
+      directory,
+      "Pass the member's data directory, or a `storage`",
+    )
   return withAdvanced('wal', wal, { directory: join(resolve(directory), 'raft'), cluster, node: name })
 }
 

@@ -109,8 +109,12 @@ export interface NetworkOptions {
    *
    * A replacement defines the form of the addresses in `members` and `join`. The replacement must
    * authenticate peers and reject other clusters itself. Its `stop` method may be called before `start`, and
-   * more than once. With a replacement, `advertise` and `tls` must be omitted, and `listen` opens a port only
-   * for the `quorate-raft` command, to which `secret`, `insecure`, `admin` and `tcp` apply.
+   * more than once.
+   *
+   * With a replacement, `listen` opens a port only for clients and the `quorate-raft` command, to which
+   * `secret`, `insecure`, `admin` and `tcp` apply. The members do not know those ports of each other, so give
+   * clients and the command all of them as endpoints. `advertise`, `tls` and `permissions` must be omitted,
+   * because revocations would not reach that port.
    */
   readonly transport?: ClusterTransport | ((tcp: ClusterTransport) => ClusterTransport) | undefined
 }
@@ -144,7 +148,7 @@ export async function resolveAddresses(
   options: NetworkOptions,
   recordedPeers: readonly string[] | null,
 ): Promise<Pick<TcpOptions, 'listen' | 'advertise'> | null> {
-  // The port for the `quorate-raft` command is not published.
+  // The port for clients and the `quorate-raft` command is not published.
   if (isObject(options.transport)) return { listen: bare(parse('listen', options.listen, false)) }
 
   const peers = parsePeers(options)

@@ -8,11 +8,10 @@ import { nodeOptionNames, resolveNodeOptions } from '../../cluster/api/resolve-o
 import type { Embedding } from '../../cluster/operations/start.ts'
 import { RaftNode } from '../../cluster/raft-node.ts'
 import { isDurable } from '../../common/api/state-machine.ts'
-import { createLog } from '../../common/diagnostics/logger.ts'
+import { createLog, type Log } from '../../common/diagnostics/logger.ts'
 import { systemClock } from '../../common/time/clock.ts'
 import { machineNamesOf } from '../../machines/machine-set.ts'
 import { MemStorage } from '../../storage/mem-storage.ts'
-import type { AsyncStorage } from '../../storage/storage.ts'
 import type { ClusterTransport } from '../../transport/cluster-transport.ts'
 import { reportFailingLinks } from '../admin/failing-links.ts'
 import { AdminService } from '../admin/service.ts'
@@ -21,37 +20,43 @@ import { Permissions } from '../clients/permissions.ts'
 import { serveClients } from '../clients/serve-clients.ts'
 import type { MemberHandle } from '../member-handle.ts'
 import { createNetwork } from './create-network.ts'
+import { customStore } from './custom-store.ts'
 import { directoryStore } from './directory-store.ts'
 import { type DirectoryOptions, directoryOptionNames } from './directory.ts'
 import { defaultMaxDataBytes } from './heap.ts'
 import { type NetworkOptions, tcpOptionNames } from './network.ts'
+import type { MemberStore } from './store.ts'
 
 type NodeOptions = RaftNodeOptions<never, unknown, never, unknown>
 
 export type MemberOptions = DirectoryOptions &
   NetworkOptions &
-  Omit<NodeOptions, 'storage' | 'transport'> & { readonly disposable?: boolean | undefined }
+  Omit<NodeOptions, 'storage' | 'transport'> & {
+    readonly storage?: NodeOptions['storage'] | undefined
+    readonly disposable?: boolean | undefined
+  }
 
-const excluded = new Set(['id', 'bootstrap', 'storage', 'name', 'random'])
+const excluded = new Set(['id', 'bootstrap', 'name', 'random'])
 
 export async function openMember(options: MemberOptions): Promise<RaftNode<never, unknown, never, unknown>> {
   checkOptionNames(options)
-  const { name, members, logger, clock = systemClock, onStopped } = options
+  const { name, logger, clock = systemClock, disposable = false, onStopped } = options
   const log = createLog(name, clock, logger)
-  const isInitialMember = Object.hasOwn(members ?? {}, name)
-  const store = directoryStore(
-    options,
-    { isInitialMember, hasOnDiskState: isDurable(options.stateMachine) },
-    log,
-  )
+  const store = createStore(options, log)
   const table = toPermissionTable(options)
   const permissions = table === null ? null : new Permissions(table, name, clock, log)
   const handle: MemberHandle = { member: null, node: null }
-  const settings = { permissions: table?.toJSON(), warnings: [] as string[] }
+  const hasOwnTransport = isObject(options.transport)
+  const settings = {
+    permissions: table?.toJSON(),
+    warnings: [] as string[],
+    hasOwnStorage: options.storage !== undefined,
+    hasOwnTransport,
+  }
   const admin = new AdminService(name, options.admin ?? true, handle, settings, log)
   const network = await createNetwork(options, store, log, (tcp) => {
     tcp.setAdminHandler(admin.handler)
-    tcp.setClientHandler(serveClients(handle, tcp, permissions))
+    tcp.setClientHandler(serveClients(handle, tcp, permissions, hasOwnTransport))
   })
   const { transport } = network
 
@@ -61,7 +66,8 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
   const maxDataBytes =
     options.maxDataBytes ?? (effects === null ? undefined : defaultMaxDataBytes(effects.maxHistoryBytes()))
 
-  const warning = store.checkPersistence(network.isRemote)
+  if (typeof disposable !== 'boolean') throw new OptionsError('disposable', 'a boolean', disposable)
+  const warning = disposable ? null : store.checkPersistence(network.isRemote)
   if (warning !== null) {
     settings.warnings.push(warning)
     log('warn', warning)
@@ -84,7 +90,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     }
   }
 
-  const start = (storage: AsyncStorage, ofStore: Embedding) => {
+  const start = (storage: NodeOptions['storage'], ofStore: Embedding) => {
     const embedding: Embedding = {
       ...ofStore,
       startsRevisionsFromTime: true,
@@ -110,6 +116,13 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     }
     throw error
   }
+}
+
+function createStore(options: MemberOptions, log: Log): MemberStore {
+  const { name, members, storage } = options
+  const hasOnDiskState = isDurable(options.stateMachine)
+  if (storage !== undefined) return customStore({ ...options, storage }, hasOnDiskState, log)
+  return directoryStore(options, { isInitialMember: Object.hasOwn(members ?? {}, name), hasOnDiskState }, log)
 }
 
 /**
@@ -176,8 +189,10 @@ function checkOptionNames(options: MemberOptions): void {
 }
 
 /** @throws OptionsError if the option `permissions` is invalid, or would protect nothing */
-function toPermissionTable({ permissions, tls, stateMachine }: MemberOptions): PermissionTable | null {
-  if (permissions === undefined) return null
+function toPermissionTable(options: MemberOptions): PermissionTable | null {
+  const { permissions, tls, stateMachine, transport } = options
+  // A transport object excludes `tls` too, so `createNetwork` refuses the option with better advice.
+  if (permissions === undefined || isObject(transport)) return null
   if (tls === undefined) {
     const fix =
       'Only a certificate proves the name of a client. See quorate-raft/docs/guide/client.md#permissions'
@@ -190,6 +205,6 @@ function toPermissionTable({ permissions, tls, stateMachine }: MemberOptions): P
 function toStartOptions(options: MemberOptions, transport: ClusterTransport): Omit<NodeOptions, 'storage'> {
   const shared = Object.entries(options).filter(([option]) => nodeOptionNames().includes(option))
   const startOptions = { ...Object.fromEntries(shared), transport } as Omit<NodeOptions, 'storage'>
-  resolveNodeOptions({ ...startOptions, storage: new MemStorage() })
+  resolveNodeOptions({ ...startOptions, storage: options.storage ?? new MemStorage() })
   return startOptions
 }

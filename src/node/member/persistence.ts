@@ -1,9 +1,9 @@
-/** Detects a data directory that does not outlive its host or its container. */
+/** Detects data that does not outlive its process, its host or its container. */
 
 import { existsSync, statfsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { OptionsError } from '../../base/errors.ts'
-import type { WalOptions } from '../../storage/wal/wal-options.ts'
+import { MemStorage } from '../../storage/mem-storage.ts'
 import type { DirectoryOptions } from './directory.ts'
 
 /** By their types in statfs(2). */
@@ -13,19 +13,15 @@ const volatileFileSystems: Readonly<Record<number, string>> = {
   0x794c_7630: 'an overlay file system, which is lost with its container',
 }
 
-/**
- * Returns a warning if the log of a member on loopback, which is probably in development, would not last.
- * @throws OptionsError if the log of a member with another address would not last
- */
-export function checkPersistence(
-  { name, directory, disposable = false }: DirectoryOptions & { readonly disposable?: boolean | undefined },
-  wal: WalOptions,
+/** Checks the file system of `path`, which is in the member's directory. See `MemberStore.checkPersistence`. */
+export function checkDirectory(
+  { name, directory }: DirectoryOptions,
+  path: string,
   isRemote: boolean,
 ): string | null {
-  if (typeof disposable !== 'boolean') throw new OptionsError('disposable', 'a boolean', disposable)
-  if (disposable || wal.fileSystem !== undefined || process.platform !== 'linux') return null
+  if (process.platform !== 'linux') return null
 
-  let existing = wal.directory
+  let existing = path
   while (!existsSync(existing)) existing = dirname(existing)
   const volatile = volatileFileSystems[statfsSync(existing).type]
   if (volatile === undefined) return null
@@ -37,4 +33,13 @@ export function checkPersistence(
     directory,
     `It is on ${volatile}. Mount a volume there, with any data that the directory already has. If the data may be lost, pass \`disposable: true\``,
   )
+}
+
+/** Of all storages, only a `MemStorage` is known not to last. See `MemberStore.checkPersistence`. */
+export function checkStorage(name: string, storage: unknown, isRemote: boolean): string | null {
+  if (!(storage instanceof MemStorage)) return null
+  const problem = 'a MemStorage, which is lost with its process'
+  if (!isRemote) return `The storage of ${name} is ${problem}. Use a durable storage`
+  const fix = `It is ${problem}. If the data may be lost, pass \`disposable: true\``
+  throw new OptionsError('storage', 'durable', storage, fix)
 }

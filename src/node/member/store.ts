@@ -1,16 +1,19 @@
-import type { StartNode } from './repair.ts'
+import type { Embedding } from '../../cluster/operations/start.ts'
+import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 
 /** Where a member keeps its log, for one start. Creating a store validates its options and opens nothing. */
 export interface MemberStore {
   /** Returns the known addresses of the other members, or `null` for a new member. */
-  recordedPeers(): Promise<readonly string[] | null>
+  recordedPeers(): readonly string[] | null | Promise<readonly string[] | null>
   /**
    * Returns a warning if the data of a member on loopback, which is probably in development, would not last.
    * @throws OptionsError if the data of a member with another address would not last
    */
   checkPersistence(isRemote: boolean): string | null
   /** Opens the log, and starts the node on it. */
-  start<Node>(startNode: StartNode<Node>): Promise<Node>
+  start<Node>(
+    startNode: (storage: AsyncStorage | Storage, embedding: Embedding) => Promise<Node>,
+  ): Promise<Node>
   /** Releases the log after the node has stopped. */
   close(): Promise<void>
   /** Takes the place of `close` if the start has failed with `error`. */

@@ -25,7 +25,7 @@ export function* assertNoAdjacentLog(directory: string): FileSteps {
 }
 
 /** Looks for a segment, because an application may have its own file with the name of the manifest. */
-function* hasLog(directory: string): FileSteps<boolean> {
+export function* hasLog(directory: string): FileSteps<boolean> {
   try {
     return (yield* listDirectory(directory)).some((name) => parseSequence(name) !== null)
   } catch (error) {

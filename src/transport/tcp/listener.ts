@@ -262,14 +262,14 @@ export class Listener {
     const reply = encodeReply({ status: 'accepted', version, from, instanceId, cluster, name })
 
     if (hello.stream === 'admin') return this.#administer(socket, head, reply, altNames)
+    if (hello.stream === 'client') return this.#serveClient(socket, head, reply, altNames)
     if (context.isAdminOnly) {
-      const problem = `This port of node ${name} serves only the quorate-raft command`
+      const problem = `This port of node ${name} serves only clients and the quorate-raft command`
       return this.#reject(
         socket,
         rejection('unsupported', problem, 'All members must use the same transport'),
       )
     }
-    if (hello.stream === 'client') return this.#serveClient(socket, head, reply, altNames)
     if (hello.stream === 'discovery') return this.#describe(socket, reply)
     if (hello.stream === 'invitation')
       return this.#describe(socket, reply, isAddress(hello, false) ? formatAddress(hello) : undefined)

@@ -8,6 +8,7 @@ import { openNode } from 'quorate-raft/node'
 import { afterAll, beforeAll, beforeEach, expect } from 'vitest'
 import { freeAddress, unsyncedFileSystem } from '../../node/nodes.ts'
 import { type CommandOptions, type CommandResult, runCommand } from '../../support/command.ts'
+import { onSecondStorage } from '../../support/second-storage.ts'
 import { generousTimeouts } from '../../support/tcp-network.ts'
 
 const machines = { flags: map<unknown>({ history: { maxBytes: 200_000 } }), copy: map<unknown>() }
@@ -46,19 +47,21 @@ export class MapCluster {
   async open(name: string): Promise<void> {
     const log = (fields: { err?: unknown }, message: string) =>
       void this.logs.push(`${message} ${JSON.stringify(fields)} ${(fields.err as Error | undefined)?.stack}`)
-    const node = await openNode({
-      name,
-      members: this.members,
-      directory: join(this.#directory, name),
-      machines,
-      maxCommandBytes,
-      heartbeatIntervalMs: 50,
-      electionTimeoutMs: 1000,
-      timeoutMs: 30_000,
-      logger: { info: log, warn: log, error: log },
-      wal: { fileSystem: unsyncedFileSystem },
-      tcp: { ...generousTimeouts, backoff: { min: 10, max: 50 } },
-    })
+    const node = await openNode(
+      onSecondStorage({
+        name,
+        members: this.members,
+        directory: join(this.#directory, name),
+        machines,
+        maxCommandBytes,
+        heartbeatIntervalMs: 50,
+        electionTimeoutMs: 1000,
+        timeoutMs: 30_000,
+        logger: { info: log, warn: log, error: log },
+        wal: { fileSystem: unsyncedFileSystem },
+        tcp: { ...generousTimeouts, backoff: { min: 10, max: 50 } },
+      }),
+    )
     this.nodes.set(name, node)
   }
 

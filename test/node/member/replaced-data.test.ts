@@ -11,13 +11,14 @@ import { expect, onTestFinished, test } from 'vitest'
 import type { FileSystem } from '../../../src/storage/fs/file-system.ts'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { type Contents, DiskMachine } from '../../support/disk-machine.ts'
+import { customStorage } from '../../support/second-storage.ts'
 import { systemError } from '../../support/wal.ts'
 import { unsyncedFileSystem } from '../nodes.ts'
 
 const diskOf = (...items: unknown[]) => ({ synced: { items, records: new Map() } })
 
 /** Starts the member `a`, with the item `theirs`, and returns the means to start `b`. */
-async function setUp() {
+async function setUp(optionsOfB: object = {}) {
   const network = new MemNetwork()
   const warnings: string[] = []
   const open = async (name: string, directory: string, stateMachine: DiskMachine, options: object) => {
@@ -56,7 +57,7 @@ async function setUp() {
     },
     /** Resolves once `b` has the cluster's data, and has stopped again. */
     async run(machine: DiskMachine, fileSystem = unsyncedFileSystem): Promise<void> {
-      const node = await open('b', directory, machine, { ...peers, wal: { fileSystem } })
+      const node = await open('b', directory, machine, { ...peers, wal: { fileSystem }, ...optionsOfB })
       await node.barrier().catch(() => node.stopped)
       expect(machine.items).toEqual(['theirs'])
       await node.stop()
@@ -77,6 +78,15 @@ function failing(
   }
   return machine
 }
+
+test('beside a `storage`, the directory gets only that copy', async () => {
+  const b = await setUp({ storage: customStorage(), wal: undefined })
+  rmSync(b.directory, { recursive: true })
+  const disk = diskOf('own')
+  for (const _ of ['join', 'restart']) await b.run(new DiskMachine(disk))
+  expect(b.saved()).toEqual([['own']])
+  expect(readdirSync(b.directory)).toHaveLength(1)
+})
 
 test('a join saves the data once, and logs where', async () => {
   const b = await setUp()

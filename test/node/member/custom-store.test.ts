@@ -1,0 +1,211 @@
+/** `openNode` with the option `storage`. `test/support/second-storage.ts` runs the other tests on it too. */
+
+import { once } from 'node:events'
+import { createReadStream, existsSync, readdirSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import { MemNetwork, MemStorage, MemTransport } from 'quorate-raft'
+import { connect } from 'quorate-raft/client'
+import { RaftNode } from 'quorate-raft/cluster'
+import { type MachineNode, map } from 'quorate-raft/machines'
+import { recoverCluster, restoreBackup } from 'quorate-raft/node'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { temporaryDirectory } from '../../../tools/support/temporary.ts'
+import { runCommand } from '../../support/command.ts'
+import { DiskMachine } from '../../support/disk-machine.ts'
+import { until } from '../../support/recorder.ts'
+import { customStorage } from '../../support/second-storage.ts'
+import { counter, freeAddress, Member, secret, untilMembers } from '../nodes.ts'
+
+const machines = { values: map<number>() }
+const withMachines = { stateMachine: undefined, machines }
+const onDisk = () => new DiskMachine({ synced: { items: [], records: new Map() } })
+
+/** Opens a member on a new storage, unless the options have one. */
+function open(member: Member, options: object = {}) {
+  return member.open({ storage: customStorage(), directory: undefined, wal: undefined, ...options } as never)
+}
+
+function openWithMachines(member: Member, options: object = {}) {
+  return open(member, { ...withMachines, ...options }) as unknown as Promise<MachineNode<typeof machines>>
+}
+
+/** Returns the output of the command in one line. */
+async function run(members: readonly Member[], ...args: string[]): Promise<string> {
+  const env = { QUORATE_ENDPOINTS: members.map(({ address }) => address).join(), QUORATE_SECRET: secret }
+  const { out, error } = await runCommand([...args], { env })
+  return (out + error).replaceAll(/\s+/g, ' ')
+}
+
+async function untilStatus(members: readonly Member[], pattern: RegExp): Promise<string> {
+  return vi.waitFor(async () => {
+    const out = await run(members, 'status')
+    expect(out).toMatch(pattern)
+    return out
+  }, 30_000)
+}
+
+test.each<[string, () => object, RegExp]>([
+  ['a promise', () => ({ storage: Promise.resolve() }), /`storage` to be an object with a method/],
+  ['`null`', () => ({ storage: null }), /`storage` to be an object with a method/],
+  ['an incomplete storage', () => ({ storage: { ...customStorage(), term: undefined } }), /method term\(\)/],
+  ['no storage', () => ({ storage: undefined }), /`directory` to be a path.*or a `storage`/],
+  ['an invalid name', () => ({ name: 'a/b' }), /`name` to be 1 to 128/],
+  ['`wal`', () => ({ wal: {} }), /`wal` to be omitted with `storage`/],
+  ['a needless directory', () => ({ directory: 'data' }), /`directory` to be omitted with `storage`/],
+  ['an on-disk state machine alone', () => ({ stateMachine: onDisk() }), /`directory` to be a path, because/],
+  [
+    '`permissions` beside a transport',
+    () => ({ transport: new MemTransport(new MemNetwork()), permissions: {} }),
+    /`permissions` to be omitted with `transport`/,
+  ],
+])('refuses %s, and writes nothing', async (_, options, reason) => {
+  const storage = customStorage()
+  await expect(open(await Member.create('a'), { storage, ...options() })).rejects.toThrow(reason)
+  expect(storage.metadata()).toBeNull()
+})
+
+test('refuses a directory that has a log, but not one with other files', async () => {
+  const a = await Member.create('a')
+  await (await a.open({ storage: undefined } as object)).stop()
+  for (const directory of [a.directory, join(a.directory, 'raft')])
+    await expect(open(a, { directory, stateMachine: onDisk() })).rejects.toThrow('a directory without a log')
+
+  await open(a, { directory: join(a.directory, 'raft', 'snapshots'), stateMachine: onDisk() })
+})
+
+test('creates no directory if an option is invalid', async () => {
+  const directory = join(temporaryDirectory(), 'new')
+  const options = { directory, stateMachine: onDisk(), electionTimeoutMs: -1 }
+  await expect(open(await Member.create('a'), options)).rejects.toThrow('`electionTimeoutMs`')
+  expect(existsSync(directory)).toBe(false)
+})
+
+test('refuses the storage of another member', async () => {
+  const storage = customStorage()
+  await (await open(await Member.create('a'), { storage })).stop()
+  await expect(open(await Member.create('b'), { storage })).rejects.toMatchObject({ option: 'name' })
+})
+
+test('leaves the storage to the caller, after a failed start and after a stop', async () => {
+  const a = await Member.create('a')
+  const storage = { ...customStorage(), close: vi.fn<() => void>() }
+  const onStopped = vi.fn<() => void>()
+  const server = createServer().listen(Number(a.address.split(':')[1]), '127.0.0.1')
+  await once(server, 'listening')
+  await expect(open(a, { storage, onStopped })).rejects.toMatchObject({ code: 'ERR_TRANSPORT_LISTEN' })
+  await once(server.close(), 'close')
+  expect(onStopped).not.toHaveBeenCalled()
+
+  const node = await open(a, { storage, onStopped })
+  await node.propose(5)
+  await node.stop()
+  expect([onStopped.mock.calls.length, storage.close.mock.calls.length]).toEqual([1, 0])
+  expect(readdirSync(a.directory)).toEqual([])
+})
+
+test('a member of `RaftNode.start` continues under `openNode`, and returns', async () => {
+  const storage = customStorage()
+  const start = () => {
+    const transport = new MemTransport(new MemNetwork(), { address: 'a' })
+    return RaftNode.start({ name: 'a', storage, transport, stateMachine: counter(), logger: false })
+  }
+  const revisions: number[] = []
+  for (const next of [start, async () => open(await Member.create('a'), { storage }), start]) {
+    await using node = await next()
+    const { result, revision } = await node.propose(1)
+    expect(result).toBe(revisions.push(revision))
+  }
+  expect(revisions).toEqual([1, 2, 3])
+})
+
+test('has the default quota, and revisions that start from the time', async () => {
+  const before = Date.now()
+  const [a, b] = [await Member.create('a'), await Member.create('b')]
+  const [node, usual] = [await openWithMachines(a), await b.open(withMachines as object)]
+  await node.machines.values.set('key', 1)
+  expect((await node.machines.values.getEntry('key'))?.revision).toBeGreaterThan(before)
+  expect(node.metrics().maxDataBytes).toBe(usual.metrics().maxDataBytes)
+})
+
+describe('a MemStorage', () => {
+  const remote = { advertise: 'a.invalid:7100', secret }
+
+  test('is refused beyond loopback, unless it is disposable', async () => {
+    const a = await Member.create('a', remote)
+    const storage = new MemStorage()
+    await expect(open(a, { storage })).rejects.toThrow(/`storage` to be durable.*`disposable: true`/)
+    await open(a, { storage, disposable: true })
+    expect(a.logs.warn).toEqual([])
+  })
+
+  test('causes a warning on loopback', async () => {
+    const a = await Member.create('a', { secret })
+    await open(a, { storage: new MemStorage() })
+    expect(await run([a], 'status')).toContain('Warning: The storage of a is a MemStorage')
+  })
+
+  test('inside another storage is accepted', async () => {
+    const a = await Member.create('a', remote)
+    await open(a)
+    expect(a.logs.warn).toEqual([])
+  })
+})
+
+describe.each(['TCP', 'a transport object'])('over %s', (kind) => {
+  test('clients and the command work, and the advice of status leads to a recovery', async () => {
+    const network = new MemNetwork()
+    const isTcp = kind === 'TCP'
+    const listen = { a: await freeAddress(), b: await freeAddress(), c: await freeAddress() }
+    const members = isTcp ? listen : { a: 'a', b: 'b', c: 'c' }
+    const create = (name: keyof typeof listen) => Member.create(name, { secret, listen: listen[name] })
+    const all = [await create('a'), await create('b'), await create('c')] as const
+    const [a, b, c] = all
+    const start = (member: Member, storage = customStorage()) => {
+      const transport = isTcp ? undefined : new MemTransport(network, { address: member.name })
+      return openWithMachines(member, { members, storage, transport, electionTimeoutMs: 250 })
+    }
+    const storage = customStorage()
+    const [nodeA, nodeB, nodeC] = await Promise.all([start(a, storage), start(b), start(c)])
+    await untilStatus(all, /^HEALTHY/)
+
+    // The client fails over, and the member that has lost its storage rejoins.
+    const endpoints = Object.values(listen)
+    const client = await connect({ endpoints, secret, machines, logger: false, timeoutMs: 30_000 })
+    onTestFinished(() => client.close({ timeoutMs: 0 }))
+    await client.machines.values.set('key', 1)
+    await nodeB.stop()
+    await client.machines.values.set('key', 2)
+    const down = await untilStatus(all, /b has been down/)
+    expect(down).toContain('that storage takes the place of the directory')
+    expect(down).not.toContain('No member has this address')
+    const replaced = await start(b)
+    await untilMembers(replaced as never, 'a:voter b:voter c:voter')
+    expect(await run(all, 'map', 'get', 'values', 'key')).toMatch(/^2 /)
+    const file = join(temporaryDirectory(), 'app.backup')
+    await run(all, 'backup', file)
+    await client.close()
+
+    await Promise.all([replaced, nodeC].map((node) => node.stop({ transfer: false })))
+    expect(await untilStatus([a], /The quorum is lost/)).toMatch(
+      /`inspectLog`, `recoverCluster` and `restoreB/,
+    )
+    await nodeA.stop()
+    await recoverCluster({ name: 'a', storage, acceptDataLoss: true })
+    const recovered = await start(a, storage)
+    await until(() => recovered.health() === 'ready', 'the survivor to be ready')
+    expect(await (await start(b)).machines.values.get('key')).toBe(2)
+    await run([a], 'member', 'remove', 'b', '--yes')
+    await untilMembers(recovered as never, 'a:voter')
+
+    const copy = customStorage()
+    await restoreBackup({ name: 'x', storage: copy, backup: createReadStream(file) })
+    const restored = await openWithMachines(await Member.create('x'), { storage: copy })
+    expect(await restored.machines.values.get('key')).toBe(2)
+  })
+})
+
+test('the offline commands name the functions for a directory without their log', async () => {
+  for (const command of ['inspect', 'recover'])
+    expect(await run([], command, temporaryDirectory())).toContain('`inspectLog` or `recoverCluster`')
+})
