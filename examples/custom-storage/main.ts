@@ -1,22 +1,34 @@
-/** Appends one command to a cluster of one node, and prints the commands of all runs. */
+/**
+ * Runs the members `a`, `b` and `c` of a cluster on LevelDB, or only the named ones.
+ *
+ * Usage: node main.ts [NAME...]
+ */
 
-import { bootstrapBatch, RawNode } from 'quorate-raft'
+import { map } from 'quorate-raft/machines'
+import { openNode } from 'quorate-raft/node'
 import { LevelStorage } from './level-storage.ts'
 
-const [directory = '.data/custom-storage'] = process.argv.slice(2)
-const storage = await LevelStorage.open(directory)
-if (storage.lastIndex() === 0) await storage.write(bootstrapBatch({ voters: [1] }))
+const { DATA = '.data/custom-storage', MEMBERS, CLUSTER_SECRET } = process.env
+const onOneHost = { a: '127.0.0.1:7100', b: '127.0.0.1:7101', c: '127.0.0.1:7102' }
+const members = MEMBERS === undefined ? onOneHost : (JSON.parse(MEMBERS) as Record<string, string>)
 
-const node = new RawNode({ id: 1, storage })
-node.campaign()
-// The node has no peers, so there are no messages to send.
-while (node.hasReady()) {
-  const ready = node.ready()
-  await storage.write(ready)
-  if (ready.snapshot !== null) throw new Error('Restore the snapshot here')
-  for (const entry of ready.committedEntries)
-    if (entry.type === 'EntryNormal' && entry.data !== null) console.log(new TextDecoder().decode(entry.data))
-  node.advance(ready)
-  if (ready.softState?.role === 'leader') node.propose(Buffer.from(`run at ${new Date().toISOString()}`))
+async function runMember(name: string): Promise<void> {
+  const storage = await LevelStorage.open(`${DATA}/${name}`)
+  const node = await openNode({
+    name,
+    members,
+    secret: CLUSTER_SECRET,
+    storage,
+    machines: { flags: map<boolean>() },
+    onStopped: () => storage.close(),
+  }).catch(async (error: unknown) => {
+    await storage.close()
+    throw error
+  })
+  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => void node.stop())
+  console.log(`${name} has started`)
+  await node.stopped // Rejects after a fatal error.
 }
-await storage.close()
+
+const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(members)
+await Promise.all(names.map(runMember))
