@@ -9,7 +9,7 @@ import { CallPacker, maxUpdates, unpackEntry, validateValue } from '../../machin
 import type { Client, Reached } from '../client.ts'
 import type { Invocation } from '../command.ts'
 import { connect } from '../connect.ts'
-import { CommandError, usageError } from '../errors.ts'
+import { CommandError } from '../errors.ts'
 import { machinesAt, type RemoteMachine } from '../remote-machine.ts'
 import { printable } from '../terminal.ts'
 import type { FileEntry } from './export-format.ts'
@@ -100,8 +100,7 @@ export class RemoteMap {
         refusals.push(error)
       }
     }
-    const problem = `No member that is ready runs a release of quorate with \`map ${operation}\``
-    throw refusals.find((error) => !lacksOperation(error)) ?? usageError(`${problem}. Upgrade the members`)
+    throw refusals[0] as CommandError
   }
 
   async change<N extends 'set' | 'delete' | 'import'>(operation: N, ...args: Arguments<N>): Promise<Item<N>> {
@@ -179,9 +178,4 @@ function isRefusal(error: unknown): error is CommandError {
   return (
     error instanceof CommandError && (error.reason === 'overloaded' || error.code === 'ERR_INVALID_ARGUMENT')
   )
-}
-
-/** This error of `MachineAccess.operate` has no `reason`. */
-function lacksOperation({ message }: CommandError): boolean {
-  return message.startsWith('The release of this member cannot run')
 }

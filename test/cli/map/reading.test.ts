@@ -160,7 +160,7 @@ describe('history', () => {
     expect(await cluster.error(2, `history flags ${args}`)).toMatch(/--prefix|--limit/)
   })
 
-  test('asks every member before it advises an upgrade', async () => {
+  test('tries the next member if one cannot run it', async () => {
     let oldMembers = 2
     // oxlint-disable-next-line typescript/unbound-method -- It is called with `call`.
     const { operate } = MachineAccess.prototype
@@ -173,7 +173,7 @@ describe('history', () => {
     expect((await history('flags mixed')).changes).toHaveLength(1)
     expect(new Set(spy.mock.contexts.map((access) => (access as MachineAccess).node)).size).toBe(3)
     oldMembers = 3
-    expect(await cluster.error(2, 'history flags')).toContain('`map history`. Upgrade the members')
+    expect(await cluster.error(1, 'history flags')).toContain('The release of this member cannot run')
   })
 })
 
