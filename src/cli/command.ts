@@ -8,38 +8,15 @@ interface Option {
   readonly help: string
 }
 
-export type OptionName =
-  | ConnectionOptionName
-  | 'machine'
-  | 'token'
-  | 'backup'
-  | 'prefix'
-  | 'after'
-  | 'limit'
-  | 'name'
-  | 'file'
-  | 'as'
-  | 'ttl-ms'
-  | 'expected-revision'
-  | FlagName
+export type OptionName = keyof typeof optionTable
 
-export type ConnectionOptionName = 'endpoints' | 'cluster' | 'secret-file' | 'ca' | 'cert' | 'key' | 'timeout'
-type FlagName =
-  | 'json'
-  | 'yes'
-  | 'watch'
-  | 'local'
-  | 'records'
-  | 'all'
-  | 'overwrite'
-  | 'prune'
-  | 'dry-run'
-  | 'keep-ttl'
-  | 'no-ttl'
+export type ConnectionOptionName = (typeof connectionOptions)[number]
 
-export type Values = { readonly [Name in OptionName]?: Name extends FlagName ? boolean : string }
+export type Values = {
+  readonly [Name in OptionName]?: (typeof optionTable)[Name] extends { value: string } ? string : boolean
+}
 
-export const connectionOptions: readonly OptionName[] = [
+export const connectionOptions = [
   'endpoints',
   'cluster',
   'secret-file',
@@ -47,9 +24,9 @@ export const connectionOptions: readonly OptionName[] = [
   'cert',
   'key',
   'timeout',
-]
+] as const
 
-export const options: Readonly<Record<OptionName, Option>> = {
+const optionTable = {
   endpoints: { value: 'HOST:PORT,...', help: 'Raft addresses of any members (127.0.0.1:7100)' },
   cluster: { value: 'NAME', help: "The members' `cluster` option (quorate)" },
   'secret-file': { value: 'FILE', help: "A file with the members' `secret`, one per line" },
@@ -79,7 +56,9 @@ export const options: Readonly<Record<OptionName, Option>> = {
   overwrite: { help: 'Also change the keys that exist with another value' },
   prune: { help: "Also delete the keys under the export's prefix that the file lacks" },
   'dry-run': { help: 'List the keys that would be added, changed, deleted and kept, and change nothing' },
-}
+} as const
+
+export const options: Readonly<Record<OptionName, Option>> = optionTable
 
 export interface Invocation {
   /** The positional arguments. The required ones are present. */
