@@ -83,6 +83,10 @@ export interface Command {
   readonly summary: string
   readonly details: string
   readonly example: string
+  /** The exit code if the output cannot be written. The default is that of a failure. */
+  readonly outputErrorExitCode?: number
+  /** Replaces the message for an unknown option, which names the option. */
+  describeUnknownOption?(args: readonly string[], values: object): string
   /** Returns `null` if it has printed its own output. */
   run(invocation: Invocation): Promise<Outcome | null>
 }

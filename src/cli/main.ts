@@ -3,8 +3,10 @@
 
 import { fstatSync, writeFileSync } from 'node:fs'
 import { CommandError, exitCodes } from './errors.ts'
-import { run } from './run.ts'
+import { findCommand, run } from './run.ts'
 import type { Io } from './terminal.ts'
+
+const argv = process.argv.slice(2)
 
 // The first signal lets the command remove its partial files. A second one ends the process at once.
 const interrupted = new AbortController()
@@ -16,9 +18,7 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   // A reader such as `head` may close the pipe early.
   if (error.code === 'EPIPE') return interrupted.abort(error)
   process.stderr.write(`quorate-raft: Cannot write the output: ${error.code}\n`)
-  // `map get` reserves the code of a failure for a missing key.
-  const isMapGet = ['map', 'get'].every((word) => process.argv.includes(word))
-  process.exit(isMapGet ? exitCodes.cannotRun : exitCodes.failure)
+  process.exit(findCommand(argv)?.outputErrorExitCode ?? exitCodes.failure)
 })
 // Standard error may be on the same full disk. Unhandled, its error would replace the exit code.
 process.stderr.on('error', () => {})
@@ -49,7 +49,7 @@ const io: Io = {
   env: process.env,
 }
 
-process.exitCode = await run(process.argv.slice(2), io, interrupted.signal)
+process.exitCode = await run(argv, io, interrupted.signal)
 hasFinished = true
 // Output that nobody reads would keep the process alive.
 if (interrupted.signal.aborted && process.stdout.writableLength > 0) process.exit()

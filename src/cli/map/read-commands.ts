@@ -26,6 +26,7 @@ export const mapReadCommands: Commands = {
     details:
       'The value goes to standard output, as JSON that `map set` accepts. What JSON lacks has a tag, as in {"$BigInt":"7"}. The revision, the remaining time to live and whether the key is registered go to standard error, except with --json. Exits with 1 if the key is missing, and with 2 after any other failure.',
     example: 'map get flags dark-mode',
+    outputErrorExitCode: exitCodes.cannotRun,
     async run(invocation) {
       // A script must not take a failure for a missing key, and then write a default value.
       const exists = await printKey(invocation).catch((error: unknown) => {

@@ -23,6 +23,13 @@ export const mapWriteCommands: Commands = {
     details:
       'The value is JSON, with the tags that `map get` prints, unless --as is given. Other users of the host can read the arguments of a process, so pass a secret with --file. Empty input from --file is refused. Without --ttl-ms, --keep-ttl or --no-ttl, asks before the key loses its time to live. Also asks before it takes over a registered key.',
     example: `map set flags theme '"dark"' --ttl-ms 60000`,
+    // The unknown option may be a secret value that starts with a dash, so the message does not name it.
+    describeUnknownOption(args, values) {
+      const lacksArgument = args.length < ('file' in values ? 2 : 3)
+      return lacksArgument
+        ? 'map set has no such option. If a key or a value starts with a dash, put the options first, and then --, as in `quorate-raft map set -- NAME KEY -5`'
+        : 'map set has no such option. See `quorate-raft map set --help`'
+    },
     async run(invocation) {
       const { args, values } = invocation
       const [name, key] = args
