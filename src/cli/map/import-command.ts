@@ -1,12 +1,12 @@
 /** The command that imports a file into a map. */
 
 import type { Encoded } from '../../common/encoding/encoded.ts'
-import { chooseAction, type ScannedKey } from '../../machines/built-in/map/operations.ts'
+import { chooseAction } from '../../machines/built-in/map/operations.ts'
 import type { KeyDescription } from '../../machines/built-in/map/types.ts'
 import { type Commands, connectionOptions, type Invocation, type Outcome } from '../command.ts'
 import { usageError } from '../errors.ts'
 import { plural, printable } from '../terminal.ts'
-import { describeKept, describeTakeover, toDeletion, write } from './changes.ts'
+import { describeKept, describeTakeover, type Target, toDeletion, write } from './changes.ts'
 import type { Omissions } from './dump-formats.ts'
 import { type ImportFile, readImportFile } from './import-file.ts'
 import { RemoteMap } from './remote-map.ts'
@@ -29,8 +29,27 @@ export const mapImportCommand: Commands = {
   },
 }
 
-function isPruned({ key, isRegistered }: ScannedKey, { changes, prunedPrefix }: ImportFile): boolean {
-  return prunedPrefix !== undefined && !isRegistered && !changes.has(key)
+/** What an import does besides writing the file's keys. The operator must agree to all of it. */
+interface Plan {
+  readonly deleted: readonly string[]
+  readonly takenOver: ReadonlySet<string>
+  readonly risks: readonly string[]
+}
+
+/** @param replaceable - the existing keys that the import may change. Without `--overwrite` there are none. */
+function makePlan({ name }: RemoteMap, file: ImportFile, replaceable: readonly Target[]): Plan {
+  const { changes, prunedPrefix, otherMaps } = file
+  const deleted: string[] = []
+  const takenOver = new Set<string>()
+  for (const { key, isRegistered } of replaceable) {
+    if (isRegistered && changes.has(key)) takenOver.add(key)
+    if (prunedPrefix !== undefined && !isRegistered && !changes.has(key)) deleted.push(key)
+  }
+  const risks = otherMaps.map(
+    (other) => `The file is an export of the map ${printable(other)}, not of ${printable(name)}.`,
+  )
+  if (takenOver.size > 0) risks.push(describeTakeover(takenOver.size))
+  return { deleted, takenOver, risks }
 }
 
 async function importFile(map: RemoteMap, file: ImportFile, invocation: Invocation): Promise<Outcome> {
@@ -39,23 +58,17 @@ async function importFile(map: RemoteMap, file: ImportFile, invocation: Invocati
   const mayReplace = values.overwrite === true
   const selection = prunedPrefix === undefined ? 'registered-keys' : 'keys'
   const existing = mayReplace ? await map.keys(prunedPrefix ?? '', selection) : []
-  const deletions = existing.filter((entry) => isPruned(entry, file)).map(toDeletion)
-  const takenOver = new Set(
-    existing.filter(({ key, isRegistered }) => isRegistered && file.changes.has(key)).map(({ key }) => key),
-  )
+  const { deleted, takenOver, risks } = makePlan(map, file, existing)
 
-  for (const { key } of deletions) terminal.note(`delete ${printable(key)}`)
-  const consequences = [
-    ...(deletions.length === 0
-      ? []
-      : [`${plural(deletions.length, 'key')} of ${printable(map.name)} will be deleted.`]),
-    ...describeRisks(map, file, takenOver.size),
-  ]
+  for (const key of deleted) terminal.note(`delete ${printable(key)}`)
+  const deletion = `${plural(deleted.length, 'key')} of ${printable(map.name)} will be deleted.`
+  const consequences = deleted.length === 0 ? risks : [deletion, ...risks]
   if (consequences.length > 0) await terminal.confirm(consequences.join(' '), values.yes === true)
 
   const changes = Array.from(file.changes.values(), (change) =>
     takenOver.has(change.key) ? { ...change, takesOver: true } : change,
   )
+  const deletions = deleted.map((key) => toDeletion({ key, isRegistered: false }))
   // The deletions come first, because the keys to delete may fill the quota.
   const pruned = await write(map, 'delete', deletions, { mayReplace }, terminal)
   const imported = await write(map, 'import', changes, { mayReplace, hasBegun: pruned.changed > 0 }, terminal)
@@ -79,14 +92,13 @@ async function preview(map: RemoteMap, file: ImportFile, { values }: Invocation)
   const { changes, prunedPrefix, omissions } = file
   const missing = new Set(changes.keys())
   const changed: string[] = []
-  const deleted: string[] = []
   const kept: string[] = []
-  const takenOver: string[] = []
+  const replaceable: Target[] = []
   let unchanged = 0
   for await (const page of map.read('scan', prunedPrefix ?? '', 'entries')) {
     for (const entry of page) {
       const { key, isRegistered } = entry
-      if (isPruned(entry, file)) deleted.push(key)
+      if (values.overwrite === true) replaceable.push({ key, isRegistered })
       const change = changes.get(key)
       if (change === undefined) continue
       missing.delete(key)
@@ -96,32 +108,23 @@ async function preview(map: RemoteMap, file: ImportFile, { values }: Invocation)
       if (action === 'none') unchanged++
       else if (action === 'keep') kept.push(key)
       else changed.push(key)
-      if (action === 'write' && isRegistered) takenOver.push(key)
     }
   }
 
+  const { deleted, takenOver, risks } = makePlan(map, file, replaceable)
   const added = [...missing]
   const lists = Object.entries({ add: added, change: changed, delete: deleted, keep: kept })
   const counts = lists.map(([verb, keys]) => `${verb} ${plural(keys.length, 'key')}`)
   return {
-    json: { added, changed, deleted, kept, takenOver, unchanged, ...omissions },
+    json: { added, changed, deleted, kept, takenOver: [...takenOver], unchanged, ...omissions },
     lines: [
       ...lists.flatMap(([verb, keys]) => keys.map((key) => `${verb} ${printable(key)}`)),
       `The import would ${new Intl.ListFormat('en').format(counts)}.`,
       `It would skip ${plural(unchanged, 'key')} with the same value. Nothing has changed.`,
-      ...describeRisks(map, file, takenOver.length),
+      ...risks,
       ...describeOmissions(omissions),
     ],
   }
-}
-
-function describeRisks({ name }: RemoteMap, { otherMaps }: ImportFile, takeovers: number): string[] {
-  return [
-    ...otherMaps.map(
-      (other) => `The file is an export of the map ${printable(other)}, not of ${printable(name)}.`,
-    ),
-    ...(takeovers === 0 ? [] : [describeTakeover(takeovers)]),
-  ]
 }
 
 function describeOmissions({ leased, folders, droppedFlags }: Omissions): string[] {
