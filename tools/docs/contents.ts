@@ -26,7 +26,7 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
     Machines: under('docs/guide', 'map locks leader-election jobs client machines migrations'),
     Operations: under(
       'docs/guide',
-      'deployment secure-a-cluster operations membership tuning failures backup-and-recovery troubleshooting',
+      'deployment secure-a-cluster operations membership tuning failures backup-and-recovery undo-a-mistake troubleshooting',
     ),
     Recipes: under('docs/recipes', 'nextjs nestjs processes'),
   },

@@ -1,12 +1,13 @@
 /** `map history`, and how the commands that read a map behave if a member cannot serve them. */
 
 import { deepStrictEqual } from 'node:assert'
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect } from 'quorate-raft/client'
 import { type MachineNode, map } from 'quorate-raft/machines'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { MachineAccess } from '../../../src/machines/access.ts'
+import { readSource } from '../../../tools/support/repository.ts'
 import { execFileSync } from '../../../tools/support/sync-processes.ts'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { storedValues } from '../../compatibility/stored-values.ts'
@@ -177,18 +178,32 @@ describe('history', () => {
   })
 })
 
-test('an operator finds a mistake, and returns the map to a backup while a client follows it', async () => {
+test('an operator follows "Undo a mistake" while a client follows the map', async () => {
   const { flags } = cluster.maps
-  const [backup, file] = ['backup', 'flags.jsonl'].map((name) => join(temporaryDirectory(), name)) as [
-    string,
-    string,
-  ]
-  const original = new Map<string, unknown>([
-    ['dark-mode', true],
-    ['limit', 100n],
-    ['rollout', { share: 0.1 }],
-  ])
-  for (const [key, value] of original) await flags.set(key, value)
+  const directory = temporaryDirectory()
+  const blocks = readSource('docs/guide/undo-a-mistake.md').matchAll(
+    /^```sh\n(.*?)\n```$(?:\s*```text\n(.*?)```)?/gms,
+  )
+  /** Runs the guide's next block in this process, and returns its last output and the one that the guide shows. */
+  async function nextBlock() {
+    const [, script = '', shown] = blocks.next().value!
+    let out = ''
+    for (const line of script.split('\n')) {
+      const [command = '', file] = line.replace('npx quorate-raft map ', '').split(' > ')
+      const words = execFileSync('sh', ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' })
+      const args = words.replaceAll(/^.+\.(backup|jsonl)$/gm, (name) => join(directory, name))
+      out = await cluster.out(args.trimEnd().split('\n'), command.endsWith('--prune') ? { typed: 'y\n' } : {})
+      if (file !== undefined) writeFileSync(join(directory, file), out)
+    }
+    return { out, shown }
+  }
+
+  const original = { limit: 100n, theme: 'dark', 'user/1': { plan: 'pro' }, 'user/10': { plan: 'free' } }
+  const setAll = (entries: object) =>
+    flags.update(Object.entries(entries).map(([key, value]: [string, unknown]) => ({ key, value })))
+  const contents = async () => Object.fromEntries(await cluster.entries('flags'))
+  await setAll(original)
+  const backup = join(directory, 'app.backup')
   expect(await quorate('backup', backup, '--endpoints', cluster.members['a']!)).toMatchObject({ code: 0 })
   await using client = await connect({
     endpoints: Object.values(cluster.members),
@@ -196,31 +211,36 @@ test('an operator finds a mistake, and returns the map to a backup while a clien
     logger: false,
   })
   const states = client.machines.flags.follow()
-  const followUntil = async (isReached: (entries: ReadonlyMap<string, unknown>) => boolean) => {
-    for (;;) {
-      const { entries } = (await states.next()).value as { entries: ReadonlyMap<string, unknown> }
-      if (isReached(entries)) return new Map(entries)
-    }
-  }
-  expect(await followUntil(() => true)).toEqual(original)
+  await states.next()
   const registration = await flags.register('worker', 'address', { ttlMs: 60_000 })
   onTestFinished(() => registration.unregister())
+  await flags.delete('limit')
+  await setAll({ theme: 'drak', 'user/1': 0, 'user/10': 0, 'user/2': 0, stray: 0 })
 
-  await flags.update([
-    { key: 'dark-mode', value: false },
-    { key: 'limit', delete: true },
-    { key: 'stray', value: 1 },
-  ])
-  await followUntil((entries) => entries.has('stray'))
-  expect(await cluster.out('history flags dark-mode')).toMatch(
-    / set +dark-mode +true\n.* set +dark-mode +false\n$/,
-  )
+  const listed = await nextBlock()
+  const withoutTimes = (text = '') => text.replaceAll(/^\S+ +\S+ +/gm, '')
+  expect(withoutTimes(listed.out)).toBe(withoutTimes(listed.shown))
+  await nextBlock()
+  expect(await flags.get('theme')).toBe('dark')
 
-  writeFileSync(file, await cluster.out(['export', 'flags', '--backup', backup]))
-  await cluster.out(['import', 'flags', file, '--overwrite', '--prune', '--yes'])
-  expect(await followUntil((entries) => entries.has('limit'))).toEqual(
-    new Map([...original, ['worker', 'address']]),
-  )
+  const exported = await nextBlock()
+  expect(exported.out).toBe(exported.shown)
+  await nextBlock()
+  expect(await contents()).toMatchObject({ 'user/1': { plan: 'pro' }, 'user/10': 0 })
+
+  expect((await nextBlock()).out).toMatch(/^change user\/10\ndelete user\/2\nThe import/)
+  await nextBlock()
+  expect(await contents()).toEqual({ ...original, limit: undefined, stray: 0, worker: 'address' })
+
+  await nextBlock()
+  expect(blocks.next().done).toBe(true)
+  expect(readFileSync(join(directory, 'before-undo.jsonl'), 'utf8')).toContain('stray')
+  let followed: ReadonlyMap<string, unknown> | undefined
+  for await (const { entries, change } of states) {
+    followed = entries
+    if (change?.type === 'set' && change.key === 'limit') break
+  }
+  expect(Object.fromEntries(followed!)).toEqual({ ...original, worker: 'address' })
 })
 
 test('get exits with 1 only for a missing key', async () => {
