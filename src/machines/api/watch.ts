@@ -4,8 +4,8 @@
 export interface WatchOptions {
   /**
    * The position of an event or a query, from any member.
-   * @defaultValue the time of the call. The stream includes every change that any process begins later, and
-   * may begin with slightly earlier changes
+   * @defaultValue the time of the call, even if the stream is iterated later. The stream includes every change
+   * that any process begins later, and may begin with changes from the two seconds before the call
    */
   readonly after?: string | undefined
   /** Selects the events with this key. An explicit `undefined` is an error. */
@@ -19,6 +19,9 @@ export interface WatchOptions {
    * cut off from the quorum, is stalled or is lagging. The member notices such a condition after five
    * election timeouts, so an election causes no error. A client throws after five seconds without a member
    * that serves it, which an election can exceed if `electionTimeoutMs` is raised.
+   *
+   * If the member is already cut off when the stream starts, `follow` throws with the reason `timeout`
+   * instead. So does `watch` with a position that the member has not reached.
    * @defaultValue false
    */
   readonly failIfStale?: boolean | undefined
@@ -63,7 +66,7 @@ export interface HistoryOptions {
   /**
    * The approximate maximum memory of the events: 200 bytes for each event, and one byte per character of the
    * event and of its key, or two if that text is short and has a character outside Latin-1.
-   * @defaultValue 16 MiB
+   * @defaultValue 16 MiB, which holds about 50,000 small events
    */
   readonly maxBytes?: number | undefined
 }

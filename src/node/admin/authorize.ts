@@ -15,7 +15,8 @@ import { revokedError } from '../../transport/tcp/errors.ts'
 /**
  * - `quorum`: a change or a consistent backup. It is checked against all revocations that were committed
  *   before it arrived.
- * - `local`: a local backup. It must work without a quorum, so it is checked against this member's list.
+ * - `local`: a local backup. It must work without a quorum, so it is checked against this member's list. A
+ *   member that has just joined refuses it until it has received the earlier revocations.
  * - `query`: like `local`, but a node without a cluster also responds. It has no data, and its operator needs
  *   its status.
  */

@@ -6,6 +6,10 @@ export interface SetOptions {
    * Deletes the key after this many milliseconds, never earlier. The time also passes while the cluster is
    * down. A later write replaces or removes the limit.
    *
+   * The members measure an outage with their wall clocks. Setting the clocks of a running cluster expires no
+   * key, and neither does correcting clocks that had jumped back. After the clocks have stepped back, outages
+   * of up to twice that step do not count, even days later, because they look like a correction.
+   *
    * A key that a linearizable or `lease` read has reported as missing stays missing. If such a read meets a
    * key that should have been deleted over a second ago, it waits for a command of the leader. While commands
    * fail, it is refused with `migrating`. A `local` read never waits. It omits the key by its member's clock,
@@ -61,7 +65,10 @@ export interface KeyDescription<Value> extends MapEntry<Value> {
 
 /** Selects the keys of a map's `list`. Keys are ordered by their UTF-16 code units, as with `<`. */
 export interface MapRange {
-  /** Selects the keys that start with this string. An explicit `undefined` is an error. */
+  /**
+   * Selects the keys that start with this string. To select all keys, omit it. An explicit `undefined` is an
+   * error, so that a failed lookup cannot select the keys of all tenants.
+   */
   readonly prefix?: string
   /** Selects the keys that are greater than this key. */
   readonly after?: string | undefined
@@ -69,7 +76,10 @@ export interface MapRange {
   readonly before?: string | undefined
   /** Starts with the greatest key. */
   readonly reverse?: boolean | undefined
-  /** The maximum number of entries. */
+  /**
+   * The maximum number of entries. Without it, a range that exceeds one page is rejected, so that a part
+   * cannot be mistaken for the whole.
+   */
   readonly limit?: number | undefined
 }
 
@@ -82,7 +92,11 @@ export interface MapPage<Value> {
    * `reverse`.
    */
   readonly more: boolean
-  /** The position from which to watch the entries. */
+  /**
+   * The position from which to watch the entries. After several pages, use that of the first. A page omits a
+   * key whose time to live has ended, so `watch` can deliver the `expire` of a key that the page did not have.
+   * `follow` skips such an event.
+   */
   readonly position: string
 }
 
@@ -96,7 +110,10 @@ export interface MapEvent<Value> {
    * may keys that expire together.
    */
   readonly revision: number
-  /** Whether this is the last change with this `revision` that the stream selects. */
+  /**
+   * Whether this is the last change with this `revision` that the stream selects. To apply the changes of an
+   * `update` atomically, collect items until it is `true`.
+   */
   readonly isLast: boolean
 }
 
