@@ -36,7 +36,7 @@ interface Plan {
   readonly risks: readonly string[]
 }
 
-/** @param replaceable - the existing keys that the import may change. Without `--overwrite` there are none. */
+/** @param replaceable - the existing keys that the import may change, so none without `--overwrite` */
 function makePlan({ name }: RemoteMap, file: ImportFile, replaceable: readonly Target[]): Plan {
   const { changes, prunedPrefix, otherMaps } = file
   const deleted: string[] = []

@@ -4,8 +4,8 @@
 export interface WatchOptions {
   /**
    * The position of an event or a query, from any member.
-   * @defaultValue the time of the call, even if the stream is iterated later. The stream includes every change
-   * that any process begins later, and may begin with changes from the two seconds before the call
+   * @defaultValue the time of the call, even if the stream is iterated later. The stream includes every
+   * change that any process begins later, and may begin with changes from the two seconds before the call
    */
   readonly after?: string | undefined
   /** Selects the events with this key. An explicit `undefined` is an error. */

@@ -31,6 +31,7 @@ export interface MapMethods<Value> {
   /**
    * Sets a key to a value of the default codec. Like every write, fails with `ERR_INVALID_ARGUMENT`
    * if the value is `undefined`, contains `NaN` or an invalid `Date`, or has more than 128 levels.
+   * `undefined` is refused so that a lookup that found nothing cannot delete a key by accident.
    */
   readonly set: (key: string, value: Value, options?: SetOptions) => Promise<void>
   /** Returns whether the key existed. For a conditional deletion, use `update`. */
@@ -49,6 +50,9 @@ export interface MapMethods<Value> {
    * Makes up to 1,000 changes atomically if every key has its expected value and revision, and returns
    * whether the changes were made. Fails with `ERR_INVALID_ARGUMENT` if it would set a key twice, or both set
    * and delete it.
+   *
+   * The arguments of a call must fit into `maxCommandBytes`. Expected values count too, so with the default
+   * of 1 MiB, replacing one value of 600 kB with another needs `expectedRevision`.
    */
   readonly update: (updates: readonly MapUpdate<Value>[]) => Promise<boolean>
   /**
@@ -78,15 +82,21 @@ export interface MapClient<Value> extends MapMethods<Value> {
   with(options: MachineCallOptions): MapMethods<Value>
   /**
    * Sets a key, and keeps it for as long as this process lives. Renewals cause no event. A stop of the node
-   * or the client deletes the key at once. If the key expires while the process is cut off, the process sets
-   * it again when it returns, unless the key exists.
+   * or the client deletes the key at once, before it waits for running jobs. If the key expires while the
+   * process is cut off, the process sets it again when it returns, unless the key exists, and even if someone
+   * has deleted it meanwhile. If a process restarts and registers its key before that expires, the key is
+   * never missing, and watchers see one `set`.
    *
-   * Any later write, deletion or registration of the key ends this registration. To change the value, call
-   * `register` again. Until the registration ends, this node or client refuses to increment the key, or to
-   * write it without `ttlMs`, with `ERR_INVALID_ARGUMENT`, because the key would outlive the process.
+   * Any later write, deletion or registration of the key ends this registration. After a write by another
+   * process, this one logs a warning, because the key may now outlive it. For the same reason, until the
+   * registration ends, this node or client refuses to increment the key, or to write it without `ttlMs`, with
+   * `ERR_INVALID_ARGUMENT`.
    *
-   * The call fails like `set`, or with a `RefusedError` (`stopped`) if a stop begins first. The key is then
-   * not kept.
+   * To change the value, call `register` again, with any `ttlMs`. If that call fails, the key has the old or
+   * the new value, and stays registered until the earlier registration ends.
+   *
+   * The call fails like `set`, or with a `RefusedError` (`stopped`) if a stop begins first. A key that
+   * was not registered before is then not kept.
    * @throws OptionsError if an option is unknown or invalid
    *
    * @example

@@ -27,8 +27,8 @@ export interface FollowOptions {
 export interface Followed<Value> {
   /**
    * The contents of the map after the whole command that made `change`, so never a part of an `update`. An
-   * `update` yields one item per key, and the first of them already has all of its changes here. Later changes
-   * update this object in place, until the contents are read again.
+   * `update` yields one item per key, and the first of them already has all of its changes here. Later
+   * changes update this object in place, until the contents are read again.
    */
   readonly entries: ReadonlyMap<string, Value>
   /**

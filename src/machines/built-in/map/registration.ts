@@ -18,7 +18,11 @@ import { type Calls, type Claim, SharedLease } from './shared-lease.ts'
 export interface RegisterOptions {
   /**
    * The key expires once the cluster has had a leader for this many milliseconds since the last renewal, from
-   * 100 ms to one day.
+   * 100 ms to one day. Changes of the leader can delay that by up to two thirds of this time. Wall clocks
+   * play no part.
+   *
+   * The quota never refuses a renewal, but renewals cost disk writes. An idle process adds eight log entries
+   * per `ttlMs`, and each further process of that map adds four.
    * @defaultValue 10,000
    */
   readonly ttlMs?: number | undefined
@@ -39,8 +43,9 @@ export interface Registration extends AsyncDisposable {
    */
   readonly signal: AbortSignal
   /**
-   * Deletes the key, unless it was taken over. If the cluster is unreachable, the promise resolves after
-   * `ttlMs`, and the deletion follows later. The method may be called again, and never rejects.
+   * Deletes the key, unless it was taken over or registered again. If the cluster is unreachable, the promise
+   * resolves after `ttlMs`, and the deletion follows later. The method may be called again, and never
+   * rejects.
    */
   unregister(): Promise<void>
 }

@@ -94,8 +94,8 @@ export interface MapPage<Value> {
   readonly more: boolean
   /**
    * The position from which to watch the entries. After several pages, use that of the first. A page omits a
-   * key whose time to live has ended, so `watch` can deliver the `expire` of a key that the page did not have.
-   * `follow` skips such an event.
+   * key whose time to live has ended, so `watch` can deliver the `expire` of a key that the page did not
+   * have. `follow` skips such an event.
    */
   readonly position: string
 }
