@@ -222,7 +222,7 @@ const fixes: Readonly<Partial<Record<RefusalReason | PeerRefusalReason, string>>
   diverged:
     'Send the request to another node. An edit of `checksum` needs a new `version`. For other causes, see quorate-raft/docs/guide/raft-node.md#detecting-divergence',
   'directory-lost':
-    'Do not restart a member yet, because it may hold the last copy of the data. See quorate-raft/docs/guide/operations.md#a-deleted-directory',
+    'Do not restart a member yet, because it may hold the last copy of the data. See quorate-raft/docs/guide/failures.md#a-deleted-directory',
   'shut-out': 'Send the request to another node',
   removed: 'Stop this node, and send the request to a member',
 }

@@ -17,10 +17,10 @@ import { listTables, readRows } from '../../machines/data/rows.ts'
 import { accessMachines } from '../../machines/machine-set.ts'
 import type { AdminCall, AdminHandler } from '../../transport/tcp/admin-call.ts'
 import { maxAdminConnections } from '../../transport/tcp/admin-stream.ts'
-import type { MemberHandle } from '../member-handle.ts'
 import { type Access, authorize } from './authorize.ts'
 import { listFailingLinks } from './failing-links.ts'
 import { decodeCall, describeCall } from './machine-call.ts'
+import type { MemberHandle } from './member-handle.ts'
 import {
   type AdminRequest,
   type AdminRequests,

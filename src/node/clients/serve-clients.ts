@@ -5,7 +5,7 @@ import { formatAddress } from '../../transport/tcp/address.ts'
 import type { ClientHandler } from '../../transport/tcp/client-handler.ts'
 import { revokedError, TransportError } from '../../transport/tcp/errors.ts'
 import type { TcpTransport } from '../../transport/tcp/tcp-transport.ts'
-import type { MemberHandle } from '../member-handle.ts'
+import type { MemberHandle } from '../admin/member-handle.ts'
 import type { Permissions } from './permissions.ts'
 import { ClientConnection, type ServingMember } from './service.ts'
 

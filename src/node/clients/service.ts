@@ -23,6 +23,7 @@ import { overloadedError, withoutFix } from '../../common/api/errors.ts'
 import type { VersionRange } from '../../common/api/version-range.ts'
 import { serialize, stringifyValue } from '../../common/encoding/codecs.ts'
 import type { Encoded } from '../../common/encoding/encoded.ts'
+import { sleep } from '../../common/time/async.ts'
 import type { MachineAccess } from '../../machines/access.ts'
 import type { WatchOptions } from '../../machines/api/watch.ts'
 import { parseCall } from '../../machines/parse-call.ts'
@@ -294,7 +295,7 @@ export class ClientConnection implements ChannelListener {
       // the split.
       if (node.health() !== 'split') await machines.node.barrier({ signal, timeoutMs: Infinity })
       if (node.health() === 'ready') break
-      await new Promise<void>((resolve) => config.clock.setTimer(statusIntervalMs, resolve))
+      await sleep(config.clock, statusIntervalMs)
     }
     this.#caller.authorize()
     this.#closeController.signal.throwIfAborted()

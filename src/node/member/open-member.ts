@@ -14,11 +14,11 @@ import { machineNamesOf } from '../../machines/machine-set.ts'
 import { MemStorage } from '../../storage/mem-storage.ts'
 import type { ClusterTransport } from '../../transport/cluster-transport.ts'
 import { reportFailingLinks } from '../admin/failing-links.ts'
+import type { MemberHandle } from '../admin/member-handle.ts'
 import { AdminService } from '../admin/service.ts'
 import { PermissionTable } from '../clients/permission-table.ts'
 import { Permissions } from '../clients/permissions.ts'
 import { serveClients } from '../clients/serve-clients.ts'
-import type { MemberHandle } from '../member-handle.ts'
 import { createNetwork } from './create-network.ts'
 import { customStore } from './custom-store.ts'
 import { directoryStore } from './directory-store.ts'
@@ -195,7 +195,7 @@ function toPermissionTable(options: MemberOptions): PermissionTable | null {
   if (permissions === undefined || isObject(transport)) return null
   if (tls === undefined) {
     const fix =
-      'Only a certificate proves the name of a client. See quorate-raft/docs/guide/client.md#permissions'
+      'Only a certificate proves the name of a client. See quorate-raft/docs/guide/secure-a-cluster.md#permissions'
     throw new OptionsError('permissions', 'passed together with `tls`', permissions, fix)
   }
   return new PermissionTable(permissions, machineNamesOf(stateMachine))

@@ -1,5 +1,5 @@
-import type { StartedNode } from '../cluster/operations/start.ts'
-import type { RaftNode } from '../cluster/raft-node.ts'
+import type { StartedNode } from '../../cluster/operations/start.ts'
+import type { RaftNode } from '../../cluster/raft-node.ts'
 
 /**
  * How the services for operators and clients reach their member. They accept connections while the member is
