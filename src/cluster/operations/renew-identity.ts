@@ -4,31 +4,31 @@ import { type Clock, randomId } from '../../common/time/clock.ts'
 import type { Random } from '../../core/random.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import { defaultVoterCount } from '../api/members.ts'
-import { originOf } from '../peers/identity/cluster-record.ts'
+import { type Cluster, originOf } from '../peers/identity/cluster-record.ts'
 import { creationTime, type Metadata, writeMetadata } from '../peers/identity/metadata.ts'
 
 /**
  * Writes the metadata of the new cluster to the storage.
  * @param earlier - for a recovery, the node's metadata. A restore has only the node's id and name
- * @param origin - the id of the cluster in which the data began. A restore takes it from the backup
+ * @param backup - for a restore, the id of the cluster in which the data began, and the data's format level
  */
 export async function renewIdentity(
   storage: AsyncStorage,
   earlier: Pick<Metadata, 'node' | 'name'> & Partial<Metadata>,
   random: Random,
   clock: Clock,
-  origin: string | undefined = earlier.cluster ? originOf(earlier.cluster) : undefined,
+  backup?: Pick<Cluster, 'origin' | 'formatLevel'>,
 ): Promise<void> {
   const storageId = randomId(random)
   const initialMembers = [{ id: earlier.node, name: earlier.name ?? undefined, address: null, storageId }]
   const cluster = {
     id: randomId(random),
     createdAt: creationTime(clock),
-    origin,
+    origin: earlier.cluster ? originOf(earlier.cluster) : backup?.origin,
     initialMembers,
     initialState: null,
     version: earlier.cluster?.version,
-    formatLevel: earlier.cluster?.formatLevel,
+    formatLevel: (earlier.cluster ?? backup)?.formatLevel,
     // This value is not used, because the membership in the log has the number of voters.
     voterCount: defaultVoterCount,
   }
