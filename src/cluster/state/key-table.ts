@@ -73,11 +73,11 @@ export class KeyTable {
 
   /** Fills the empty table from the output of {@link KeyTable.records}. */
   async load(records: readonly StateRecord[], pause: Pause): Promise<void> {
-    const values = new Map(records)
+    const digestRecords = new Map(records.filter(([name]) => name.startsWith('digests/')))
     for (const [[revision = 0], data] of recordsOfType(records, this.#recordType)) {
       const block = this.#addBlock(revision, data.length)
       block.data.raw(data)
-      const digests = values.get(digestsName(block))
+      const digests = digestRecords.get(digestsName(block))
       if (digests !== undefined) block.digests.raw(digests)
       for (const reader = new ByteReader(data, RangeError); !reader.isAtEnd;) {
         const { key, elapsed } = readKey(reader)
