@@ -3,6 +3,7 @@
 import { cpSync, createReadStream, existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
+import { jsonCodec, type RefusedError } from 'quorate-raft/cluster'
 import { decodeMessage, encodeMessage } from 'quorate-raft/codec'
 import { inspectLog, openNode, recoverCluster, restoreBackup } from 'quorate-raft/node'
 import { WalStorage } from 'quorate-raft/wal'
@@ -21,6 +22,7 @@ import {
   type Hello,
 } from '../../src/transport/tcp/handshake.ts'
 import { decodeSources, encodeSources } from '../../src/transport/tcp/sources.ts'
+import { collidingText } from '../../tools/support/crc-collision.ts'
 import { freePorts } from '../../tools/support/ports.ts'
 import { temporaryDirectory } from '../../tools/support/temporary.ts'
 import { take } from '../machines/cluster.ts'
@@ -36,6 +38,8 @@ const versions = readdirSync(fixtures).filter((version) => existsSync(join(fixtu
 /** The versions that share no protocol version with this release. */
 const refusedPeers = ['1.0.0-rc.1']
 const compatiblePeers = versions.filter((version) => !refusedPeers.includes(version))
+/** The versions that wrote their fixtures at format level 1. */
+const withoutDigests = new Set(['1.0.0-rc.1', '1.0.0-rc.2'])
 const items = ['in a session', 'with a key', { forwarded: true }, [['key', 1]], 'last']
 
 // The cluster remembers idempotency keys for a limited time, and a fixture only gets older.
@@ -195,6 +199,26 @@ describe.each(versions)('version %s', (version) => {
     expect((await node.propose('new')).result).toBe(items.length + 1)
   })
 
+  test.each(['directory', 'backup'])(
+    'a %s keeps its format level, and the digests of its keys',
+    async (source) => {
+      const member = { name: 'a', directory: source === 'backup' ? temporaryDirectory() : copy('node') }
+      if (source === 'backup')
+        await restoreBackup({ ...member, backup: createReadStream(join(fixtures, version, 'node.backup')) })
+      await using node = await openNode({ ...commonOptions, ...member, stateMachine: list(), clock })
+      const encode = (command: string): Uint8Array => jsonCodec().encode(command)
+      const outcome = await node
+        .propose(collidingText(encode('with a key'), encode), { idempotencyKey: 'first' })
+        .then(
+          ({ result }) => result,
+          (error: unknown) => (error as RefusedError).reason,
+        )
+      expect([node.status().formatLevel, outcome]).toEqual(
+        withoutDigests.has(version) ? [1, 2] : [2, 'idempotency-key-reused'],
+      )
+    },
+  )
+
   test('a directory has the current format once it has been opened, so an earlier release refuses it', async () => {
     const directory = copy('node')
     await (await openNode({ ...commonOptions, name: 'a', directory, stateMachine: list() })).stop()
@@ -275,6 +299,26 @@ describe.each(versions)('version %s', (version) => {
     await expect(lines.join('')).toMatchFileSnapshot(join(fixtures, version, 'operations.txt'))
   })
 })
+
+test.each(versions.filter((version) => !withoutDigests.has(version)))(
+  'in a directory of version %s, only the keys from after the activation have digests',
+  async (version) => {
+    const member = { name: 'a', directory: copyFixture(version, 'activated') }
+    await using node = await openNode({ ...commonOptions, ...member, machines, clock })
+    const encode = (key: string): Uint8Array => jsonCodec().encode(['values', 'increment', key, 1])
+    const increment = (idempotencyKey: string, key: string) =>
+      node.machines.values
+        .with({ idempotencyKey })
+        .increment(key, 1)
+        .catch((error: unknown) => (error as RefusedError).reason)
+    const outcomes = (key: string) =>
+      Promise.all(['before', 'in the snapshot', 'in the log'].map((one) => increment(one, key)))
+
+    expect(await outcomes('n')).toEqual([1, 2, 3])
+    const reused = 'idempotency-key-reused'
+    expect(await outcomes(collidingText(encode('n'), encode))).toEqual([1, reused, reused])
+  },
+)
 
 describe.each(compatiblePeers)('a peer of version %s', (version) => {
   test("a client's commands and queries get the same responses", async () => {
