@@ -1,6 +1,7 @@
 /**
- * The requests of the `quorate-raft` command, and their responses (docs/reference/formats.md). Both are
- * JSON, and a request may have an attachment.
+ * The requests of the `quorate-raft` command, and their responses. Both are JSON without an id or a status,
+ * and a request may have an attachment (common/encoding/encoded.ts). A request may have `maxCommandBytes`
+ * plus 4 KiB, and a response 64 MiB.
  */
 
 import type { ClusterStatus } from '../../cluster/operations/cluster-status.ts'

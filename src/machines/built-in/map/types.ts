@@ -119,7 +119,8 @@ export interface MapEvent<Value> {
 
 /**
  * An event of a map. Watchers select an event by its `key`. A minor version may add fields, but no other
- * `type`, because the `follow` of an earlier client would delete the key from its copy.
+ * `type`, because the `follow` of an earlier client would delete the key from its copy. A new kind of change
+ * is therefore a `set`, `delete` or `expire` with a further field.
  */
 export type MapChange<Value> =
   | { readonly type: 'set'; readonly key: string; readonly value: Value }
