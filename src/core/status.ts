@@ -49,7 +49,9 @@ export interface Status {
   readonly confState: ConfState
   /** The index of the change, snapshot or saved state from which `confState` comes. */
   readonly confIndex: LogIndex
-  /** Ticks since the election timer was reset. On a leader, ticks since the last quorum check. */
+  /**
+   * Ticks since the election timer was reset. On a leader, ticks since the last quorum check. A diagnostic.
+   */
   readonly electionElapsed: number
   /** The current election timeout, in ticks. A diagnostic. */
   readonly randomizedElectionTimeout: number

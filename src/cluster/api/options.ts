@@ -156,8 +156,9 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   readonly voterCount?: number | undefined
   /**
    * With `name`: the leader keeps `voterCount` voters, spreads them over the zones, exchanges a dead voter
-   * for a learner, and removes dead learners. With `false`, a new member stays a learner until the
-   * application promotes it, unless the new member replaces a voter of the same name.
+   * for a learner, and removes dead learners. With `false` on all members, the initial members vote, and a
+   * new member stays a learner until you promote it, as with `quorate-raft member promote NAME`. The
+   * exception is a new member that replaces a voter of the same name.
    * @defaultValue see {@link AutopilotOptions}
    */
   readonly autopilot?: AutopilotOptions | false | undefined

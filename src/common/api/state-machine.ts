@@ -40,8 +40,9 @@ export interface ClusterTime {
  * hold several commands.
  *
  * A restored or recovered cluster starts its terms, indexes and revisions from numbers that are derived from
- * the current time. A new cluster from `openNode` does so only for its revisions, and any other starts from
- * 1.
+ * the current time. A new cluster from `openNode` does so for its revisions and fencing tokens, which then
+ * exceed those of an earlier cluster if the clocks are correct. Its terms and indexes start from 1, as do the
+ * revisions of a cluster from `RaftNode.start` or `startTestCluster`.
  *
  * If a wrong clock has left the numbers in a backup ahead of the time, each restore of that backup still
  * starts above the earlier restores of it, provided that the backup was taken after the clock was corrected.

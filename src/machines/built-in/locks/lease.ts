@@ -21,7 +21,8 @@ export interface Lock {
    * The fencing token, which is higher for each later grant. A paused process cannot notice that its lease
    * has ended, so have the protected resource refuse a token lower than the highest token that the resource
    * has seen. Store it as a 64-bit integer, because the tokens of a cluster from `openNode` start from the
-   * time in microseconds. They therefore keep increasing if you restore a backup or create the cluster again.
+   * time in microseconds. They therefore keep increasing if you restore a backup or create the cluster again,
+   * provided that the clocks are correct.
    */
   readonly token: number
   /**

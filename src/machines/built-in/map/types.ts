@@ -4,7 +4,7 @@
 export interface SetOptions {
   /**
    * Deletes the key after this many milliseconds, never earlier. The time also passes while the cluster is
-   * down. A later write replaces or removes the limit.
+   * down, and the age of a restored backup counts too. A later write replaces or removes the limit.
    *
    * The members measure an outage with their wall clocks. Setting the clocks of a running cluster expires no
    * key, and neither does correcting clocks that had jumped back. After the clocks have stepped back, outages
