@@ -1,8 +1,8 @@
 /**
  * Streams the data of one snapshot from the leader to a follower, over any transport (figure 13). The data is
- * divided into **parts**, and each part is sent in one request. Several parts are in flight at once, and the
- * follower (`snapshot-receiver.ts`) answers each request once it has written the part. A transfer that fails
- * starts again from its first byte.
+ * divided into **parts**, and each part is sent in one request. Once the first is acknowledged, up to
+ * `maxPartsInFlight` are in flight, and may arrive in any order. The follower (`snapshot-receiver.ts`)
+ * answers each request once it has written the part. A transfer that fails starts again from its first byte.
  */
 
 import { randomId } from '../../common/time/clock.ts'

@@ -40,7 +40,9 @@ export interface ChangeContext {
   readonly evicted?: readonly NodeId[]
   /** The member that the change removes to make room for a new member with the same name. */
   readonly replaced?: NodeId
+  /** The new number of voters. */
   readonly voterCount?: number
+  /** The names that the change revokes. */
   readonly revoked?: readonly string[]
 }
 

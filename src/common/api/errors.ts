@@ -68,8 +68,8 @@ export type RefusalReason =
   | 'unknown-command'
   /**
    * The machine was waiting for a migration, or for its initial values, until the request timed out. A query
-   * of a map that meets an expired key may also have waited for a command of the leader. / A `local` query
-   * does not wait for that command. A retry can help.
+   * of a map that meets an expired key may also have waited for a command of the leader. A `local` query does
+   * not wait for that command. A retry can help.
    */
   | 'migrating'
   /**
@@ -347,6 +347,9 @@ function saysNotApplied(error: unknown): boolean {
  * The state machine rejected the command (`ERR_COMMAND_REJECTED`). Throw it in `apply`, before changing any
  * state; the node keeps running, and the proposer receives a copy. Like a result, it must be the same on
  * every node.
+ *
+ * `Rejection` in `quorate-raft/examples/apps/kv/server/store.ts` shows how to declare a type for your
+ * rejections.
  *
  * @example
  * ```ts

@@ -216,7 +216,7 @@ export function readPayload(bytes: Uint8Array, offset: number, header: RecordHea
 
 /**
  * Versions 3 and 4 have the same layout. Opening a log rewrites its manifest, so a release that reads only
- * version 3 then refuses the whole log, whose entries it could misread.
+ * version 3, as 1.0.0-rc.1 does, then refuses the whole log, whose entries it could misread.
  */
 const formatVersion = 4
 const oldestFormatVersion = 3
@@ -246,6 +246,7 @@ export interface SegmentHeader {
   readonly size: number
 }
 
+/** The name of a segment has its sequence number as 16 hex digits. */
 export function segmentFileName(sequence: number): string {
   return `${sequence.toString(16).padStart(16, '0')}.wal`
 }

@@ -10,8 +10,9 @@ const comment = /^#|^(?:;|\/[/*]|--|<!--).*\s|\s(?:#|;|\/\/)/
 
 /**
  * Returns the secrets in a `secret` option: a text with one secret per line, such as the contents of a file,
- * or a list of such texts. A byte order mark, blank lines and surrounding spaces are ignored. `TcpTransport`
- * calls this function itself; it is exported for a transport of your own.
+ * or a list of such texts. A byte order mark, blank lines and surrounding spaces are ignored. Members,
+ * clients and the `quorate-raft` command share these rules. `TcpTransport` calls this function itself; it is
+ * exported for a transport of your own.
  * @throws OptionsError if the text has a comment or is UTF-16 or RTF, a secret has fewer than 16 characters,
  * or there are not 1 to 4 secrets. The error does not contain the text
  * @example

@@ -1,7 +1,7 @@
 /**
  * Deterministic simulation of `RawNode` clusters with faulty clocks, disks and networks. A run is
  * synchronous, uses simulated time and is fully determined by its configuration.
- * See docs/CONTRIBUTING.md.
+ * See tools/sim/README.md.
  */
 
 export { faultFreeConfig, randomConfig, type SimConfig } from './config.ts'
