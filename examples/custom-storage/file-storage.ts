@@ -11,7 +11,9 @@ import { decodeEntry, decodeSnapshot, encodeEntry, encodeSnapshot } from 'quorat
  */
 export class FileStorage implements Storage {
   readonly path: string
-  /** Serves the reads. It gets each write first, so it throws for an invalid write before the file changes. */
+  /**
+   * Serves the reads. It gets each write first, so it throws for an invalid write before the file changes.
+   */
   readonly #log = new MemStorage()
 
   constructor(path: string) {
@@ -65,8 +67,8 @@ export class FileStorage implements Storage {
     const snapshot = saved.snapshot === null ? null : decodeSnapshot(saved.snapshot)
     const entries = saved.entries.map(decodeEntry)
 
-    // The log may have kept entries from before its snapshot. To make MemStorage start at those entries, first
-    // give it a placeholder snapshot at the last deleted entry.
+    // The log may have kept entries from before its snapshot. To make MemStorage start at those entries,
+    // first give it a placeholder snapshot at the last deleted entry.
     const start = snapshot !== null && compacted.index > 0 ? { ...snapshot, ...compacted } : null
     this.#log.append({ snapshot: start, entries, hardState, mustSync: true })
     if (snapshot !== null && snapshot.index > compacted.index)

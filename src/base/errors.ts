@@ -142,7 +142,7 @@ export type RaftErrorCode =
   /**
    * `WalError`: durable data is damaged, missing or unreadable. It is kept. `openNode` repairs it, and
    * rejects only if it cannot. The `cause` is then the `JoinError` or the I/O error, so retry once that has
-   * ended. With `RaftNode.start`, replace the member's data if the other members have a quorum.
+   * ended. With the option `storage`, replace the member's data if the other members have a quorum.
    */
   | 'ERR_WAL_CORRUPT'
   /** `WalError`: the disk is full, and the call had no effect. Retry once there is free space. */

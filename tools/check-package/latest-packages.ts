@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { freePorts } from '../support/ports.ts'
 import { type Project, run } from './project.ts'
 
 const setUpPage = 'docs/guide/getting-started.md'
@@ -126,8 +127,13 @@ const checks: Record<string, (project: ReaderProject) => unknown> = {
   },
   async 'examples/custom-storage/README.md'(project) {
     project.copyExample('custom-storage')
-    await project.sh('node custom-storage/main.ts')
-    assert.match(await project.sh('node custom-storage/main.ts'), /^(run at .*\n){2}$/)
+    // The default ports of the example may be in use.
+    const [port] = await freePorts(1)
+    const command = `npx quorate-raft health --endpoints 127.0.0.1:${port}`
+    const output = await project.sh(`
+      MEMBERS='{"a":"127.0.0.1:${port}"}' node custom-storage/main.ts & trap "kill $!" EXIT
+      for i in $(seq 30); do ${command} && break; sleep 1; done`)
+    assert.match(output, /a is ready/)
   },
 }
 

@@ -74,9 +74,9 @@ export interface NetworkOptions {
    * is not listed cannot connect to this member, and any other access fails with `ERR_PERMISSION_DENIED`.
    * Members and operators are not affected.
    *
-   * Below format level 2, the idempotency keys of a client must start with its name and a colon, unless it has
-   * `'*': 'write'` and no `'read'`. From that level on, the rule applies only to a key that is still stored
-   * from before the activation.
+   * Below format level 2, the idempotency keys of a client must start with its name and a colon, unless it
+   * has `'*': 'write'` and no `'read'`. From that level on, the rule applies only to a key that is still
+   * stored from before the activation.
    *
    * The option requires `tls`. It may name only the machines of this member, and no client whose name has a
    * colon. Each member enforces its own option, so nothing is protected until all members have it.

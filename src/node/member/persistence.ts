@@ -13,7 +13,9 @@ const volatileFileSystems: Readonly<Record<number, string>> = {
   0x794c_7630: 'an overlay file system, which is lost with its container',
 }
 
-/** Checks the file system of `path`, which is in the member's directory. See `MemberStore.checkPersistence`. */
+/**
+ * Checks the file system of `path`, which is in the member's directory. See `MemberStore.checkPersistence`.
+ */
 export function checkDirectory(
   { name, directory }: DirectoryOptions,
   path: string,

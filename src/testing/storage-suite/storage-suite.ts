@@ -27,7 +27,7 @@ export interface StorageSuiteOptions<
    */
   readonly skip?: Readonly<Record<string, string>> | undefined
   /**
-   * Seeds for the randomized tests, which are deterministic.
+   * Seeds for the randomized tests, which are deterministic. Each names its seed, so you can run it again.
    * @defaultValue 1 to 10
    */
   readonly seeds?: readonly number[] | undefined
@@ -48,8 +48,13 @@ const cases: readonly StorageCase[] = [
 
 /**
  * Registers tests of the `Storage` or `AsyncStorage` contract. They cannot make a write fail, or verify that
- * a sync reaches the physical disk. Without the crash hooks, they cannot see a missing transaction, sync or
+ * a sync reaches the physical disk or that the storage syncs when it opens. They find a race between
+ * overlapping writes only by chance. Without the crash hooks, they cannot see a missing transaction, sync or
  * `await`.
+ *
+ * The tests write entries of up to 4 MiB and batches of up to 10 MiB. If the storage has a cache with higher
+ * limits, lower them for the suite. A correct storage that syncs can take a minute, and can exceed Vitest's
+ * default timeout of 5 s, so pass `--testTimeout=120000` there.
  *
  * @example
  * ```ts

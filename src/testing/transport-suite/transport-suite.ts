@@ -45,6 +45,10 @@ const cases: readonly TransportCase[] = [
  * between running nodes must arrive. A transport that can repeat a MsgProp skips the test
  * `delivers a MsgProp at most once`; see `Transport` for what its users must do.
  *
+ * The tests do not check that peers are authenticated, or that only complete messages are delivered, and do
+ * not cover the experimental methods. They cannot see a retry after a timeout or a broken connection between
+ * running nodes, or an unbounded queue for a slow peer.
+ *
  * @example
  * ```ts
  * import { test } from 'node:test'

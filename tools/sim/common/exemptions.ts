@@ -98,7 +98,7 @@ export const nodeExemptions = [
 
 export const rawNodeExemptions = [
   // A transport must deliver a MsgProp at most once, unless the application deduplicates its commands, as the
-  // simulated one does (guide/storage-and-transport.md#transports-that-repeat-messages).
+  // simulated one does (see `Transport`).
   'proposal duplicated by the network',
   // The search has exhausted its budget for a key.
   'linearizability check inconclusive',
