@@ -200,7 +200,7 @@ void openNode({ name: 'a', directory: 'data', stateMachine, transport: minimal }
 // A storage in place of a directory
 void openNode({ name: 'a', storage, stateMachine, transport: complete })
 void openNode({ name: 'a', storage, directory: 'data', stateMachine })
-void openNode({ name: 'a', storage, machines: {} }).then((node) => node.machines)
+void openNode({ name: 'a', storage, machines: {} }).then((member) => member.machines)
 // @ts-expect-error -- the log needs a directory or a storage
 void openNode({ name: 'a', stateMachine })
 // @ts-expect-error -- `wal` applies only to a directory
