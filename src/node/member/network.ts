@@ -93,6 +93,9 @@ export interface NetworkOptions {
    * Whether the `quorate-raft` command may operate the cluster through this member's port, with the same
    * `secret` or a certificate from the same CA. With `'read-only'`, the command can only show the cluster and
    * its data, and take backups.
+   *
+   * To restrict the command, pass the option to all members. It does not restrict clients or members, so
+   * anyone with the `secret` or a member's certificate can still change the data.
    * @defaultValue true
    */
   readonly admin?: boolean | 'read-only' | undefined
