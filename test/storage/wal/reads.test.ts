@@ -4,6 +4,7 @@ import { type Entry, MemStorage } from 'quorate-raft'
 import { WalStorage } from 'quorate-raft/wal'
 import { describe, expect, test } from 'vitest'
 import { seededRandom } from '../../../src/core/random.ts'
+import { releaseHeapBlocks } from '../../../src/storage/wal/heap-pacer.ts'
 import { SimulatedFileSystem } from '../../../tools/sim/common/env/file-system.ts'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { confState, snapshotAt } from '../../support/entries.ts'
@@ -146,6 +147,8 @@ describe('cache', () => {
       let storage = await WalStorage.open(options)
       for (let first = 1; first <= count; first += count / 100)
         await storage.write(batchOf({ entries: entriesFrom(first, first + count / 100 - 1, 1, size) }))
+      // The heap pacer has a bound of its own.
+      releaseHeapBlocks()
       expect(retainedBytes() - before).toBeLessThan(6 * mebibyte)
       await storage.close()
       storage = await WalStorage.open(options)
