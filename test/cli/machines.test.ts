@@ -175,7 +175,8 @@ test('prints the rows of registered keys, semaphores and elections', async () =>
   const value = 'x'.repeat(3000)
   await flags.register('kept', value, { ttlMs: 600_000 })
   await flags.register('taken', 1, { ttlMs: 600_000 })
-  await flags.delete('taken')
+  // The process does not notice this takeover before its next renewal.
+  await run('map delete flags taken --yes')
   const lock = await mutexes.acquire('moves', { limit: 3, ttlMs: 600_000 })
   const election = mutexes.election('leader', { value: { port: 80 }, ttlMs: 600_000 })
   await new Promise((resolve) => void election.run(resolve))
