@@ -149,7 +149,7 @@ export function createMapClient<Value>(machine: object, context: ClientContext):
   const keys: RegisteredKeys = new Map()
   const calls: AllCalls<Value> & CommonCalls<AllCalls<Value>, Value> = {
     ...withPacking(packed, machine, context, keys),
-    with: (callOptions) => withPacking(packed.with(callOptions), machine, context, keys),
+    with: (callOptions) => withPacking(packed.with(callOptions), machine, context, keys, callOptions),
     watch: packed.watch,
   }
   return {
@@ -200,6 +200,7 @@ function withPacking<Value>(
   machine: object,
   context: ClientContext,
   keys: RegisteredKeys,
+  callOptions?: MachineCallOptions,
 ): AllCalls<Value> {
   const packer = (): CallPacker => new CallPacker(context.maxCallBytes())
   /** Sends a call that may take registered keys of this process. */
@@ -207,7 +208,9 @@ function withPacking<Value>(
     for (const { key, delete: isDeleted, ttlMs } of changes)
       if (isDeleted !== true && ttlMs === undefined) keys.get(key)?.refusePermanentWrite()
     const result = send()
-    for (const { key } of changes) keys.get(key)?.observeWrite(result)
+    // A call with an idempotency key may be a retry, which returns an earlier result and takes no key.
+    if (callOptions?.idempotencyKey === undefined)
+      for (const { key } of changes) keys.get(key)?.observeWrite(result)
     return result
   }
   return {

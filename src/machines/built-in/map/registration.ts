@@ -34,12 +34,10 @@ export interface Registration extends AsyncDisposable {
    * Aborted when the registration ends: by `unregister`, by a stop, by a takeover of the key, or because this
    * process has registered the key again. An expiry does not end the registration.
    *
-   * After a takeover, the reason is a `CommandRejectedError` (`taken-over`). If another process took the
-   * key, the abort follows the next renewal, which is due four times per `ttlMs`. If this process registers
-   * the key again, the abort directly follows the resolution of that call, and has the default reason, an
-   * `AbortError`, as after `unregister`.
-   *
-   * Registering again takes the key back, so first check whether a successor of this process has it.
+   * After a takeover, the reason is a `CommandRejectedError` (`taken-over`). The abort follows the next
+   * renewal at the latest, which is due four times per `ttlMs`. If this process registers the key again, the
+   * abort directly follows the resolution of that call, and has the default reason, an `AbortError`, as after
+   * `unregister`.
    */
   readonly signal: AbortSignal
   /**
@@ -150,7 +148,7 @@ class RegisteredKey {
 
   /** @throws UsageError if a write without a time to live would make this process's registration permanent */
   refusePermanentWrite(): void {
-    if (this.#present === null) return
+    if (this.#present === null && this.#pendingCalls === 0) return
     const summary =
       'Cannot write a key that this process has registered, because it would outlive the process'
     throw argumentError(

@@ -426,6 +426,27 @@ callerTest('keeps a registration that its own write has not taken', async (clust
   expect(await other.machines.values.get('a')).toBe(2)
 })
 
+callerTest('keeps a registration through the retry of an earlier deletion', async (cluster, start) => {
+  const [caller, other] = await start(machines)
+  const { values } = caller.machines
+  const remove = () => values.with({ idempotencyKey: 'cleanup' }).delete('a')
+  await values.set('a', 0)
+  await remove()
+  const { signal } = await values.register('a', 1)
+  expect(await remove()).toBe(true)
+  await cluster.sleep(15_000)
+  expect(signal.aborted).toBe(false)
+  expect(await other.machines.values.get('a')).toBe(1)
+})
+
+callerTest('refuses its own write while the first registration is pending', async (_, start) => {
+  const [{ machines: own }] = await start(machines)
+  const registration = own.values.register('a', 1)
+  await expect(own.values.set('a', 2)).rejects.toThrow('call register() again')
+  await registration
+  expect(await own.values.describe('a')).toMatchObject({ value: 1, isRegistered: true })
+})
+
 callerTest('any later write takes a key over', async (cluster, start) => {
   const [caller, other] = await start(machines)
   const { values } = other.machines
