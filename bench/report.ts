@@ -1,6 +1,7 @@
 /** Prints benchmark results and checks them against targets. */
 
 import { cpus, totalmem } from 'node:os'
+import { getHeapStatistics } from 'node:v8'
 
 /** Table cells by column heading. */
 export type Row = Readonly<Record<string, string | number>>
@@ -75,7 +76,9 @@ export function logProgress(line: string): void {
 export function describeMachine(): string {
   const cores = cpus()
   const memory = Math.round(totalmem() / 1024 ** 3)
-  return `Node ${process.version}, ${cores.length} x ${cores[0]?.model ?? 'unknown CPU'}, ${memory} GiB`
+  const heap = Math.round(getHeapStatistics().heap_size_limit / 1024 ** 2)
+  const runtime = `Node ${process.version} with a heap limit of ${heap} MiB`
+  return `${runtime}, ${cores.length} x ${cores[0]?.model ?? 'unknown CPU'}, ${memory} GiB`
 }
 
 function formatNumber(value: number): string {
