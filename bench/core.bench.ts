@@ -1,4 +1,4 @@
-/** Compares the CPU cost of RawNode with etcd-io/raft and raft-rs. See docs/performance.md. */
+/** Compares the CPU cost of RawNode with etcd-io/raft and raft-rs. See bench/README.md. */
 
 import { median, medianRatio, roundTo, spread } from '../tools/support/statistics.ts'
 import { buildVariants } from './core/libraries.ts'

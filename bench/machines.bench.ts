@@ -1,4 +1,4 @@
-/** Measures the cost of `machines` over a hand-written state machine. See docs/performance.md. */
+/** Measures the cost of `machines` over a hand-written state machine. See bench/README.md. */
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

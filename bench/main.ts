@@ -1,4 +1,4 @@
-/** The command line of `npm run bench`. See docs/performance.md. */
+/** The command line of `npm run bench`. See bench/README.md. */
 
 import { Option } from 'commander'
 import { createProgram } from '../tools/support/arguments.ts'

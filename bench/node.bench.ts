@@ -1,4 +1,4 @@
-/** Measures durable nodes that run as separate processes. See docs/performance.md. */
+/** Measures durable nodes that run as separate processes. See bench/README.md. */
 
 import { writeFileSync } from 'node:fs'
 import { bundleBaseline } from './node/baseline.ts'

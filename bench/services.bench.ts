@@ -1,6 +1,6 @@
 /**
  * Compares an application that embeds quorate, or is its client, with one that uses etcd through etcd3. See
- * docs/performance.md.
+ * bench/README.md.
  */
 
 import { UnavailableError } from '../tools/support/compile.ts'
