@@ -35,8 +35,8 @@ const fixture = [
 /** The values are those of the data of 1.0.0-rc.1, which has no declaration, and another form of a date. */
 class WithoutDeclarations extends MachineSet {
   override checksum(): string {
-    for (const { store } of this.instances.values()) store.apply([['meta', 'declaration', null]])
-    const { store } = this.instances.get('b')!
+    for (const { store } of this.replica.instances.values()) store.apply([['meta', 'declaration', null]])
+    const { store } = this.replica.instances.get('b')!
     if (store.rows('state.rows').get('date') !== undefined)
       store.apply([['state.rows', 'date', '~[["Date","1970-01-01T00:00:00.001Z"]]']])
     return super.checksum()

@@ -30,12 +30,20 @@ export function upgradeStep(machine: string): MachineCall {
   return [machine]
 }
 
-/** Checks the shape of a command, because another member may send any value. */
-export function isCall(value: unknown): value is MachineCall {
-  if (!Array.isArray(value)) return false
-  return (
-    (value.length < 1 || typeof value[0] === 'string') && (value.length < 2 || typeof value[1] === 'string')
-  )
+/** The three forms of a {@link MachineCall} that is a command. */
+type Command =
+  | { readonly type: 'fire-timers' }
+  | { readonly type: 'upgrade-step'; readonly name: string }
+  | { readonly type: 'method'; readonly name: string; readonly method: string; readonly args: unknown[] }
+
+/** Returns `null` if the value has none of the forms. Another member may send any value. */
+export function toCommand(call: unknown): Command | null {
+  if (!Array.isArray(call)) return null
+  if (call.length === 0) return { type: 'fire-timers' }
+  const [name, method] = call as unknown[]
+  if (typeof name !== 'string') return null
+  if (call.length === 1) return { type: 'upgrade-step', name }
+  return typeof method === 'string' ? { type: 'method', name, method, args: call.slice(2) } : null
 }
 
 /** The methods of the node that machines use. */

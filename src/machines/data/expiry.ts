@@ -1,6 +1,7 @@
 /** The clocks by which things expire: `elapsed`, `elapsed` with downtime, and leader time (ADR 0024). */
 
 import type { ClusterTime } from '../../common/api/state-machine.ts'
+import { metaWrite, readMeta } from './meta.ts'
 import type { Store, Write } from './store.ts'
 
 export type TimeInTerm = ClusterTime & { readonly term: number }
@@ -93,12 +94,12 @@ export class ExpiryClock {
     const elapsed = now.elapsed + decision.totalMs
     if (decision.case === 'current') return { elapsed, writes: [] }
     const row: Row = [term, offsetMs, decision.totalMs, ...decision.steps]
-    return { elapsed, writes: [['meta', 'downtime', JSON.stringify(row)]] }
+    return { elapsed, writes: [metaWrite('downtime', row)] }
   }
 
   /** Returns this member's estimate of the time, or `-Infinity` if no timer needs it or there is none. */
-  estimate(store: Store, estimateTime: () => TimeInTerm | null): number {
-    const now = this.needsDowntime(store) ? estimateTime() : null
+  estimate(store: Store, host: { now(): TimeInTerm | null }): number {
+    const now = this.needsDowntime(store) ? host.now() : null
     return now === null ? -Infinity : this.read(store, now).elapsed
   }
 }
@@ -131,8 +132,7 @@ export function decideDowntime(row: Row | undefined, now: Observation): Decision
 }
 
 function readRow(store: Store): Row | undefined {
-  const text = store.rows('meta').get('downtime')
-  return text === undefined ? undefined : (JSON.parse(text) as Row)
+  return readMeta(store, 'downtime') as Row | undefined
 }
 
 /** Returns how far the clock of a store's timers is ahead of `elapsed`, as last recorded. */

@@ -7,7 +7,7 @@ import type { EvaluationLimits } from '../../cluster/api/effects.ts'
 import { HandlerError } from '../../common/api/errors.ts'
 import { tooSlowError } from '../api/errors.ts'
 import { type Change, encodeEffect, type Outcome } from '../replica/effect.ts'
-import type { Instance } from '../replica/instance.ts'
+import type { LeaderFailures, Work } from '../replica/failures.ts'
 
 /** A change with its encoded effect, before the leader decides whether to apply it to the draft. */
 export interface Candidate {
@@ -61,11 +61,11 @@ export class LimitGuard {
    * code fail, so code that is too slow gets a second attempt.
    *
    * Two slow attempts may cost this leader its term, and the failure then never commits. Every later leader
-   * would block in the same way, forever. The instance therefore remembers the `id` of the work, which fails
+   * would block in the same way, forever. `failures` therefore remembers the work, which fails
    * at once when this process leads again.
    */
-  retryIfSlow(instance: Instance, id: string, run: () => Candidate): Candidate {
-    for (let attempt = 1; attempt <= 2 && instance.tooSlow !== id; attempt++) {
+  retryIfSlow(failures: LeaderFailures, work: Work, run: () => Candidate): Candidate {
+    for (let attempt = 1; attempt <= 2 && !failures.wasTooSlow(work); attempt++) {
       try {
         this.startDeadline()
         return run()
@@ -73,7 +73,7 @@ export class LimitGuard {
         if (!this.isLate()) throw error
       }
     }
-    instance.tooSlow = id
+    failures.recordTooSlow(work)
     throw this.tooSlow('It')
   }
 

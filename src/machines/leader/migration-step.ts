@@ -15,7 +15,7 @@ import { timeSliceMs } from '../../common/time/clock.ts'
 import type { VersionedMigration } from '../api/migration.ts'
 import { wouldExceed } from '../data/quota.ts'
 import { usedInitialWrites } from '../releases/declarations.ts'
-import { declarationWrites, usageWrites } from '../releases/edits.ts'
+import { declarationWrites, findEdit, usageWrites } from '../releases/edits.ts'
 import { type Attempt, failureOf, failureWrites } from '../releases/migrations.ts'
 import { runStep, type StepLimits } from '../releases/steps.ts'
 import { type Change, noResult, toOutcome } from '../replica/effect.ts'
@@ -53,10 +53,11 @@ export function migrate(input: StepInput): Candidate {
 
   const attempt: Attempt = { version, name, term: entry.term }
   try {
-    return draft.guard.retryIfSlow(instance, 'migration', () => attemptStep(input, attempt))
+    return draft.guard.retryIfSlow(instance.failures, 'migration', () => attemptStep(input, attempt))
   } catch (error) {
-    if (instance.tooSlow !== 'migration') return fail(instance, { ...attempt, leavesEdit: false }, { error })
-    instance.migrationRetry.schedule(draft.limits.clock)
+    if (!instance.failures.wasTooSlow('migration'))
+      return fail(instance, { ...attempt, leavesEdit: false }, { error })
+    instance.failures.scheduleMigrationRetry(draft.limits.clock)
     const fix =
       'The leader tries again, at intervals that double. If every attempt fails, deploy a correction that does less work in each step'
     return fail(instance, { ...attempt, leavesEdit: false, isLate: true }, { error, fix })
@@ -71,7 +72,7 @@ function attemptStep(input: StepInput, attempt: Attempt): Candidate {
   const { draft, instance, entry, due } = input
   const { guard } = draft
   const { maxEffectBytes, maxDataBytes } = draft.limits
-  const { name, machine, initial } = instance
+  const { name, machine, initial } = instance.release
   const [version, migration] = due
   const limits = startStep(draft)
 
@@ -91,7 +92,7 @@ function attemptStep(input: StepInput, attempt: Attempt): Candidate {
     // The release has no further migration, so the data must match its `state()` now. If it does not, the
     // migration fails rather than completes, so that a rollback is still possible.
     const result = store.withWrites([...step.writes, ...declaration])
-    const edit = instance.findEdit(result)
+    const edit = findEdit(instance.release, result)
     if (edit !== undefined) {
       // A step that is too slow may have been interrupted, so it is retried rather than judged.
       guard.assertInTime()
@@ -149,7 +150,7 @@ function fail(instance: Instance, attempt: Attempt, { error, problem, fix }: Cau
     fix ??
     `Deploy a corrected migration with the same version and the name ${JSON.stringify(attempt.name)}. It must store the same shape; another shape needs a further migration`
   const rollback = 'You can also roll back, unless another migration of the release has completed'
-  instance.failedVersion = attempt.version
+  instance.failures.recordFailedMigration(attempt.version)
   instance.logError(`${message}. The data is unchanged. ${advice}. ${rollback}`, error)
   return toCandidate(toOutcome('failed'), [instance.name, 'discard', failureWrites(attempt, message), []])
 }

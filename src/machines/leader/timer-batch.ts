@@ -40,7 +40,7 @@ export function fireDueTimers(draft: DraftState, entry: ApplyContext): Uint8Arra
   const startedAt = clock.now()
   const batch: Batch = { changes: [], failed: new Set(), usedRevision: new Set() }
   const hasRoom = fillBatch(draft, entry, batch, startedAt + timeSliceMs)
-  for (const { retries } of batch.failed) retries.pause(entry.elapsed, clock.now() - startedAt)
+  for (const { failures } of batch.failed) failures.timerRetries.pause(entry.elapsed, clock.now() - startedAt)
   const isLimitedByRevision = hasRoom && batch.usedRevision.size > 0 && nextTimer(draft, entry) !== null
   return encodeEffect(toOutcome(isLimitedByRevision ? needsRevisions : batch.changes.length), batch.changes)
 }
@@ -88,7 +88,7 @@ function nextTimer(draft: DraftState, entry: ApplyContext, skipped?: Set<Instanc
   for (const instance of draft.instances.values()) {
     const rows = draft.rowsOf(instance)
     if (skipped?.has(instance) === true || !firesTimers(instance, rows, entry.version)) continue
-    const timer = dueTimer(rows.store, entry, instance.retries.resumesAt)
+    const timer = dueTimer(rows.store, entry, instance.failures.timerRetries.resumesAt)
     if (timer !== undefined && (next === null || timer.lateMs > next.lateMs)) next = { instance, ...timer }
   }
   return next
@@ -114,12 +114,12 @@ function runTimer(draft: DraftState, entry: ApplyContext, batch: Batch, timer: M
 
   try {
     const run = (): Candidate => draft.guard.check(label, runHandler(draft, instance, entry, handler))
-    return draft.guard.retryIfSlow(instance, `timer ${dueAt} ${key}`, run)
+    return draft.guard.retryIfSlow(instance.failures, `timer ${dueAt} ${key}`, run)
   } catch (error) {
     batch.failed.add(instance)
     const problem = withoutFix(error)
     const message = `${label} has failed for the key ${JSON.stringify(key.slice(0, 100))}, and will be retried: ${problem}`
-    instance.retries.log(entry.elapsed, () => instance.logError(message, error))
+    instance.failures.timerRetries.log(entry.elapsed, () => instance.logError(message, error))
     const transaction = instance.begin(draft.rowsOf(instance).store)
     retryTimer(transaction, key, problem, entry)
     return toCandidate(noResult, [instance.name, 'write', transaction.writes(), []])

@@ -20,6 +20,7 @@
  */
 
 import { parseValue } from '../../common/encoding/codecs.ts'
+import { metaText, metaWrite, readMeta } from '../data/meta.ts'
 import type { Store, Write } from '../data/store.ts'
 import { fieldsOf, hasField, isTable } from '../data/transaction.ts'
 import { hasProperties, outlineOf, undeclaredFields } from './declarations.ts'
@@ -42,13 +43,13 @@ interface Declaration {
 }
 
 function declarationOf(store: Store): Declaration | null {
-  return JSON.parse(store.rows('meta').get('declaration') ?? 'null') as Declaration | null
+  return (readMeta(store, 'declaration') ?? null) as Declaration | null
 }
 
 /** Returns the write of the declaration, or no write if the stored declaration is the same. */
 function toWrites(store: Store, declaration: Declaration): Write[] {
-  const text = JSON.stringify(declaration)
-  return text === store.rows('meta').get('declaration') ? [] : [['meta', 'declaration', text]]
+  const isStored = JSON.stringify(declaration) === metaText(store, 'declaration')
+  return isStored ? [] : [metaWrite('declaration', declaration)]
 }
 
 /** Records the declaration of a release, unless the store already has that record. */
@@ -80,9 +81,8 @@ export function fieldsInUse(store: Store): string[] {
 
 /** Describes an edit since the recorded release that no migration has carried out on the data. */
 export function findEdit(
-  { name, initial }: { readonly name: string; readonly initial: Store },
+  { name, initial, droppedNames }: { name: string; initial: Store; droppedNames: readonly string[] },
   store: Store,
-  droppedNames: readonly string[],
 ): string | undefined {
   const previous = declarationOf(store)
   if (previous === null) return undefined

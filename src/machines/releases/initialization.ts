@@ -6,11 +6,12 @@
 
 import type { ResolvedMachine } from '../api/definition.ts'
 import { refusePromise } from '../api/synchronous.ts'
+import { isMetaWrite, metaWrite } from '../data/meta.ts'
 import { Store, type Write } from '../data/store.ts'
 import type { TimerEntry } from '../data/timers.ts'
 import { fieldsOf, hasField, Transaction } from '../data/transaction.ts'
 import { hasInitialized, initializedWrite, usedInitialWrites } from './declarations.ts'
-import { dataVersion, hasData, metaWrite, storedVersion, versionWrites } from './migrations.ts'
+import { dataVersion, hasData, storedVersion, versionWrites } from './migrations.ts'
 import { type Step, tryMigration } from './steps.ts'
 
 /** Takes the place of the log entry if the writes will not be stored. */
@@ -97,5 +98,7 @@ export function copyWrites(source: Store, field: string): Write[] {
 
 /** Omits the cursors, because all steps become part of one effect, whose size is limited. */
 function writesOf(steps: readonly Step[]): Write[] {
-  return steps.flatMap((step) => step.writes).filter(([table, key]) => table !== 'meta' || key !== 'progress')
+  return steps
+    .flatMap((step) => step.writes)
+    .filter((write) => !isMetaWrite(write) || write[1] !== 'progress')
 }

@@ -1,56 +1,73 @@
 /**
- * Decides which work of its own the leader has for a machine: timers, initial values, migrations, and the
- * records about the data. instance.ts and releases/ define the terms.
+ * Decides which work of its own the leader has for a machine: its timers, and the next step of its upgrade.
  *
  * Each question is asked twice. The leader asks it about the applied rows to decide whether to propose a
  * command (leader/leader-work.ts), and again about the rows of its draft when it evaluates that command.
  */
 
+import type { ApplyContext } from '../../common/api/state-machine.ts'
 import type { VersionedMigration } from '../api/migration.ts'
-import type { MachineRows, Store } from '../data/store.ts'
-import { failureOf, hasData, nextMigration, storedVersion } from '../releases/migrations.ts'
+import type { MachineRows, Store, Write } from '../data/store.ts'
+import { hasCause } from '../releases/assess.ts'
+import { failureOf, hasData, nextMigration, progressOf, storedVersion } from '../releases/migrations.ts'
 import type { Instance } from './instance.ts'
 
+type Rows = Readonly<MachineRows>
+
+/** The steps that bring a machine's data up to date with the leader's release, in the order of precedence. */
+export type UpgradeStep =
+  /** Stores the missing initial values. */
+  | { readonly type: 'initialize' }
+  /** Discards the staged copy of an abandoned migration. */
+  | { readonly type: 'discard' }
+  | { readonly type: 'record-version'; readonly version: number }
+  | { readonly type: 'record-declaration'; readonly writes: readonly Write[] }
+  /** Runs the next step of a migration. */
+  | { readonly type: 'migrate'; readonly migration: VersionedMigration }
+
+/** Returns the step that this process would take as the leader of `term`, with `version` in effect. */
+export function nextUpgradeStep(
+  instance: Instance,
+  { store, staged }: Rows,
+  { term, version: activeVersion }: Pick<ApplyContext, 'term' | 'version'>,
+): UpgradeStep | null {
+  // A release that is behind stores its initial values later, together with its migration. Otherwise they
+  // would outlive a rollback, and take precedence over the initial values of the corrected release.
+  const { state } = instance.assess(store)
+  const lacksValues = state === 'new' || state === 'uninitialized'
+  if (lacksValues && !instance.failures.areInitialValuesTooLarge) return { type: 'initialize' }
+
+  // A migration is abandoned if it is no longer due, or if another leader has begun it. That leader may have
+  // run faulty code, since a corrected migration keeps the name of the faulty one.
+  const migration = dueMigration(instance, store, activeVersion)
+  if (staged !== null && (migration === null || progressOf(staged)?.term !== term)) return { type: 'discard' }
+
+  const version = versionToRecord(instance, store)
+  if (version !== null) return { type: 'record-version', version }
+  const writes = instance.declarationWrites(store)
+  if (writes.length > 0) return { type: 'record-declaration', writes }
+  return migration === null ? null : { type: 'migrate', migration }
+}
+
 /** Returns whether this release may fire the timers of the rows now. */
-export function firesTimers(instance: Instance, rows: Readonly<MachineRows>, activeVersion: number): boolean {
+export function firesTimers(instance: Instance, rows: Rows, activeVersion: number): boolean {
   if (instance.machine.onTimer === undefined || isMigrating(instance, rows, activeVersion)) return false
-  return instance.isServable || instance.understands(rows.store)
-}
-
-/** Returns whether the command `upgradeStep` (leader/upgrade-step.ts) has work on the applied rows. */
-export function needsUpgradeStep(instance: Instance): boolean {
-  const { store, rows, upgrade } = instance
-  return (
-    (!instance.cannotInitialize && needsInitialValues(instance, store)) ||
-    isMigrating(instance, rows, upgrade.activeVersion) ||
-    versionToRecord(instance, store) !== null ||
-    instance.declarationWrites(store).length > 0
-  )
-}
-
-/**
- * Returns whether the leader should store initial values now. If the release cannot run on the data yet, the
- * values are stored later, together with its migration. Otherwise they would outlive a rollback, and take
- * precedence over the initial values of the corrected release.
- */
-export function needsInitialValues(instance: Instance, store: Store): boolean {
-  if (instance.isInitialized(store)) return false
-  return hasData(store) ? instance.understands(store) : instance.findEdit(store) === undefined
+  const { state } = instance.assess(rows.store)
+  return state === 'servable' || state === 'uninitialized'
 }
 
 /** Returns whether commands and timers must wait for a migration. */
-export function isMigrating(instance: Instance, rows: Readonly<MachineRows>, activeVersion: number): boolean {
+export function isMigrating(instance: Instance, rows: Rows, activeVersion: number): boolean {
   return rows.staged !== null || dueMigration(instance, rows.store, activeVersion) !== null
 }
 
 /** Returns the migration, up to the `active` version, that this process would run now as the leader. */
 export function dueMigration(instance: Instance, store: Store, active: number): VersionedMigration | null {
   const next = nextMigration(instance.machine, store, active)
-  if (next === null || instance.conflict !== null || instance.findEarlyField(store) !== undefined) return null
+  if (next === null || hasCause(instance.assess(store), 'conflict', 'early-field')) return null
   const [version] = next
   // This process does not repeat its own failed attempt, unless the record of the failure did not commit.
-  // After an attempt that was too slow, migration-retry.ts resets `failedVersion`.
-  if (instance.failedVersion === version && failureOf(store) !== undefined) return null
+  if (instance.failures.hasMigrationFailed(version) && failureOf(store) !== undefined) return null
   // The migrations of all machines run one at a time, in the order of their versions.
   const first = instance.upgrade.firstPending()
   return first?.instance === instance && first.version === version ? next : null
@@ -63,7 +80,7 @@ export function dueMigration(instance: Instance, store: Store, active: number): 
  *   for that version. Its data then has version 3 as it is.
  * - A migration has failed, and its release has been rolled back, so the record of the failure is obsolete.
  */
-export function versionToRecord({ name, machine, upgrade }: Instance, store: Store): number | null {
+function versionToRecord({ name, machine, upgrade }: Instance, store: Store): number | null {
   const stored = storedVersion(store)
   const limit = upgrade.recordableVersion(name)
   // The data stays below the version of a migration that has not run.

@@ -11,6 +11,8 @@ import type { NodeEnvironment } from '../../cluster/raft-node.ts'
 import { RefusedError } from '../../common/api/errors.ts'
 import type { Term } from '../../core/types.ts'
 import { type MachineHandle, upgradeStep } from '../api/call.ts'
+import { hasCause } from '../releases/assess.ts'
+import type { Instance } from './instance.ts'
 
 export class InitialValuesWait {
   readonly #node: MachineHandle
@@ -26,10 +28,17 @@ export class InitialValuesWait {
   }
 
   /**
-   * Lets a query run if the leader of this term has responded. Otherwise asks the leader.
+   * Lets a query run if its machine has all initial values, or the leader of this term has responded.
+   * Otherwise asks the leader.
    * @throws RefusedError (`migrating`) if the query must wait. The node runs it again after the response
    */
-  admitQuery(name: string): void {
+  admitQuery(instance: Instance): void {
+    const assessment = instance.assess(instance.store)
+    const lacksValues = assessment.state === 'new' || assessment.state === 'uninitialized'
+    // A `start-problem` concerns only a new machine, but this member may just have yet to apply the data.
+    if (!lacksValues && !hasCause(assessment, 'start-problem')) return
+
+    const { name } = instance
     const { term } = this.#environment.applier
     if (this.#answeredTerms.get(name) === term) return
     if (!this.#pending.has(name)) void this.#ask(name, term)

@@ -37,7 +37,7 @@ export function runQuery(
   version: number,
   logTime?: LogTime,
 ): unknown {
-  const { clock, maxCommandMs } = instance.owner.queryLimits()
+  const { clock, maxCommandMs } = instance.host.limits
   const deadline = clock.now() + maxCommandMs
   const assertInTime = (): void => {
     if (clock.now() > deadline) throw tooSlowError('The query', maxCommandMs)
@@ -85,7 +85,7 @@ function readTimers(
   store: Store,
   logTime?: LogTime,
 ): Pick<BuiltInQueryContext<unknown>, 'isOverdue' | 'remainingMs'> {
-  const estimate = instance.clock.estimate(store, instance.owner.now)
+  const estimate = instance.clock.estimate(store, instance.host)
   const isOverdueAt = (key: string, time: number): boolean => isDue(store, key, time - overdueMs)
   return {
     isOverdue(key) {

@@ -95,9 +95,11 @@ clusterTest('bad calls fail for their caller alone', async (cluster) => {
   await expect(on(2).values.set('a', { home: new URL('http://a') })).rejects.toThrow(
     /^Cannot call values.set, because argument 2 .* an instance of URL at `home`. Pass plain data/,
   )
-  await expect(accessOf(cluster, 2).node.propose(['shop', 'buy'])).rejects.toThrow('Unknown machine "shop"')
+  await expect(accessOf(cluster, 2).node.propose(['shop', 'buy'])).rejects.toThrow(
+    'No machine is named "shop"',
+  )
   await expect(accessOf(cluster, 2).node.propose(['bank', 'constructor'])).rejects.toThrow(
-    'Unknown method "constructor"',
+    'Cannot call "constructor"',
   )
   await expect(accessOf(cluster, 2).node.read(5 as never)).rejects.toMatchObject({
     code: 'ERR_INVALID_ARGUMENT',

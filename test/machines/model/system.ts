@@ -36,8 +36,8 @@ const limits = {
 class Replica extends MachineSet {
   /** Returns the counterpart of {@link Reference.data}. */
   data(name: Name): object {
-    const instance = this.instances.get(name)!
-    const transaction = instance.begin(instance.view(this.upgrade.activeVersion))
+    const instance = this.replica.instances.get(name)!
+    const transaction = instance.begin(instance.view(this.replica.upgrade.activeVersion))
     const rowsOf = (table: TableName) =>
       Array.from(transaction.state[table] as Table<{ amount: number }>, ([key, { amount }]) => [key, amount])
     const { migration, failingTimers } = statusOf(instance)

@@ -196,7 +196,7 @@ clusterTest('data without a recorded declaration accepts one release', async (cl
   class Unrecording extends MachineSet {
     constructor(machines: Machines) {
       super(machines)
-      for (const instance of this.instances.values()) instance.declarationWrites = () => []
+      for (const instance of this.replica.instances.values()) instance.declarationWrites = () => []
     }
   }
   const first = { ...release(() => ({ old: table(), limits: {} })), gone: map() }

@@ -396,7 +396,8 @@ export const fullStackMutants: readonly FullStackMutant[] = [
     invariant: 'Fencing',
     description: 'a fence is checked against the applied state instead of the draft',
     find: 'instance.begin(draftStore)',
-    replace: 'instance.begin(instance.isServable ? instance.store : draftStore)',
+    replace:
+      "instance.begin(instance.assess(instance.store).state === 'servable' ? instance.store : draftStore)",
     faults: ['partition', 'pause'],
     machine: 'machines',
     needs: ({ seed }) => lockWorkloadOf(seed) !== 'locks',

@@ -103,7 +103,7 @@ for (const kind of ['member', 'client'])
     // Node 1 learns of a new leader, and loses it before that leader has recorded its time.
     const { term } = cluster.node(1).status()
     cluster.network.heal()
-    await cluster.until(() => accessOf(cluster, 1).find('values').owner.now()!.term > term)
+    await cluster.until(() => accessOf(cluster, 1).find('values').host.now()!.term > term)
     expect(cluster.node(1).status().role).toBe('follower')
     cluster.network.isolate(1)
 

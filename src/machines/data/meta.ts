@@ -1,0 +1,52 @@
+/**
+ * The table `meta` of a store, which has the library's records about the data. Each record is a row of JSON.
+ * The file that is named below defines its value.
+ */
+
+import type { Store, Write } from './store.ts'
+
+type RecordName =
+  /** The version that the data has reached. It exists once the machine has data (releases/migrations.ts). */
+  | 'version'
+  /** The name of the migration that has run for this version (releases/migrations.ts). */
+  | `migration/${number}`
+  /** In a staged copy, the attempt that converts it, and its cursor (releases/migrations.ts). */
+  | 'progress'
+  /** The latest attempt of the next migration, and why it has failed (releases/migrations.ts). */
+  | 'failure'
+  /** The outline that this field had at its initialization (releases/declarations.ts). */
+  | `field/${string}`
+  /** The version of the migration that has deleted this field (releases/declarations.ts). */
+  | `deleted/${string}`
+  /** The fields that the latest compatible release has declared (releases/edits.ts). */
+  | 'declaration'
+  /** How far the clock of the timers is ahead of `elapsed` (expiry.ts). */
+  | 'downtime'
+
+/** Returns the encoded value of a record, or `undefined` if there is no such record. */
+export function metaText(store: Store, name: RecordName): string | undefined {
+  return store.rows('meta').get(name)
+}
+
+/** Returns the value of a record, or `undefined` if there is no such record. */
+export function readMeta(store: Store, name: RecordName): unknown {
+  const text = metaText(store, name)
+  return text === undefined ? undefined : JSON.parse(text)
+}
+
+/** Returns the write of a record, which deletes the record if `value` is `undefined`. */
+export function metaWrite(name: RecordName, value: unknown): Write {
+  return ['meta', name, value === undefined ? null : JSON.stringify(value)]
+}
+
+export function isMetaWrite([table]: Write): boolean {
+  return table === 'meta'
+}
+
+/** Returns the versions that have a record `migration/VERSION`. */
+export function migratedVersions(store: Store): number[] {
+  const names = Array.from(store.rows('meta').entries('migration/'), ([name]) => name)
+  return names
+    .filter((name) => name.startsWith('migration/'))
+    .map((name) => Number(name.slice('migration/'.length)))
+}

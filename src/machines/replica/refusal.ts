@@ -1,0 +1,96 @@
+/**
+ * Turns the assessment of a machine (releases/assess.ts) into the error of a call. Commands and queries are
+ * checked here before they run. A machine whose calls are refused is **paused**.
+ */
+
+import { RefusedError } from '../../common/api/errors.ts'
+import type { VersionRange } from '../../common/api/version-range.ts'
+import type { MachineRows } from '../data/store.ts'
+import { dataVersion, failureOf } from '../releases/migrations.ts'
+import type { Instance } from './instance.ts'
+
+/**
+ * Returns why a call cannot run on the rows, or `null` if it can. With the reason `migrating`, the call
+ * waits.
+ * @param activeVersion - the version in effect in the cluster, up to which migrations may run
+ * @param callerMinVersion - the earliest version that the caller's definition understands
+ */
+export function findRefusal(
+  instance: Instance,
+  rows: Readonly<MachineRows>,
+  activeVersion: number,
+  callerMinVersion = 1,
+): RefusedError | null {
+  const assessment = instance.assess(rows.store, callerMinVersion)
+  switch (assessment.state) {
+    case 'servable':
+    case 'uninitialized':
+      return null
+    case 'new': {
+      // The initial values are migrated at once, but may still be behind, for example if a migration fails.
+      const [store] = instance.withInitialValues(rows.store, activeVersion)
+      const neededVersion = Math.max(callerMinVersion, instance.machine.minVersion)
+      if (dataVersion(store) >= neededVersion) return null
+      return refuseBehind(instance, { ...rows, store }, neededVersion, activeVersion)
+    }
+    case 'behind':
+      return refuseBehind(instance, rows, assessment.neededVersion, activeVersion)
+    case 'incompatible': {
+      const problem = `The machine ${instance.name} is paused, because ${assessment.problem}`
+      return new RefusedError('incompatible-data', problem)
+    }
+  }
+}
+
+/** The reason depends on whether the missing migration can run. */
+function refuseBehind(
+  instance: Instance,
+  rows: Readonly<MachineRows>,
+  neededVersion: number,
+  activeVersion: number,
+): RefusedError {
+  const problem = `The machine ${instance.name} is paused until its data has version ${neededVersion} instead of ${dataVersion(rows.store)}`
+  const failure = describeFailure(instance, rows)
+  if (failure !== null) return new RefusedError('incompatible-data', `${problem}, and ${failure}`)
+  const obstacle = describeObstacle(instance, neededVersion, activeVersion)
+  if (obstacle !== null) return new RefusedError('version-not-active', problem + obstacle)
+  return new RefusedError('migrating', problem)
+}
+
+/** Describes a failed migration of the machine, or of another machine whose migration must run first. */
+function describeFailure(instance: Instance, rows: Readonly<MachineRows>): string | null {
+  if (hasFailed(rows)) return `the migration ${failureEnding(rows)}`
+  const first = instance.upgrade.firstPending()?.instance ?? instance
+  if (first === instance || !hasFailed(first.rows)) return null
+  return `the preceding migration of ${first.name} ${failureEnding(first.rows)}`
+}
+
+function failureEnding({ store }: Readonly<MachineRows>): string {
+  return failureOf(store)?.isLate === true ? 'was too slow. The leader will try it again' : 'has failed'
+}
+
+/** A staged copy means that another attempt is running, so a recorded failure is out of date. */
+function hasFailed({ store, staged }: Readonly<MachineRows>): boolean {
+  return staged === null && failureOf(store) !== undefined
+}
+
+/** Returns the end of the message if members block the version, or this release lacks its migration. */
+function describeObstacle(instance: Instance, neededVersion: number, activeVersion: number): string | null {
+  const blockers = activeVersion < neededVersion ? instance.host.blockers() : []
+  if (blockers.length > 0) return `. These members are down or run an earlier release: ${blockers.join(', ')}`
+  return neededVersion > instance.machine.version ? ", but the members' release lacks that migration" : null
+}
+
+/**
+ * The arguments and results of a call have the shape of the caller's release. A caller that loads a row and
+ * saves it again would otherwise store the old shape after the migration.
+ * @throws RefusedError if this release no longer handles the caller's version
+ */
+export function assertCaller({ name, machine }: Instance, { version }: VersionRange): void {
+  if (version < machine.minVersion) {
+    throw new RefusedError(
+      'outdated-client',
+      `The client has version ${version} of the machine ${name}, but the cluster's release needs at least version ${machine.minVersion}`,
+    )
+  }
+}
