@@ -2,6 +2,12 @@
  * Estimates the reserve: the time that a queued call must have left for `calls.ts` to send it. Under a
  * lasting overload, the oldest call of a queue is always about to time out. Without a reserve, every command
  * would be applied after its caller has given up.
+ *
+ * A client has a fixed window, so its own queue can grow while its member has capacity to spare. At each
+ * response, it refuses the calls at the head of the queue that lack the reserve. The estimate uses response
+ * times instead of the throughput, because calls that time out also measure them. No call is refused at its
+ * arrival because of an estimate: the callers of a service would retry sooner, and their retries would occupy
+ * its event loop.
  */
 
 import type { RequestContext } from '../common/time/waiters.ts'

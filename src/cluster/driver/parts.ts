@@ -1,6 +1,13 @@
 /**
  * Creates the parts of a node. Each part receives only parts that were created earlier, and declares in its
- * `Parts` type which of them it uses.
+ * `Parts` type which of them it uses. Only `RaftNode` and `operations/` hold the driver. A part schedules a
+ * pass with `tasks.wake()`, and reports a change of phase, such as a fatal error, to `lifecycle`, to which
+ * the driver subscribes. Within a pass, the driver gives proposals and reads the core's request methods.
+ *
+ * A new mechanism is a new part: a file in the lowest folder that can reach what it needs, and a line here.
+ * If it has periodic work, it is also listed in `periodic`. It cleans up after itself in
+ * `lifecycle.onStopped`. Limits that the simulator lowers belong in `api/internals.ts`; others are
+ * file-local.
  */
 
 import { describeCause } from '../../base/errors.ts'

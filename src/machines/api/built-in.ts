@@ -1,4 +1,8 @@
-/** Defines a built-in machine, which needs more than `defineMachine` offers to applications. */
+/**
+ * Defines a built-in machine, which needs more than `defineMachine` offers to applications. No other code of
+ * a member names its commands or compares its `kind`, so a map also declares the operations that
+ * `quorate-raft map` calls (operation.ts). `tools/layers.config.mjs` lists the modules that it may import.
+ */
 
 import type { Encoded } from '../../common/encoding/encoded.ts'
 import type {
