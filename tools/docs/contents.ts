@@ -18,10 +18,10 @@ export const sidebars: Readonly<Record<string, Sidebar>> = {
       'README.md',
       ...under('docs/guide', 'getting-started local-development choosing concepts guarantees coming-from'),
     ],
-    'The core': under('docs/guide', 'raw-node raw-service raw-membership storage-and-transport'),
+    'The core': under('docs/guide', 'raw-node raw-service raw-membership'),
     'The node': under(
       'docs/guide',
-      'raft-node leader-tasks on-disk-state state-machine-versions requests testing',
+      'raft-node leader-tasks on-disk-state state-machine-versions requests storage-and-transport testing',
     ),
     Machines: under('docs/guide', 'map locks leader-election jobs client machines migrations'),
     Operations: under(
