@@ -228,7 +228,8 @@ export function offlineClock({ time }: World): Clock {
     now: () => time.now,
     wallTime: () => wallEpoch + Math.floor(time.now) - 20,
     setTimer(_, callback) {
-      callback()
+      // A clock must not call back before `setTimer` has returned.
+      queueMicrotask(callback)
       return () => {}
     },
     defer: (callback) => callback(),
