@@ -118,6 +118,9 @@ test('inspection and recovery take the name of a storage, and refuse that of ano
   const restored = await inspectLog({ storage, name: 'x' })
   const metadata = storage.metadata()
 
+  await expect(inspectLog({ storage: new MemStorage(), name: 'x' })).rejects.toThrow('It is empty')
+  expect(await inspectLog({ storage: new MemStorage() })).toMatchObject({ lastIndex: 0 })
+
   const refusal = { code: 'ERR_INVALID_OPTION', option: 'name' }
   await expect(inspectLog({ storage, name: 'y' })).rejects.toMatchObject(refusal)
   await expect(recoverCluster({ storage, name: 'y', acceptDataLoss: true })).rejects.toMatchObject(refusal)

@@ -75,6 +75,8 @@ async function printTable(
       ])
     return table([['TIME', 'REVISION', 'TYPE', 'KEY', 'VALUE'], ...rows]).slice(isFirst ? 0 : 1)
   })
+  // If both streams go to one pipe, a note would otherwise land in the middle of a value.
+  await terminal.drained()
   const omitted = reach.omitted === 0 ? '' : `, and --limit has left out ${reach.omitted} before that`
   terminal.note(`${plural(count, 'change')}${omitted}. ${describeReach(reach)}`)
   if (count > 0) terminal.note('The history shows no time to live.')

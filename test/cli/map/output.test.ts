@@ -93,6 +93,9 @@ test('a paused reader holds nothing on the member, and gets everything later', a
     const finished = () => member.logs.info.filter((line) => line.includes('succeeded: readMachine'))
     await vi.waitFor(() => expect(finished()).toHaveLength(i + 1), 30_000)
     expect(stdout.writableNeedDrain).toBe(true)
+    // A note must follow the output, which may share its pipe.
+    await vi.waitFor(() => expect(stdout.writableLength).toBeGreaterThan(1.4e7))
+    expect(stderr.readableLength).toBe(0)
 
     const output = text(stdout)
     expect(await code).toBe(0)

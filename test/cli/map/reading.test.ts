@@ -184,7 +184,10 @@ test('an operator follows "Undo a mistake" while a client follows the map', asyn
   const blocks = readSource('docs/guide/undo-a-mistake.md').matchAll(
     /^```sh\n(.*?)\n```$(?:\s*```text\n(.*?)```)?/gms,
   )
-  /** Runs the guide's next block in this process, and returns its last output and the one that the guide shows. */
+  /**
+   * Runs the guide's next block in this process, and returns its last output and the one that the guide
+   * shows.
+   */
   async function nextBlock() {
     const [, script = '', shown] = blocks.next().value!
     let out = ''

@@ -104,8 +104,8 @@ export function dialog(title: string, ...content: HTMLElement[]): HTMLDialogElem
     const isDismissed = target === element && isOnBackdrop && !element.hasAttribute('data-unsaved')
     if (isLink || isDismissed) element.close()
   })
-  // A browser lets a page prevent only the first `cancel` event of a series, so this prevents the key instead.
-  // The listener is on the window, because a click on a button leaves the focus outside the dialog.
+  // A browser lets a page prevent only the first `cancel` event of a series, so this prevents the key
+  // instead. The listener is on the window, because a click on a button leaves the focus outside the dialog.
   const protectEdit = (event: KeyboardEvent): void => {
     if (event.key === 'Escape' && element.hasAttribute('data-unsaved')) event.preventDefault()
   }

@@ -157,14 +157,16 @@ export class LiveSource implements Source {
   }
 
   /**
-   * Resolves with whether the leader has one of `keys`, or with the reason why that is not known. Each key must
-   * be a prefix of the next.
+   * Resolves with whether the leader has one of `keys`, or with the reason why that is not known. Each key
+   * must be a prefix of the next.
    */
   hasAny(keys: readonly string[]): Promise<boolean | string> {
     return this.#ask('leader', (api) => api.hasAny(keys))
   }
 
-  /** Resolves with a node's whole value of a key, `null` if it has none, or the reason why that is not known. */
+  /**
+   * Resolves with a node's whole value of a key, `null` if it has none, or the reason why that is not known.
+   */
   read(node: Target, key: string): Promise<VersionedValue | null | string> {
     return this.#ask(node, (api) => api.read(key))
   }

@@ -1,6 +1,6 @@
 /**
- * Switches rules of Raft off and on during a run, so that the visualizer can show why each is needed. The core
- * has no such switches. This file defeats its checks from outside, through the internal state that the
+ * Switches rules of Raft off and on during a run, so that the visualizer can show why each is needed. The
+ * core has no such switches. This file defeats its checks from outside, through the internal state that the
  * `invariants` option receives.
  */
 

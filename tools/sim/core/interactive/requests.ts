@@ -96,8 +96,8 @@ export class Requests {
 
   /**
    * Ends a request to which its node will not respond. A leader learns the outcome of its own requests even
-   * after a long partition, so those have no timeout. Any other node may have lost the request, or forwarded it
-   * in a message that was lost.
+   * after a long partition, so those have no timeout. Any other node may have lost the request, or forwarded
+   * it in a message that was lost.
    */
   #watch(request: Pending): void {
     const { node } = request
