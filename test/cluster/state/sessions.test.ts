@@ -172,7 +172,7 @@ describe('idempotency keys', () => {
         keys.evict(time)
         const cached = keys.get(key) ?? 'new'
         if (cached === 'new')
-          keys.add({ key, checksum, result: Uint8Array.of(time), elapsed: time }, time + 1)
+          keys.add({ key, checksum, digest: undefined, result: Uint8Array.of(time), elapsed: time }, time + 1)
         return { cached, sizes: keys.sizes(), records: [...keys.records()] }
       })
       expect(actual).toEqual(expected)
