@@ -9,6 +9,7 @@
 
 import type { NodeEnvironment } from '../../cluster/raft-node.ts'
 import { RefusedError } from '../../common/api/errors.ts'
+import { nextTurn } from '../../common/time/async.ts'
 import type { Term } from '../../core/types.ts'
 import { type MachineHandle, upgradeStep } from '../api/call.ts'
 import { hasCause } from '../releases/assess.ts'
@@ -49,7 +50,7 @@ export class InitialValuesWait {
     const { config, reads } = this.#environment
     this.#pending.add(name)
     // The proposal is deferred, because the query runs within a pass of the node.
-    await new Promise<void>((resolve) => config.clock.defer(resolve))
+    await nextTurn(config.clock)
     try {
       await this.#node.propose(upgradeStep(name), { priority: 'high' })
       this.#answeredTerms.set(name, term)

@@ -9,6 +9,7 @@
 
 import type { NodeEnvironment } from '../../cluster/raft-node.ts'
 import { RefusedError } from '../../common/api/errors.ts'
+import { nextTurn } from '../../common/time/async.ts'
 import type { Term } from '../../core/types.ts'
 import { fireTimers, type MachineHandle } from '../api/call.ts'
 
@@ -56,7 +57,7 @@ export class LogTime {
     const { clock } = config
     this.#isAsking = true
     // The proposal is deferred, because the query runs within a pass of the node.
-    await new Promise<void>((resolve) => clock.defer(resolve))
+    await nextTurn(clock)
     try {
       const { term } = await this.#node.propose(fireTimers, { priority: 'high' })
       this.#answer = { term, at: clock.now() }
