@@ -1,6 +1,7 @@
 import { closeSync, existsSync, fsyncSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { deserialize, serialize } from 'node:v8'
+import { gunzipSync, gzipSync } from 'node:zlib'
 import { MemStorage } from 'quorate-raft'
 import type { ConfState, Entry, Snapshot, Storage, WriteBatch } from 'quorate-raft'
 import { decodeEntry, decodeSnapshot, encodeEntry, encodeSnapshot } from 'quorate-raft/codec'
@@ -58,11 +59,12 @@ export class FileStorage implements Storage {
   }
 
   #save(): void {
-    replaceFile(this.path, serialize(contentsOf(this.#log)))
+    // gzip adds a checksum, which `gunzipSync` verifies.
+    replaceFile(this.path, gzipSync(serialize(contentsOf(this.#log)), { level: 0 }))
   }
 
   #load(): void {
-    const saved = deserialize(readFileSync(this.path)) as ReturnType<typeof contentsOf>
+    const saved = deserialize(gunzipSync(readFileSync(this.path))) as ReturnType<typeof contentsOf>
     const { compacted, hardState, configuration, metadata } = saved
     const snapshot = saved.snapshot === null ? null : decodeSnapshot(saved.snapshot)
     const entries = saved.entries.map(decodeEntry)

@@ -27,7 +27,7 @@ export const connectionOptions = [
 ] as const
 
 const optionTable = {
-  endpoints: { value: 'HOST:PORT,...', help: 'Raft addresses of any members (127.0.0.1:7100)' },
+  endpoints: { value: 'HOST:PORT,...', help: 'Addresses of any members, as in `listen` (127.0.0.1:7100)' },
   cluster: { value: 'NAME', help: "The members' `cluster` option (quorate)" },
   'secret-file': { value: 'FILE', help: "A file with the members' `secret`, one per line" },
   ca: { value: 'FILE', help: 'The CA certificate, if the members use `tls`' },

@@ -109,7 +109,8 @@ function describePackages(view: Reached, members: readonly MemberStatus[]): stri
   }
 
   const { formatLevel } = nextActivationOf(view)
-  if (formatLevel > view.formatLevel && view.blockedBy.length === 0) {
+  // A new cluster activates its level by itself, as soon as it has a leader.
+  if (formatLevel > view.formatLevel && view.blockedBy.length === 0 && view.leader !== null) {
     const advice = 'Run `quorate-raft activate` once you no longer need to roll back the package.'
     const reason =
       view.formatLevel < digestFormatLevel

@@ -1,6 +1,7 @@
-import { rmSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { storageSuite } from 'quorate-raft/testing'
-import { test } from 'vitest'
+import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { FileStorage } from '../file-storage.ts'
 
@@ -10,4 +11,11 @@ storageSuite({
   reopen: ({ path }) => new FileStorage(path),
   destroy: ({ path }) => rmSync(path),
   skip: { crash: 'power loss cannot be simulated on this file system' },
+})
+
+test('a damaged file is refused', () => {
+  const path = join(temporaryDirectory(), 'log')
+  new FileStorage(path).saveMetadata(Buffer.from('intact'))
+  writeFileSync(path, readFileSync(path, 'latin1').replace('intact', 'broken'), 'latin1')
+  expect(() => new FileStorage(path)).toThrow('incorrect data check')
 })

@@ -91,6 +91,8 @@ export interface MapClient<Value> extends MapMethods<Value> {
    * process, this one logs a warning, because the key may now outlive it. For the same reason, until the
    * registration ends, this node or client refuses to increment the key, or to write it without `ttlMs`, with
    * `ERR_INVALID_ARGUMENT`.
+   * That includes a retry with an idempotency key. After a deletion with such a key, the registration ends
+   * only at its next renewal, so call `unregister` to write the key sooner.
    *
    * To change the value, call `register` again, with any `ttlMs`. If that call fails, the key has the old or
    * the new value, and stays registered until the earlier registration ends.
@@ -149,7 +151,7 @@ export function createMapClient<Value>(machine: object, context: ClientContext):
   const keys: RegisteredKeys = new Map()
   const calls: AllCalls<Value> & CommonCalls<AllCalls<Value>, Value> = {
     ...withPacking(packed, machine, context, keys),
-    with: (callOptions) => withPacking(packed.with(callOptions), machine, context, keys, callOptions),
+    with: (callOptions) => withPacking(packed.with(callOptions), machine, context, keys, hasKey(callOptions)),
     watch: packed.watch,
   }
   return {
@@ -200,7 +202,7 @@ function withPacking<Value>(
   machine: object,
   context: ClientContext,
   keys: RegisteredKeys,
-  callOptions?: MachineCallOptions,
+  mayBeRetry = false,
 ): AllCalls<Value> {
   const packer = (): CallPacker => new CallPacker(context.maxCallBytes())
   /** Sends a call that may take registered keys of this process. */
@@ -208,9 +210,8 @@ function withPacking<Value>(
     for (const { key, delete: isDeleted, ttlMs } of changes)
       if (isDeleted !== true && ttlMs === undefined) keys.get(key)?.refusePermanentWrite()
     const result = send()
-    // A call with an idempotency key may be a retry, which returns an earlier result and takes no key.
-    if (callOptions?.idempotencyKey === undefined)
-      for (const { key } of changes) keys.get(key)?.observeWrite(result)
+    // The retry of an idempotency key returns an earlier result, and takes no key.
+    if (!mayBeRetry) for (const { key } of changes) keys.get(key)?.observeWrite(result)
     return result
   }
   return {
@@ -252,6 +253,10 @@ function withPacking<Value>(
       calls.register(key, packer().pack(value), ...rest),
     ),
   }
+}
+
+function hasKey(options: MachineCallOptions | undefined): boolean {
+  return options?.idempotencyKey !== undefined
 }
 
 function withoutLeaseCalls<Value>(calls: AllCalls<Value>): MapMethods<Value> {
