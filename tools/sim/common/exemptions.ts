@@ -76,6 +76,9 @@ export const nodeExemptions = [
   // See `migrating`, `version-not-active` and `incompatible-data` in `RefusalReason`.
   'releases: query refused without initial values',
   'releases: query refused by a paused machine',
+  // A new cluster has stored a machine that only the next release has, but not yet one of both releases. To
+  // the previous release, that is the same data as after a rename (src/machines/releases/edits.ts).
+  'releases: query refused by a machine that looks renamed',
   // Until the leader has stored a machine's initial values, they are part of each command's effect
   // (src/machines/leader/handler.ts).
   'releases: command too large with the initial values',
