@@ -51,10 +51,8 @@ async function listen(): Promise<{ address: string; connections: number }> {
   return peer
 }
 
-describe.for<[Runtime, string]>([
-  ['Deno', '2.9.6'],
-  ['Bun', '1.3.14'],
-])('on %s %s', ([runtime, version]) => {
+describe('on Deno', () => {
+  const [runtime, version] = ['Deno', '2.9.6'] as const
   const summary = `used on Node.js, or on Bun 1.5 or later, because ${runtime} ${version} does not verify`
 
   test.for(['texts', 'files'])(

@@ -7,6 +7,7 @@ import { connect } from 'quorate-raft/client'
 import { jsonCodec, RaftNode } from 'quorate-raft/cluster'
 import { locks, map, scheduler } from 'quorate-raft/machines'
 import { openNode, recoverCluster, restoreBackup } from 'quorate-raft/node'
+import { TcpTransport } from 'quorate-raft/tcp'
 import { startTestCluster } from 'quorate-raft/testing'
 
 const raw = new RawNode({ id: 1, storage: MemStorage.bootstrap({ voters: [1] }) })
@@ -20,6 +21,8 @@ const transport = new MemTransport(new MemNetwork())
 const code = 'ERR_UNSUPPORTED_RUNTIME'
 
 assert.throws(jsonCodec, { code })
+const tls = { ca: 'ca', cert: 'cert', key: 'key' }
+assert.throws(() => new TcpTransport({ cluster: 'a', listen: { port: 0 }, tls }), { code })
 await assert.rejects(RaftNode.start({ id: 1, storage: new MemStorage(), transport, stateMachine }), { code })
 await assert.rejects(startTestCluster({ machines }), { code })
 await assert.rejects(connect({ endpoints: [], machines }), { code })

@@ -5,7 +5,7 @@ import { callerTest } from '../../callers.ts'
 callerTest(
   'describe returns the remaining time to live, and whether a key is registered',
   async (cluster, start) => {
-    const [{ machines }] = await start({ values: map<unknown>() })
+    const [{ machines }, other] = await start({ values: map<unknown>() })
     const { values } = machines
     expect(await values.describe('key')).toBeUndefined()
 
@@ -29,7 +29,7 @@ callerTest(
       expiresInMs: null,
       isRegistered: true,
     })
-    await values.set('key', 2)
+    await other.machines.values.set('key', 2)
     expect(await values.describe('key')).toMatchObject({ value: 2, expiresInMs: null, isRegistered: false })
   },
 )
