@@ -52,6 +52,10 @@ function makePlan({ name }: RemoteMap, file: ImportFile, replaceable: readonly T
   return { deleted, takenOver, risks }
 }
 
+/**
+ * Lists the keys to prune on standard error, and later deletes only those. Before its first write, it asks if
+ * it would delete a key, take over a registered key, or overwrite the map with the export of another one.
+ */
 async function importFile(map: RemoteMap, file: ImportFile, invocation: Invocation): Promise<Outcome> {
   const { values, terminal } = invocation
   const { prunedPrefix, omissions } = file

@@ -122,6 +122,10 @@ async function printTable(pages: AsyncIterable<ScannedKey[]>, { terminal }: Invo
   if (count === 0) terminal.note('There are no keys.')
 }
 
+/**
+ * Continues on another member after a failure. Exits with 1 if it has missed a change, or if a restored
+ * cluster has replaced its own.
+ */
 async function watch(invocation: Invocation): Promise<never> {
   const { terminal } = invocation
   const selection = keySelection(invocation)

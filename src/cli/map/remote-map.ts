@@ -29,6 +29,7 @@ export interface PendingChange extends KeyChange {
 /** A larger batch is no faster, and delays the commands of the application for longer. */
 const maxBatchBytes = 2 ** 19
 
+/** Reads need a quorum, as changes do. */
 export class RemoteMap {
   readonly name: string
   readonly #machine: RemoteMachine

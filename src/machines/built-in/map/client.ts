@@ -83,9 +83,9 @@ export interface MapClient<Value> extends MapMethods<Value> {
   /**
    * Sets a key, and keeps it for as long as this process lives. Renewals cause no event. A stop of the node
    * or the client deletes the key at once, before it waits for running jobs. If the key expires while the
-   * process is cut off, the process sets it again when it returns, unless the key exists, and even if someone
-   * has deleted it meanwhile. If a process restarts and registers its key before that expires, the key is
-   * never missing, and watchers see one `set`.
+   * process is cut off, the process sets it again when it returns, even if someone has deleted it meanwhile.
+   * If the key exists by then, it has been taken over. If a process restarts and registers its key before
+   * that expires, the key is never missing, and watchers see one `set`.
    *
    * Any later write, deletion or registration of the key ends this registration. After a write by another
    * process, this one logs a warning, because the key may now outlive it. For the same reason, until the
