@@ -11,7 +11,7 @@ import { Rng } from '../../../../../tools/sim/common/env/rng.ts'
 import { freeBasePort } from '../../../../../tools/support/ports.ts'
 import { TestProcess } from '../../../../../tools/support/processes.ts'
 import { temporaryDirectory } from '../../../../../tools/support/temporary.ts'
-import type { Faults, KeyPage } from '../../../kv/api.ts'
+import { type Faults, type KeyPage, maxDelayMs } from '../../../kv/api.ts'
 import { bundle, eventually, TestCluster } from '../../../kv/test/support/cluster.ts'
 import { LiveApi } from '../../source/live-api.ts'
 import { isUncovered, pressEnterTwice, readHeader, readLogs, violations, waitForLeader } from './site.ts'
@@ -50,6 +50,13 @@ const button = (page: Page, name: string) => page.getByRole('button', { name, ex
 
 const textOf = (page: Page, selector: string) =>
   expect.poll(() => page.locator(selector).textContent(), pollOptions)
+
+/** Polls the badge of the header as `[state, text]`. */
+const badgeOf = (page: Page) =>
+  expect.poll(
+    () => page.locator('.source').evaluate((badge) => [badge.dataset['state'], badge.textContent]),
+    pollOptions,
+  )
 
 /** Submits a command, and waits until it is in `count` logs and in the state of as many nodes. */
 async function submit(page: Page, command: string, count: number): Promise<void> {
@@ -172,7 +179,7 @@ async function injectFaults(page: Page, port: number): Promise<void> {
   await button(page, 'Fail').click()
   await expect.poll(stateOfFirst, pollOptions).toBe('down')
   await waitForLeader(page, first)
-  await textOf(page, '.source[data-state="warning"]').toBe('live, 2 of 3 nodes reachable')
+  await badgeOf(page).toEqual(['warning', 'live, 2 of 3 nodes reachable'])
   expect(await page.locator('.faults-hint').isVisible()).toBe(false)
   await submit(page, 'x=1', 2)
   // The failover has had pre-votes, and one election per term.
@@ -211,7 +218,8 @@ async function interruptWrite(page: Page, port: number): Promise<void> {
   await page.route('**/kv/x*', async (route) => {
     const url = new URL(route.request().url())
     url.searchParams.set('timeout', '1500')
-    await inject({ delayMs: 1000 })
+    // With a delay near the election timeout, the leader may or may not keep its quorum.
+    await inject({ delayMs: maxDelayMs })
     await route.continue({ url: url.href })
   })
   const leader = nodes[Number((await waitForLeader(page)).slice(1)) - 1]!
@@ -225,10 +233,10 @@ async function interruptWrite(page: Page, port: number): Promise<void> {
   await button(page, 'Close').click()
 
   await leader.faults({ failed: false })
-  await textOf(page, '.source[data-state="warning"]').toBe('no leader, 3 nodes')
+  await badgeOf(page).toEqual(['warning', 'no leader, 3 nodes'])
   await page.unrouteAll()
   await inject({ delayMs: 0 })
-  await textOf(page, '.source[data-state="live"]').toBe('live, 3 nodes')
+  await badgeOf(page).toEqual(['live', 'live, 3 nodes'])
 }
 
 test('opens at the last address of `kv up`, injects faults, outlives a node and follows a new cluster', async () => {
@@ -252,9 +260,9 @@ test('opens at the last address of `kv up`, injects faults, outlives a node and 
   const failTwo = (failed: boolean): Promise<unknown> =>
     Promise.all([0, 1].map((offset) => new LiveApi(`127.0.0.1:${port + offset}`).faults({ failed })))
   await failTwo(true)
-  await textOf(page, '.source[data-state="warning"]').toBe('no quorum, 1 of 3 voters')
+  await badgeOf(page).toEqual(['warning', 'no quorum, 1 of 3 voters'])
   await failTwo(false)
-  await textOf(page, '.source[data-state="live"]').toBe('live, 3 nodes')
+  await badgeOf(page).toEqual(['live', 'live, 3 nodes'])
 
   const { pid } = (await (await fetch(`http://127.0.0.1:${port}/status`)).json()) as { pid: number }
   process.kill(pid, 'SIGKILL')
