@@ -215,8 +215,11 @@ export class Clients {
     )
     const outcome = await firstSuccess(attempts)
     if (hasDigest) await this.#retryFromLevel1()
-    else this.#beforeActivation.push({ proposal, first })
-    if (proposal.turn.client.rng.below(8) > 0) return outcome
+    if (proposal.turn.client.rng.below(8) > 0) {
+      // Only a key that is not reused can be retried later. After an eviction, the other command may own it.
+      if (!hasDigest) this.#beforeActivation.push({ proposal, first })
+      return outcome
+    }
     const id = this.#world.nextCommandId++
     const other = hasDigest ? withSameCrc(proposal.command, id) : { ...proposal.command, id }
     this.#callInBackground(first, 'propose()', async () => {
