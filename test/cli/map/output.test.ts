@@ -92,9 +92,9 @@ test('a paused reader holds nothing on the member, and gets everything later', a
     const code = run(['map', command, 'm'], { stdin, stdout, stderr, env }, new AbortController().signal)
     const finished = () => member.logs.info.filter((line) => line.includes('succeeded: readMachine'))
     await vi.waitFor(() => expect(finished()).toHaveLength(i + 1), 30_000)
+    await vi.waitFor(() => expect(stdout.writableLength).toBeGreaterThan(1.4e7), 30_000)
     expect(stdout.writableNeedDrain).toBe(true)
     // A note must follow the output, which may share its pipe.
-    await vi.waitFor(() => expect(stdout.writableLength).toBeGreaterThan(1.4e7))
     expect(stderr.readableLength).toBe(0)
 
     const output = text(stdout)
