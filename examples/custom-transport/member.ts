@@ -46,7 +46,8 @@ try {
   // Clients and the `quorate-raft` command connect to `listen`.
   const listen = LISTEN ?? `127.0.0.1:${Number(port) - 1000}`
   node = await openNode({ name, members, directory: `${DATA}/${name}`, transport, listen, secret, machines })
-  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => void node?.stop())
+  // By default, pending writes get one second, which is too short if the stop coincides with an election.
+  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => void node?.stop({ timeoutMs: 10_000 }))
   await node.stopped // Rejects after a fatal error.
 } finally {
   // The server closes last, because a stopping member needs its peers to complete the pending writes.
