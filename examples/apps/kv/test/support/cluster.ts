@@ -232,7 +232,13 @@ export class TestCluster {
   /** Returns the number of the leader according to node `id`. */
   async leader(id: number): Promise<number> {
     await this.ready(id)
-    return Number(((await this.request(id, 'GET', '/status')).json['leader'] as string).slice(1))
+    // An election can begin at any time, also right after the node was ready.
+    let name: unknown
+    await eventually(async () => {
+      name = (await this.request(id, 'GET', '/status')).json['leader']
+      return typeof name === 'string'
+    })
+    return Number((name as string).slice(1))
   }
 
   /** Runs the `quorate-raft` command against node `id`. */
