@@ -93,7 +93,7 @@ async function importFile(map: RemoteMap, file: ImportFile, invocation: Invocati
 
 /** Compares the file with one state of the map. It only sends a scan, so no member can write. */
 async function preview(map: RemoteMap, file: ImportFile, { values }: Invocation): Promise<Outcome> {
-  const { changes, prunedPrefix, omissions } = file
+  const { changes, prunedPrefix, otherMaps, omissions } = file
   const missing = new Set(changes.keys())
   const changed: string[] = []
   const kept: string[] = []
@@ -120,7 +120,7 @@ async function preview(map: RemoteMap, file: ImportFile, { values }: Invocation)
   const lists = Object.entries({ add: added, change: changed, delete: deleted, keep: kept })
   const counts = lists.map(([verb, keys]) => `${verb} ${plural(keys.length, 'key')}`)
   return {
-    json: { added, changed, deleted, kept, takenOver: [...takenOver], unchanged, ...omissions },
+    json: { added, changed, deleted, kept, takenOver: [...takenOver], otherMaps, unchanged, ...omissions },
     lines: [
       ...lists.flatMap(([verb, keys]) => keys.map((key) => `${verb} ${printable(key)}`)),
       `The import would ${new Intl.ListFormat('en').format(counts)}.`,

@@ -122,6 +122,8 @@ describe('the export of another map', () => {
   test('overwrites only after a question, and deletes nothing without --prune', async () => {
     await fill({ a: 0, b: 0 })
     expect(await cluster.out('import flags - --overwrite --dry-run', { input })).toMatch(both)
+    const preview = await cluster.out('import flags - --overwrite --dry-run --json', { input })
+    expect(JSON.parse(preview)).toMatchObject({ otherMaps: ['staging'] })
     for (const file of [input, exportOf(['c']) + input])
       expect(await cluster.error(2, 'import flags - --overwrite', { input: file })).toMatch(both)
     expect(await contents()).toEqual({ a: 0, b: 0 })
