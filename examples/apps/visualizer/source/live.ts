@@ -213,17 +213,19 @@ export class LiveSource implements Source {
     if (side?.hasMajority === false && (silent.length === 0 || leaderOf(view) === null))
       return { text: `no quorum, ${formatCounts(side)}`, state: 'warning' }
 
-    const hasLeader = leaderOf(view) !== null
-    const summary = hasLeader ? 'live' : 'no leader'
+    const nodes = formatCount(feeds.length, 'node')
+    const responsive = feeds.filter((feed) => this.#silentSince(feed) === null)
+    const reachable = responsive.filter(({ faults }) => !faults?.failed && !faults?.paused).length
+    const problems: string[] = []
+    if (reachable < responsive.length) problems.push(`${reachable} of ${nodes} reachable`)
     if (silent.length > 0) {
       const names = silent.map(({ node, host }) => (node === null ? host : nodeName(node.id))).join(', ')
-      return { text: `${summary}, ${names} silent for ${silentSeconds} s`, state: 'warning' }
+      problems.push(`${names} silent for ${silentSeconds} s`)
     }
 
-    const nodes = formatCount(feeds.length, 'node')
-    const reachable = feeds.filter(({ faults }) => !faults?.failed && !faults?.paused).length
-    if (reachable < feeds.length)
-      return { text: `${summary}, ${reachable} of ${nodes} reachable`, state: 'warning' }
+    const hasLeader = leaderOf(view) !== null
+    const summary = hasLeader ? 'live' : 'no leader'
+    if (problems.length > 0) return { text: [summary, ...problems].join(', '), state: 'warning' }
     return { text: `${summary}, ${nodes}`, state: hasLeader ? 'live' : 'warning' }
   }
 

@@ -171,6 +171,39 @@ test('sends faults to a connected node that has not yet reported its faults', ()
   expect(faults.mock.calls).toEqual([[{ failed: true }], [{ delayMs: 5 }]])
 })
 
+test.each([
+  [false, /^live, third silent for \d+ s$/],
+  [true, /^live, 1 of 3 nodes reachable, third silent for \d+ s$/],
+])('shows a silent node in the badge, while another has failed: %s', async (failed, text) => {
+  const sockets: EventTarget[] = []
+  vi.stubGlobal('WebSocket', function () {
+    sockets.push(Object.assign(new EventTarget(), { close() {} }))
+    return sockets.at(-1)
+  })
+  vi.stubGlobal('fetch', (url: string) =>
+    Promise.resolve(Response.json({ failed: failed && url.includes('second'), paused: false, delayMs: 0 })),
+  )
+  const source = new LiveSource(['first', 'second', 'third'], () => {})
+  onTestFinished(() => {
+    source.close()
+    vi.unstubAllGlobals()
+  })
+  for (const [index, to] of ['leader', 'follower'].entries()) {
+    const head = { v: 1, node: index + 1, sequence: 1, at: 1 }
+    for (const line of [
+      { type: 'hello', incarnation: 'a', resumed: true, time: 1 },
+      { type: 'roleChanged', from: 'candidate', to, term: 3 },
+    ])
+      sockets[index]!.dispatchEvent(
+        new MessageEvent('message', { data: JSON.stringify({ ...head, ...line }) }),
+      )
+  }
+
+  await vi.waitFor(() => expect(source.faults).toHaveLength(2))
+  expect(source.badge().state).toBe('warning')
+  expect(source.badge().text).toMatch(text)
+})
+
 test('discards old records without losing the picture or the connection', () => {
   const socket = Object.assign(new EventTarget(), { close: vi.fn() })
   vi.stubGlobal('WebSocket', function () {
