@@ -1,5 +1,6 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { expect, test } from 'vitest'
 import { readSource, repository, repositoryFiles } from '../../tools/support/repository.ts'
 import { spawnSync } from '../../tools/support/sync-processes.ts'
@@ -119,11 +120,14 @@ test.each([
 
 // The storage of the guide rewrites and syncs its whole file for each of the suite's thousands of writes.
 const suiteTimeoutMs = 600_000
+/** Applies `QUORATE_SEED` to the properties of a child process. */
+const seedSetup = pathToFileURL(join(repository, 'test/support/vitest/seed.ts')).href
 
 test.each([...snippets, ...copiedPrograms].filter(({ file }) => file.endsWith('.test.ts')))(
   'the tests in $file pass',
   ({ file }) => {
-    const { status, stdout } = runNode(['--test-reporter=tap', join(project, file)], project, suiteTimeoutMs)
+    const args = ['--import', seedSetup, '--test-reporter=tap', join(project, file)]
+    const { status, stdout } = runNode(args, project, suiteTimeoutMs)
     expect(stdout).toMatch(/^# pass [1-9]\d*\n# fail 0$/m)
     expect(status).toBe(0)
   },
