@@ -114,11 +114,12 @@ export async function pressEnterTwice(page: Page, intervalMs = 100): Promise<voi
 
 /** Waits for a leader other than `previous` and returns its name. */
 export async function waitForLeader(page: Page, previous = '–'): Promise<string> {
-  await page.waitForFunction((other) => {
+  // A second read of the header could already show another election.
+  const name = await page.waitForFunction((other) => {
     const text = document.querySelectorAll('#bar dd')[1]?.textContent ?? '–'
-    return text !== '–' && text !== other
+    return text !== '–' && text !== other ? text : ''
   }, previous)
-  return (await readHeader(page)).leader
+  return name.jsonValue()
 }
 
 /** Returns the text of each row of the logs. */
