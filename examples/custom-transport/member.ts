@@ -47,7 +47,7 @@ try {
   const listen = LISTEN ?? `127.0.0.1:${Number(port) - 1000}`
   node = await openNode({ name, members, directory: `${DATA}/${name}`, transport, listen, secret, machines })
   // By default, pending writes get one second, which is too short if the stop coincides with an election.
-  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => void node?.stop({ timeoutMs: 10_000 }))
+  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => void node?.stop({ timeoutMs: 8000 }))
   await node.stopped // Rejects after a fatal error.
 } finally {
   // The server closes last, because a stopping member needs its peers to complete the pending writes.
