@@ -7,7 +7,7 @@ import type { AttachedNode, NodeEnvironment } from '../cluster/raft-node.ts'
 import type { TimeSlice } from '../common/time/time-slice.ts'
 import { MachineAccess } from './access.ts'
 import type { MachineCall, MachineHandle } from './api/call.ts'
-import type { TimeInTerm } from './data/expiry.ts'
+import type { LoggedTime, TimeInTerm } from './data/expiry.ts'
 import { describeUsage, fullAdvice, warningShare } from './data/quota.ts'
 import { LeaderWork } from './leader/leader-work.ts'
 import { createClients } from './member.ts'
@@ -52,6 +52,7 @@ export class AttachedMachines implements Host {
       propose: calls.propose,
       read: (call, options, details) => {
         if (options?.consistency === 'local') this.#localQueries.add(call)
+        if (details?.failsIfMigrating === true) this.#logTime.backdate(call, details.waitedMs)
         return calls.read(call, options, details)
       },
       barrier: (options) => attached.barrier(options),
@@ -113,10 +114,11 @@ export class AttachedMachines implements Host {
     this.dueChanged()
   }
 
-  /** Reports that a query is about to run. Returns the time by which it omits keys, unless it is local. */
-  beginQuery(call: MachineCall): LogTime | undefined {
+  /** Reports that a query is about to run. Returns the time in the log, if the query omits keys by it. */
+  beginQuery(call: MachineCall, { clock, store }: Instance): LoggedTime | undefined {
     this.#present.recordQuery(call, this.#environment.applier.revision)
-    return this.#localQueries.has(call) ? undefined : this.#logTime
+    const needsLog = clock.needsDowntime(store) && !this.#localQueries.has(call)
+    return needsLog ? this.#logTime.read(call) : undefined
   }
 
   warnOfQuota(): void {

@@ -82,6 +82,8 @@ export interface CallDetails {
   readonly extraBytes?: number
   /** Refuses the call with `migrating` instead of waiting for the migration. */
   readonly failsIfMigrating?: boolean
+  /** The time for which a client has been repeating a query (`machines/replica/log-time.ts`). */
+  readonly waitedMs?: number | undefined
   /** For the commands of timers and migrations, which a split member does not refuse. */
   readonly ignoresSplit?: boolean
 }

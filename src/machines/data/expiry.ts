@@ -141,6 +141,37 @@ export function recordedDowntime(store: Store): number {
 }
 
 /**
+ * A query regards a timer as overdue once it is this late. The leader usually fires the timer before that, so
+ * a query seldom waits for the time in the log, and a local query seldom omits a key that the leader has.
+ */
+const overdueMs = 1000
+
+/** The time of the latest applied command, for a linearizable query (replica/log-time.ts). */
+export interface LoggedTime {
+  readonly elapsed: number
+  /** The age of the command, by the wall clocks. */
+  readonly ageMs: number
+  /** Throws unless the log has the time at which the query began, or nearly so. */
+  readonly assertRecent: () => void
+}
+
+/**
+ * Returns the test by which a query regards a due time as overdue. A local query decides by `estimate`. Any
+ * other decides by the log, and first waits for it if the present time could lead to another result.
+ */
+export function overdueTest(store: Store, estimate: number, log?: LoggedTime): (dueAt: number) => boolean {
+  const decided = log === undefined ? estimate : log.elapsed + recordedDowntime(store)
+  // Just after a follower has applied a slow command, its estimate lacks the time that the commit has taken.
+  const present = Math.max(estimate, decided + (log?.ageMs ?? 0))
+  const isOverdueAt = (dueAt: number, time: number): boolean => dueAt <= time - overdueMs
+  return (dueAt) => {
+    if (isOverdueAt(dueAt, decided)) return true
+    if (isOverdueAt(dueAt, present)) log?.assertRecent()
+    return false
+  }
+}
+
+/**
  * **Leader time** is the time for which the cluster has provably had a leader. A machine that needs it stores
  * the latest tick of a timer, and only the time between two ticks of one term counts.
  */

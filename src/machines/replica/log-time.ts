@@ -10,21 +10,24 @@
 import type { NodeEnvironment } from '../../cluster/raft-node.ts'
 import { RefusedError } from '../../common/api/errors.ts'
 import { nextTurn } from '../../common/time/async.ts'
-import type { Term } from '../../core/types.ts'
-import { fireTimers, type MachineHandle } from '../api/call.ts'
+import { fireTimers, type MachineCall, type MachineHandle } from '../api/call.ts'
+import type { LoggedTime } from '../data/expiry.ts'
 
-/** One command serves all queries for this long, so a member whose estimate stays ahead writes little. */
-const answerMs = 1000
+/** A command serves the queries that begin up to this long after its proposal. This bounds the writes. */
+const sharedMs = 1000
 /** The pause after a command that was refused or has an unknown outcome. */
 const retryMs = 100
 
 export class LogTime {
   readonly #node: MachineHandle
   readonly #environment: NodeEnvironment
-  /** The term of the latest command, and the monotonic time at which this member applied it. */
-  #answer: { readonly term: Term; readonly at: number } | null = null
-  /** Whether a command is in flight, or the pause after a failed one has yet to end. */
-  #isAsking = false
+  /** When each query first met such a key. A query that used the present time could wait forever. */
+  readonly #beganAt = new WeakMap<MachineCall, number>()
+  /** When the latest command was proposed, unless it has failed. Like `#beganAt`, a monotonic time. */
+  #askedAt = -Infinity
+  /** When the latest applied command was proposed. The log has at least the leader's time of that moment. */
+  #answeredAt = -Infinity
+  #latencyMs = 0
   #cancelPause: (() => void) | null = null
 
   constructor(node: MachineHandle, environment: NodeEnvironment) {
@@ -33,20 +36,29 @@ export class LogTime {
     environment.lifecycle.onStopped(() => this.#cancelPause?.())
   }
 
-  /** The `elapsed` of the latest applied command. */
-  get elapsed(): number {
-    return this.#environment.applier.time.elapsed
+  /**
+   * Lets a client's retry use the command of its first attempt. Otherwise each would need a later one. A
+   * client of an earlier release is assumed to have waited for as long as the latest command took.
+   */
+  backdate(call: MachineCall, waitedMs: number = this.#latencyMs): void {
+    if (waitedMs > 0) this.#beganAt.set(call, this.#environment.config.clock.now() - waitedMs)
+  }
+
+  /** Returns the time in the log, for one run of a query. */
+  read(call: MachineCall): LoggedTime {
+    const { elapsed, timestamp } = this.#environment.applier.time
+    const ageMs = this.#node.time().timestamp - timestamp
+    return { elapsed, ageMs, assertRecent: () => this.#assertRecent(call) }
   }
 
   /**
-   * Lets a query continue if the leader of this term has just answered. Otherwise asks the leader.
    * @throws RefusedError (`migrating`) if the query must wait. The node then runs it again, and clients retry
    * this reason in every release
    */
-  assertRecent(): void {
-    const { applier, config } = this.#environment
-    if (this.#answer?.term === applier.term && config.clock.now() - this.#answer.at < answerMs) return
-    if (!this.#isAsking) void this.#ask()
+  #assertRecent(call: MachineCall): void {
+    const neededAt = this.#beganAt.getOrInsert(call, this.#environment.config.clock.now()) - sharedMs
+    if (this.#answeredAt >= neededAt) return
+    if (this.#askedAt < neededAt) void this.#ask()
     const problem = 'A key may have expired, but the leader has not committed a command with its time yet'
     const fix = "Retry once commands succeed. Until then, read with `consistency: 'local'`"
     throw new RefusedError('migrating', problem, { fix })
@@ -55,17 +67,20 @@ export class LogTime {
   async #ask(): Promise<void> {
     const { config, lifecycle, reads } = this.#environment
     const { clock } = config
-    this.#isAsking = true
+    const askedAt = (this.#askedAt = clock.now())
+    this.#cancelPause?.()
     // The proposal is deferred, because the query runs within a pass of the node.
     await nextTurn(clock)
     try {
-      const { term } = await this.#node.propose(fireTimers, { priority: 'high' })
-      this.#answer = { term, at: clock.now() }
+      await this.#node.propose(fireTimers, { priority: 'high' })
+      this.#answeredAt = Math.max(this.#answeredAt, askedAt)
+      this.#latencyMs = clock.now() - this.#answeredAt
     } catch {
-      if (lifecycle.isRunning)
-        await new Promise<void>((resolve) => (this.#cancelPause = clock.setTimer(retryMs, resolve)))
+      // A later command serves the queries of this one too.
+      if (this.#askedAt !== askedAt || !lifecycle.isRunning) return
+      await new Promise<void>((resolve) => (this.#cancelPause = clock.setTimer(retryMs, resolve)))
+      this.#askedAt = -Infinity
     }
-    this.#isAsking = false
     reads.retryWaiting()
   }
 }

@@ -7,19 +7,12 @@ import type { QueryContext } from '../api/definition.ts'
 import { copyRejection, tooSlowError } from '../api/errors.ts'
 import { validateArguments } from '../api/schema.ts'
 import { refusePromise } from '../api/synchronous.ts'
-import { recordedDowntime } from '../data/expiry.ts'
+import { type LoggedTime, overdueTest } from '../data/expiry.ts'
 import type { Store } from '../data/store.ts'
-import { isDue, remainingMs } from '../data/timers.ts'
+import { dueTime, remainingMs } from '../data/timers.ts'
 import { storedVersion } from '../releases/migrations.ts'
 import type { History } from '../watch/history.ts'
 import type { Instance } from './instance.ts'
-import type { LogTime } from './log-time.ts'
-
-/**
- * A query regards a timer as overdue once it is this late. The leader usually fires the timer before that, so
- * a query seldom waits for the time in the log, and a local query seldom omits a key that the leader has.
- */
-const overdueMs = 1000
 
 /**
  * Returns a copy of the result, which refers to the tables only if the machine borrows bytes.
@@ -35,7 +28,7 @@ export function runQuery(
   method: string,
   input: unknown[],
   version: number,
-  logTime?: LogTime,
+  logTime?: LoggedTime,
 ): unknown {
   const { clock, maxCommandMs } = instance.host.limits
   const deadline = clock.now() + maxCommandMs
@@ -83,18 +76,12 @@ export function captureContext(instance: Instance): BuiltInQueryContext<unknown>
 function readTimers(
   instance: Instance,
   store: Store,
-  logTime?: LogTime,
+  logTime?: LoggedTime,
 ): Pick<BuiltInQueryContext<unknown>, 'isOverdue' | 'remainingMs'> {
   const estimate = instance.clock.estimate(store, instance.host)
-  const isOverdueAt = (key: string, time: number): boolean => isDue(store, key, time - overdueMs)
+  const isOverdue = overdueTest(store, estimate, logTime)
   return {
-    isOverdue(key) {
-      // The estimate continues from the applied log, so it is never the earlier of the two times.
-      if (!isOverdueAt(key, estimate)) return false
-      if (logTime === undefined || isOverdueAt(key, logTime.elapsed + recordedDowntime(store))) return true
-      logTime.assertRecent()
-      return false
-    },
+    isOverdue: (key) => isOverdue(dueTime(store, key)),
     remainingMs: (key) => remainingMs(store, key, estimate),
   }
 }

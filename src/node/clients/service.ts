@@ -222,9 +222,11 @@ export class ClientConnection implements ChannelListener {
       }
       // With `failsIfMigrating`, the client waits for a migration itself. A call that waited on the member
       // would use up the limits of the connection and of the session.
-      case 'query':
+      case 'query': {
         this.#checkCall(request, call)
-        return machines.call('queries', call, { signal, timeoutMs, consistency }, { failsIfMigrating: true })
+        const details = { failsIfMigrating: true, waitedMs: request.waitedMs }
+        return machines.call('queries', call, { signal, timeoutMs, consistency }, details)
+      }
       case 'command': {
         const { condition } = request
         if (condition !== undefined && typeof condition !== 'string')

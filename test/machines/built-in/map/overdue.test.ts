@@ -101,9 +101,44 @@ clusterTest('one command serves the reads of a member whose time is ahead for a 
     await cluster.sleep(50)
   }
   expect(propose).toHaveBeenCalledTimes(3)
+})
 
-  // The answer of an earlier term does not count.
-  await cluster.node(1).transferLeadership(cluster.node(3).name)
-  expect(await on(2).values.get('key')).toBe(1)
-  expect(propose).toHaveBeenCalledTimes(4)
+clusterTest('under slow commits, a list ends, and has no key that was long overdue', async (cluster) => {
+  const on = await start(cluster, machines)
+  const client = (await connectTo(cluster, machines, [2])).machines
+  // Each value is the time at which its key expires.
+  const updates = Array.from({ length: 400 }, (_, i) => {
+    const ttlMs = 100 * (i + 1)
+    return { key: String(1000 + i), value: cluster.time.now + ttlMs, ttlMs }
+  })
+  await on(1).values.update(updates)
+  for (const id of cluster.ids) cluster.host(id).diskLatencyMs = 750
+  await cluster.sleep(5000)
+
+  const propose = vi.spyOn(accessOf(cluster, 2).node, 'propose')
+  const startedAt = cluster.time.now
+  const overdueMs: Promise<number>[] = []
+  // A commit takes several calls of the file system, and so longer than the default timeout.
+  const first = (values: typeof client.values) => values.with({ timeoutMs: 30_000 }).list({ limit: 1 })
+  for (let i = 0; i < 150; i++) {
+    const { now } = cluster.time
+    for (const { values } of [on(1), on(2), client])
+      overdueMs.push(first(values).then(({ entries }) => now - entries[0]![1]))
+    await cluster.sleep(70)
+  }
+  expect(Math.max(...(await Promise.all(overdueMs)))).toBeLessThan(2000)
+  expect(propose.mock.calls.length).toBeLessThan((cluster.time.now - startedAt) / 1000)
+  for (const id of cluster.ids) cluster.host(id).diskLatencyMs = 0.1
+})
+
+clusterTest("the reads that wait leave room for a client's other reads", async (cluster) => {
+  const { setLost } = await startRefusing(cluster)
+  const { values } = (await connectTo(cluster, machines, [2])).machines
+  const reads = Array.from({ length: 300 }, () => values.get('key'))
+  await cluster.sleep(150)
+  const before = cluster.time.now
+  expect(await values.get('permanent')).toBe(1)
+  expect(cluster.time.now - before).toBeLessThan(100)
+  setLost(false)
+  expect(new Set(await Promise.all(reads))).toEqual(new Set([undefined]))
 })
