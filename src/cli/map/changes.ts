@@ -22,37 +22,46 @@ export function toDeletion({ key, isRegistered }: Target): PendingChange {
   return { key, takesOver: isRegistered, bytes: Buffer.byteLength(key) }
 }
 
-/**
- * Makes the changes in batches, each of which is atomic.
- * @param mayReplace - whether a key that exists with another value is changed
- * @param hasBegun - whether the command has made other changes before these
- */
+interface WriteOptions {
+  /** Whether a key that exists with another value is changed. */
+  readonly mayReplace: boolean
+  /** Whether the command has made other changes before these. */
+  readonly hasBegun?: boolean
+  /** Whether a refusal by the quota only ends the work, and leaves the other changes `remaining`. */
+  readonly stopsAtQuota?: boolean
+}
+
+/** Makes the changes in batches, each of which is atomic. */
 export function write(
   map: RemoteMap,
   operation: 'delete' | 'import',
   changes: readonly PendingChange[],
-  { mayReplace, hasBegun = false }: { readonly mayReplace: boolean; readonly hasBegun?: boolean },
+  { mayReplace, hasBegun = false, stopsAtQuota = false }: WriteOptions,
   terminal: Terminal,
-): Promise<WriteResult> {
+): Promise<WriteResult & { readonly remaining: readonly PendingChange[] }> {
   const bytesOf = (some: readonly PendingChange[]): number => some.reduce((sum, one) => sum + one.bytes, 0)
   return terminal.showProgress(operation === 'delete' ? 'Deleting' : 'Importing', async (progress) => {
     const total = { changed: 0, unchanged: 0, kept: [] as string[] }
+    let doneCount = 0
     progress.total = bytesOf(changes)
     for (const batch of map.toBatches(changes)) {
       const result = await map.change(operation, batch, mayReplace).catch((error: unknown) => {
-        if (progress.done === 0 && !hasBegun) throw error
-        const { code, message } = toCommandError(error)
+        const { code, message, reason } = toCommandError(error)
+        if (stopsAtQuota && reason === 'quota-exceeded') return null
+        if (doneCount === 0 && !hasBegun) throw error
         throw new CommandError(
           code,
           `${message}. A part of the work is done, and the same command finishes it`,
         )
       })
+      if (result === null) break
+      doneCount += batch.length
       total.changed += result.changed
       total.unchanged += result.unchanged
       total.kept.push(...result.kept)
       progress.done += bytesOf(batch)
     }
-    return total
+    return { ...total, remaining: changes.slice(doneCount) }
   })
 }
 

@@ -17,7 +17,7 @@ export const mapImportCommand: Commands = {
     options: ['overwrite', 'prune', 'dry-run', 'as', 'yes', ...connectionOptions],
     summary: 'Add the keys of an export, of etcd or of Consul to a map',
     details:
-      'FILE has the output of `map export`, `etcdctl get "" --prefix -w json` or `consul kv export`, and - is standard input. For etcd and Consul, pass --as. The whole file is checked before the first write. A key that exists with another value is kept, and the command then exits with 1. --overwrite asks if the file is an export of another map. --prune needs --overwrite and one complete export. It lists the keys to delete, asks, and deletes them first, except registered keys. The import is not atomic. After an interruption, repeat the command.',
+      'FILE has the output of `map export`, `etcdctl get "" --prefix -w json` or `consul kv export`, and - is standard input. For etcd and Consul, pass --as. The whole file is checked before the first write. A key that exists with another value is kept, and the command then exits with 1. --overwrite asks if the file is an export of another map. --prune needs --overwrite and one complete export. It lists the keys to delete and asks, and deletes no registered key. It deletes last, unless the quota leaves no room for the import. The import is not atomic. After an interruption, repeat the command.',
     example: 'map import flags flags.jsonl --overwrite --prune --dry-run',
     async run(invocation) {
       const { values } = invocation
@@ -73,11 +73,21 @@ async function importFile(map: RemoteMap, file: ImportFile, invocation: Invocati
     takenOver.has(change.key) ? { ...change, takesOver: true } : change,
   )
   const deletions = deleted.map((key) => toDeletion({ key, isRegistered: false }))
-  // The deletions come first, because the keys to delete may fill the quota.
-  const pruned = await write(map, 'delete', deletions, { mayReplace }, terminal)
-  const imported = await write(map, 'import', changes, { mayReplace, hasBegun: pruned.changed > 0 }, terminal)
-  const { changed, unchanged } = imported
-  const kept = [...imported.kept, ...pruned.kept]
+  // The deletions come last, so that readers find a renamed key under one of its names, unless the keys to
+  // delete fill the quota.
+  const stopsAtQuota = deletions.length > 0
+  // An import that ran into the quota would have the application's writes refused too.
+  const existingKeys = new Set(existing.map(({ key }) => key))
+  const hasRoom = !stopsAtQuota || map.hasRoomFor(changes.filter(({ key }) => !existingKeys.has(key)))
+  const first = await write(map, 'import', hasRoom ? changes : [], { mayReplace, stopsAtQuota }, terminal)
+  const remaining = hasRoom ? first.remaining : changes
+  if (remaining.length > 0)
+    terminal.note('The quota leaves no room, so the deletions precede the rest of the import.')
+  const pruned = await write(map, 'delete', deletions, { mayReplace, hasBegun: first.changed > 0 }, terminal)
+  const rest = await write(map, 'import', remaining, { mayReplace, hasBegun: true }, terminal)
+  const changed = first.changed + rest.changed
+  const unchanged = first.unchanged + rest.unchanged
+  const kept = [...first.kept, ...rest.kept, ...pruned.kept]
   const reason = mayReplace ? 'that became registered meanwhile' : 'with another value (see --overwrite)'
   return {
     json: { imported: changed, unchanged, deleted: pruned.changed, kept, ...omissions },

@@ -135,6 +135,14 @@ export class RemoteMap {
     )
   }
 
+  /** Returns whether these new keys would probably leave the application a tenth of the quota. */
+  hasRoomFor(added: readonly PendingChange[]): boolean {
+    const [{ machines, maxDataBytes }] = this.#members
+    const usedBytes = machines.reduce((sum, { dataBytes }) => sum + dataBytes, 0)
+    const addedBytes = added.reduce((sum, { bytes }) => sum + bytes + 128, 0)
+    return usedBytes + addedBytes <= 0.9 * (maxDataBytes ?? Infinity)
+  }
+
   /** Divides the changes into batches that each fit into one command. */
   *toBatches(changes: readonly PendingChange[]): Generator<PendingChange[]> {
     const maxBytes = Math.min(maxBatchBytes, this.#members[0].maxCommandBytes / 2)

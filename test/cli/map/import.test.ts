@@ -203,6 +203,14 @@ describe('--prune', () => {
     expect(await contents()).toEqual({ a: 1, late: 0, owned: 'address' })
   })
 
+  test('deletes the old keys after it has written the new ones', async () => {
+    await fill({ old: 0 })
+    const spy = vi.spyOn(RemoteMap.prototype, 'change')
+    onTestFinished(() => spy.mockRestore())
+    await cluster.out(`${prune} --yes`, { input: exportOf(['new']) })
+    expect(spy.mock.calls.map(([operation]) => operation)).toEqual(['import', 'delete'])
+  })
+
   test('undoes a flood that has filled the quota', async () => {
     const member = await Member.create('a')
     await member.open({
