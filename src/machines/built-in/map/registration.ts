@@ -113,8 +113,9 @@ class RegisteredKey {
     const claim = lease.add(this.#key, value, {
       onLost: () => this.#check(),
       onEnd: (reason) => {
-        controller.abort(reason)
+        // The registration ends first, because a listener of the signal may write the key.
         void this.#end(reason)
+        controller.abort(reason)
       },
     })
 

@@ -56,6 +56,16 @@ callerTest('a stop deletes the keys at once', async (cluster, start) => {
   expect(usedTables(cluster, other.host)).toEqual([])
 })
 
+callerTest('at a stop, a listener of the signal can write the key', async (_, start) => {
+  const [caller, other] = await start(machines)
+  const { values } = caller.machines
+  const { signal } = await values.register('a', 'online')
+  const write = Promise.withResolvers<unknown>()
+  signal.addEventListener('abort', () => write.resolve(values.set('a', 'offline')))
+  await Promise.all([caller.stop(), write.promise])
+  expect(await other.machines.values.get('a')).toBe('offline')
+})
+
 callerTest('a stop deletes no key that was taken over, and leaves none in flight', async (cluster, start) => {
   const [caller, other] = await start(machines)
   const { values } = caller.machines
