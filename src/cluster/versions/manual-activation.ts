@@ -7,8 +7,8 @@
  */
 
 import { RefusedError } from '../../common/api/errors.ts'
-import type { RequestContext } from '../../common/time/waiters.ts'
-import { memberIds } from '../../core/conf-state.ts'
+import { refusalError, type RequestContext } from '../../common/time/waiters.ts'
+import { isMember, memberIds } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import {
   type ClusterVersion,
@@ -26,7 +26,7 @@ import type { Tasks } from '../runtime/tasks.ts'
 import type { Applier } from '../state/applier.ts'
 import type { Rejoins } from './rejoins.ts'
 
-type Options = Config<'clock'>
+type Options = Config<'id' | 'clock'>
 
 interface Parts {
   readonly tasks: Tasks
@@ -78,6 +78,14 @@ export class ManualActivation {
   async activate(context: RequestContext): Promise<number> {
     const { tasks, applier, reports, proposals } = this.#parts
     const { clock } = this.#options
+    // A member that has just started would find nothing to activate, or would race the first activation of a
+    // new cluster. A barrier would also do, but without a quorum it would hide which members block the call.
+    const isReady = (): boolean =>
+      applier.isInitialized && isMember(applier.membership.confState, this.#options.id)
+    if (!isReady())
+      await tasks.waitAsRequest(isReady, context, (cancellation) =>
+        refusalError('This node has not applied its membership and the first version', cancellation),
+      )
     const startedAt = clock.now()
     // Only reports from after the call count, because a member may just have been killed in order to be
     // rolled back.

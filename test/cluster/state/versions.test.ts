@@ -145,6 +145,14 @@ describe('an upgrade', () => {
     expect(await cluster.converged()).toEqual(['migrated to 2'])
   })
 
+  clusterTest('is activated by `activateVersion` on a member that has just joined', async (cluster) => {
+    const node = await cluster.bootstrap(3, { ...at(2), holdVersion: 1 })
+    const joined = await cluster.start(4, { name: 'n4', join: ['host-1'] })
+    expect(await joined.activateVersion()).toBe(2)
+    await node.barrier()
+    expect(node.status().version).toBe(2)
+  })
+
   for (const end of ['stop', 'crash'] as const)
     clusterTest(
       `is not activated by \`activateVersion\` just after the ${end} of a member`,
