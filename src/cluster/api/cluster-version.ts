@@ -70,19 +70,16 @@ export function nextActivation(current: ClusterVersion, members: readonly Cluste
   return { ...highestOf(current, lowestOf(...members)), version: newest.version }
 }
 
-/**
- * Returns the highest numbers with which a member creates a cluster. `holdVersion` promises that the previous
- * release of the application can be deployed again. That release may contain an earlier quorate, so the
- * option holds the format level too.
- */
+/** Returns the highest numbers with which a member creates a cluster. */
 export function allowedBy(options: {
   readonly version: number
   readonly holdVersion: number
+  readonly limits: { readonly maxInitialFormatLevel: number }
 }): ClusterVersion {
-  const { version, holdVersion } = options
+  const { version, holdVersion, limits } = options
   return {
     version: Math.min(version, holdVersion),
-    formatLevel: holdVersion === Infinity ? supportedFormatLevel : 1,
+    formatLevel: Math.min(supportedFormatLevel, limits.maxInitialFormatLevel),
   }
 }
 

@@ -100,6 +100,8 @@ export interface Limits {
   readonly maxDeadLearners: number
   /** The size of the writes in flight above which no entries are accepted. */
   readonly maxUnwrittenBytes: number
+  /** With a lower level than the supported one, the node creates a cluster as an earlier release would. */
+  readonly maxInitialFormatLevel: number
 }
 
 const MIB = 1024 * 1024
@@ -142,6 +144,7 @@ export const defaultLimits: Limits = {
   maxCachedSenders: 8192,
   maxCachedResponses: 16_384,
   maxUnwrittenBytes: 64 * MIB,
+  maxInitialFormatLevel: Infinity,
 }
 
 /** Observes the replicated state of one node. `state` is the live `SystemState`, and must not be modified. */

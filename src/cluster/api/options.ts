@@ -303,8 +303,8 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   readonly checksumIntervalMs?: number | undefined
   /**
    * Keeps the cluster from activating a version of the application later than `holdVersion`, so
-   * that an upgrade can still be rolled back when all members run the new version. A cluster that
-   * is created with this option starts at format level 1. `activateVersion()` overrides the option.
+   * that an upgrade can still be rolled back when all members run the new version.
+   * `activateVersion()` overrides the option.
    * See {@link StateMachine.version}.
    * @defaultValue Infinity
    */

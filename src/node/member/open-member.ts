@@ -3,6 +3,7 @@
 import { OptionsError, unknownOptionError, redacted } from '../../base/errors.ts'
 import { isObject } from '../../base/validate.ts'
 import { integrationOf } from '../../cluster/api/integration.ts'
+import { internalsOf, withInternals } from '../../cluster/api/internals.ts'
 import type { RaftNodeOptions } from '../../cluster/api/options.ts'
 import { nodeOptionNames, resolveNodeOptions } from '../../cluster/api/resolve-options.ts'
 import type { Embedding } from '../../cluster/operations/start.ts'
@@ -135,7 +136,8 @@ export function copyOptions(options: unknown): unknown {
   const names = new Set([...memberOptionNames(), 'machines'].filter((name) => values[name] !== undefined))
   // Unknown options are copied too, so that they are refused.
   for (const name in options) names.add(name)
-  return Object.fromEntries([...names].map((name) => [name, copyOption(name, values[name])]))
+  const copy = Object.fromEntries([...names].map((name) => [name, copyOption(name, values[name])]))
+  return { ...copy, ...withInternals(internalsOf(options)) }
 }
 
 /** The options that are objects of further options. Other objects, such as a logger, keep their identity. */
@@ -204,7 +206,11 @@ function toPermissionTable(options: MemberOptions): PermissionTable | null {
 /** Returns the options that are passed on to `RaftNode`, and throws if one of them is invalid. */
 function toStartOptions(options: MemberOptions, transport: ClusterTransport): Omit<NodeOptions, 'storage'> {
   const shared = Object.entries(options).filter(([option]) => nodeOptionNames().includes(option))
-  const startOptions = { ...Object.fromEntries(shared), transport } as Omit<NodeOptions, 'storage'>
+  const internals = withInternals(internalsOf(options))
+  const startOptions = { ...Object.fromEntries(shared), ...internals, transport } as Omit<
+    NodeOptions,
+    'storage'
+  >
   resolveNodeOptions({ ...startOptions, storage: options.storage ?? new MemStorage() })
   return startOptions
 }

@@ -87,11 +87,10 @@ class Run {
       if (key !== null && state.keys.known.has(key)) this.#levels.getOrInsert(key, state.formatLevel)
     }
     const options = {
-      holdVersion: 1,
       snapshots: { trailingEntries: 0 },
       // A block holds about three keys, so the activation can happen within a block or between two.
       ...withInternals({
-        limits: { keyBlockBytes: 30 },
+        limits: { keyBlockBytes: 30, maxInitialFormatLevel: 1 },
         observe: () => ({ executed, applied() {}, loaded() {} }),
       }),
     }

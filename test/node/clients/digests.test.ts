@@ -5,6 +5,7 @@ import { map } from 'quorate-raft/machines'
 import { startTestCluster } from 'quorate-raft/testing'
 import { expect, test } from 'vitest'
 import { collidingText } from '../../../tools/support/crc-collision.ts'
+import { atFirstLevel } from '../../support/format-level.ts'
 
 const options = {
   seed: 1,
@@ -46,7 +47,7 @@ test("a client can neither read another caller's result nor pass for its command
 })
 
 test('after the activation, only a key from before it needs the prefix', async () => {
-  await using cluster = await startTestCluster({ ...options, holdVersion: 1 })
+  await using cluster = await startTestCluster({ ...options, ...atFirstLevel })
   const leader = await cluster.leader()
   const { limits } = (await cluster.connect({ name: 'orders' })).machines
   const increment = (idempotencyKey: string, key = 'n') => limits.with({ idempotencyKey }).increment(key, 5)

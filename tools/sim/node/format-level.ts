@@ -20,12 +20,11 @@ export const formatLevelCoverage: readonly string[] = [
 ]
 
 /**
- * Returns the option `holdVersion` of a process. Its value holds back no version of the application, but
- * makes a new cluster start at level 1. Some processes lack the option, so that initial members that restart
- * during the formation can record different levels.
+ * Returns the highest level at which a process creates a cluster. Some processes have no limit, so that
+ * initial members that restart during the formation can record different levels.
  */
-export function holdVersionOf({ config }: World, rng: Rng): number | undefined {
-  return config.faults.activation > 0 && rng.below(4) > 0 ? 1000 : undefined
+export function initialFormatLevelOf({ config }: World, rng: Rng): number {
+  return config.faults.activation > 0 && rng.below(4) > 0 ? 1 : Infinity
 }
 
 /** Returns a command with the CRC-32 of `command`. Its id is `id` plus a fraction. */

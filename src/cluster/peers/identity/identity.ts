@@ -28,7 +28,7 @@ import {
 
 type Options = Pick<
   ResolvedNodeOptions,
-  'version' | 'holdVersion' | 'name' | 'initialMembers' | 'storage' | 'random' | 'clock'
+  'version' | 'holdVersion' | 'limits' | 'name' | 'initialMembers' | 'storage' | 'random' | 'clock'
 >
 
 export class Identity {
