@@ -40,6 +40,8 @@ export interface Effects {
   readonly upgrade: Upgrade
   /** Decodes a command for a draft, in place of the codec. The result may refer to the bytes. */
   readonly decode: (command: Uint8Array) => unknown
+  /** Returns an effect without changes, which takes the place of a command that is not run. */
+  readonly emptyEffect: (command: Uint8Array) => Uint8Array
   /**
    * Returns a draft, which starts as a copy of the applied state. The draft is used only as long as every
    * effect that is applied has come from that draft.
@@ -137,6 +139,21 @@ export interface Evaluation {
   readonly checksum: number
   /** The digest of a command that has a key, if the draft began at format level 2 or later. */
   readonly digest?: Uint8Array | undefined
+}
+
+/**
+ * The evaluation of a retry, which the leader has not run. No entry has revision 0, so its effect is stale
+ * everywhere, and no real effect has the counter 0.
+ */
+export const notEvaluated: Omit<Evaluation, 'checksum'> = {
+  counter: 0,
+  base: noEffect,
+  context: { revision: 0, term: 0, timestamp: 0, elapsed: 0, version: 0 },
+}
+
+/** Returns whether the leader has run the command. The log of an earlier leader has a retry as it was sent. */
+export function wasRun(evaluation: Evaluation | undefined): evaluation is Evaluation {
+  return evaluation !== undefined && evaluation.counter !== notEvaluated.counter
 }
 
 /** The length of the digest of a command (`state/command-digest.ts`). */

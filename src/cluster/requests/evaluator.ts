@@ -21,7 +21,7 @@ import { overloadedError, RefusedError } from '../../common/api/errors.ts'
 import type { ClusterTime, Revision } from '../../common/api/state-machine.ts'
 import { timeSliceMs } from '../../common/time/clock.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
-import type { Draft, EffectId, Effects } from '../api/effects.ts'
+import { type Draft, type EffectId, type Effects, notEvaluated } from '../api/effects.ts'
 import { isCommandError, Refusals } from '../peers/rpc/command-refusal.ts'
 import type { ProposeResponse } from '../peers/rpc/rpc.ts'
 import type { Timekeeper } from '../peers/time/timekeeper.ts'
@@ -337,9 +337,12 @@ export class Evaluator {
     const { draft, term, version, formatLevel, requests, head: base } = prediction
     const revision = prediction.revision + 1
     if (operation.type !== 'command' || !this.#willExecute(operation, prediction)) {
-      // A session operation or a retry is appended as it is. It has no effect, but still takes a revision.
+      // A session operation or a retry has no effect, but still takes a revision.
       prediction.revision = revision
-      return operation
+      if (operation.type !== 'command') return operation
+      // The arguments may be secret, and the applier needs only their fingerprint to answer a retry.
+      const evaluation = { ...notEvaluated, ...fingerprintIfKeyed(operation, formatLevel) }
+      return { ...operation, command: this.#effects.emptyEffect(operation.command), evaluation }
     }
     this.#parts.keyAdmission.admit(operation)
     const context = { revision, term, timestamp, elapsed, version }
@@ -350,8 +353,7 @@ export class Evaluator {
     prediction.head = [term, counter]
     for (const request of requestsOf(operation)) requests.set(request, revision)
     const { requestId, idempotencyKey } = operation
-    const { checksum, digest } =
-      idempotencyKey === null ? noFingerprint : fingerprintOf(operation, formatLevel)
+    const { checksum, digest } = fingerprintIfKeyed(operation, formatLevel)
     const evaluation = { counter, base, context, checksum, digest }
     return { type: 'command', requestId, idempotencyKey, command: effect, evaluation }
   }
@@ -391,6 +393,10 @@ export function decodeCommand(codec: Pick<Effects, 'decode'>, command: Uint8Arra
     const problem = `The leader cannot decode the command: ${describeCause(cause)}`
     throw new RefusedError('undecodable-command', problem)
   }
+}
+
+function fingerprintIfKeyed(operation: CommandOperation, formatLevel: number): Fingerprint {
+  return operation.idempotencyKey === null ? noFingerprint : fingerprintOf(operation, formatLevel)
 }
 
 /** Returns the names under which the applier recognizes a retry of the command. */

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import type { Entry } from 'quorate-raft'
 import { CommandRejectedError } from 'quorate-raft/cluster'
 import { defineMachine, map, table, type MachineNode } from 'quorate-raft/machines'
 import { expect } from 'vitest'
@@ -291,3 +292,21 @@ clusterTest(
     expect([await on(3).slow.get(), cluster.node(1).status().term]).toEqual([304, term])
   },
 )
+
+clusterTest('the log has no argument of a retry', async (cluster) => {
+  const on = await start(cluster, release(1))
+  const deposit = (id: number, amount = 987_654_321) =>
+    on(id).account.with({ idempotencyKey: 'k' }).deposit(amount)
+  expect(await Promise.all([deposit(1), deposit(1)])).toEqual([987_654_320, 987_654_320])
+  expect(await deposit(2)).toBe(987_654_320)
+  await expect(deposit(2, 987_654_322)).rejects.toMatchObject({ reason: 'idempotency-key-reused' })
+
+  const { storage } = cluster.host(2)
+  const entries = storage.entries(storage.firstIndex(), storage.lastIndex() + 1, Infinity) as readonly Entry[]
+  const text = entries
+    .map((entry) => entry.type === 'EntryNormal' && new TextDecoder().decode(entry.data ?? undefined))
+    .join()
+  expect(text).toContain('987654320')
+  expect(text).not.toMatch(/98765432[12]/)
+  expect(cluster.node(2).metrics().skippedEffects).toBe(0)
+})
