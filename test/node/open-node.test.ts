@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { readdirSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { inspect } from 'node:util'
+import { map } from 'quorate-raft/machines'
 import { openNode } from 'quorate-raft/node'
 import { TcpTransport } from 'quorate-raft/tcp'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -174,6 +175,18 @@ describe('the options', () => {
     Reflect.defineProperty(Object.prototype, 'added', { get: () => true, configurable: true })
     onTestFinished(() => void Reflect.deleteProperty(Object.prototype, 'added'))
     await expect((await Member.create('a')).open({ snapshots: {} })).resolves.toBeDefined()
+  })
+
+  test('include `droppedNames` if it is a getter of a class', async () => {
+    class Config {
+      readonly name = 'a'
+      readonly directory = temporaryDirectory()
+      readonly machines = { flags: map() }
+      get droppedNames(): string[] {
+        return 1 as never
+      }
+    }
+    await expect(openNode(new Config())).rejects.toMatchObject({ option: 'droppedNames' })
   })
 
   test('include the getters of a nested object', async () => {

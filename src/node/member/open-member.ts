@@ -133,7 +133,9 @@ function createStore(options: MemberOptions, log: Log): MemberStore {
 export function copyOptions(options: unknown): unknown {
   if (!isObject(options)) return options
   const values = options as Record<string, unknown>
-  const names = new Set([...memberOptionNames(), 'machines'].filter((name) => values[name] !== undefined))
+  const names = new Set(
+    [...memberOptionNames(), 'machines', 'droppedNames'].filter((name) => values[name] !== undefined),
+  )
   // Unknown options are copied too, so that they are refused.
   for (const name in options) names.add(name)
   const copy = Object.fromEntries([...names].map((name) => [name, copyOption(name, values[name])]))
