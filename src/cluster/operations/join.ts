@@ -94,7 +94,8 @@ export async function joinCluster(parts: NodeParts, timeoutMs: number, rejoin?: 
       throw new JoinError(isReachable ? 'timeout' : 'unreachable', `${problem} (tried for ${timeoutMs} ms)`)
     log('warn', `cannot join the cluster yet; retrying: ${problem}`)
     await tasks.sleep(electionTimeoutMs / 2)
-    lifecycle.assertServing()
+    // A node may be admitted and then removed during the pause. It starts, as it would have without the pause.
+    if (!(isAdmitted() && lifecycle.isRemoved)) lifecycle.assertServing()
   }
 
   log('info', 'joined the cluster as a learner', { id: identity.id })
