@@ -40,4 +40,9 @@ export interface SnapshotStore {
    * left behind.
    */
   prune(keep: SnapshotRef | null): Promise<void>
+  /**
+   * Resolves to whether no snapshot is stored. Implement it unless the snapshots are in the same database as
+   * the log. Without it, a start on an empty storage at a wrong path prunes the snapshots of the right one.
+   */
+  isEmpty?(): Promise<boolean>
 }

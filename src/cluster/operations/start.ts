@@ -26,6 +26,7 @@ import { inviteEmptyNodes } from './invite.ts'
 import { joinAfterNewId, joinCluster, type Rejoin } from './join.ts'
 import { LeaderAdmin } from './leader-admin.ts'
 import type { NodeParts } from './node-parts.ts'
+import { assertNoOrphanedSnapshots } from './orphaned-snapshots.ts'
 import { RpcServer } from './rpc-server.ts'
 import { defaultWriteTimeoutMs, Shutdown } from './shutdown.ts'
 import { watchPeers } from './watch-peers.ts'
@@ -63,6 +64,7 @@ export async function startMember(
 ): Promise<StartedNode> {
   const { name, storage } = options
   options.integration.checkHoldVersion(options.holdVersion)
+  await assertNoOrphanedSnapshots(options)
   const identity = await Identity.open(options, await chooseId(options, rejoin))
   const isStandalone = options.isStandalone && !neverLosesStorage
   if (isStandalone) assertNoPeers(storage, identity, rejoin?.seeds ?? [])

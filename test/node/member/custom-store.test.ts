@@ -9,6 +9,7 @@ import { connect } from 'quorate-raft/client'
 import { RaftNode } from 'quorate-raft/cluster'
 import { type MachineNode, map } from 'quorate-raft/machines'
 import { recoverCluster, restoreBackup } from 'quorate-raft/node'
+import { FileSnapshotStore } from 'quorate-raft/wal'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { runCommand } from '../../support/command.ts'
@@ -126,6 +127,43 @@ test('has the default quota, and revisions that start from the time', async () =
   await node.machines.values.set('key', 1)
   expect((await node.machines.values.getEntry('key'))?.revision).toBeGreaterThan(before)
   expect(node.metrics().maxDataBytes).toBe(usual.metrics().maxDataBytes)
+})
+
+describe('an empty storage beside the snapshots of another', () => {
+  const refusal = { code: 'ERR_INVALID_OPTION', option: 'storage' }
+
+  async function withSnapshotStore() {
+    const snapshotStore = await FileSnapshotStore.open({ directory: temporaryDirectory() })
+    onTestFinished(() => snapshotStore.close())
+    return () => ({ ...customStorage(), snapshotStore })
+  }
+
+  test('is refused by a start and by a restore, which change nothing', async () => {
+    const [a, create] = [await Member.create('a'), await withSnapshotStore()]
+    const [right, wrong] = [create(), create()]
+    const node = await open(a, { storage: right })
+    await node.propose(5)
+    const backup = await Array.fromAsync(node.backup())
+    await node.stop()
+
+    await expect(open(a, { storage: wrong })).rejects.toMatchObject(refusal)
+    const members = { a: a.address, b: await freeAddress() }
+    await expect(open(a, { storage: wrong, members, joinTimeoutMs: 1 })).rejects.toMatchObject(refusal)
+    await expect(restoreBackup({ name: 'a', storage: wrong, backup })).rejects.toMatchObject(refusal)
+    expect(wrong.metadata()).toBeNull()
+    expect((await (await open(a, { storage: right })).propose(1)).result).toBe(6)
+  })
+
+  test('replaces its member in a running cluster', async () => {
+    const [a, b, c] = [await Member.create('a'), await Member.create('b'), await Member.create('c')]
+    const members = { a: a.address, b: b.address, c: c.address }
+    const create = await withSnapshotStore()
+    const start = () => open(a, { members, storage: create() })
+    const [node] = await Promise.all([start(), open(b, { members }), open(c, { members })])
+    await node.propose(5)
+    await node.stop()
+    expect((await (await start()).propose(1)).result).toBe(6)
+  })
 })
 
 describe('a MemStorage', () => {

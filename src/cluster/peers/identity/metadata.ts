@@ -106,6 +106,12 @@ export function isFromBackup(bytes: Uint8Array): boolean {
   return parseMetadata(bytes)?.isFromBackup === true
 }
 
+/** Returns whether a node has recorded a cluster in the storage. The metadata may have any format. */
+export function hasCluster(storage: Pick<AsyncStorage, 'metadata'>): boolean {
+  const bytes = storage.metadata()
+  return bytes !== null && isObject(parseMetadata(bytes)?.cluster)
+}
+
 /** Returns `null` unless the bytes are a JSON object with a `storageId`. The fields are not validated. */
 function parseMetadata(bytes: Uint8Array): Metadata | null {
   try {

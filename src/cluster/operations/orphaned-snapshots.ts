@@ -1,0 +1,46 @@
+/**
+ * A node records its cluster before it saves any snapshot. If a storage has no cluster but its snapshot store
+ * has snapshots, they therefore belong to another storage, which was lost or has another path. The node would
+ * delete them as leftovers, although they may be the only copy of the data.
+ */
+
+import { OptionsError } from '../../base/errors.ts'
+import { sleep } from '../../common/time/async.ts'
+import type { AsyncStorage } from '../../storage/storage.ts'
+import type { ResolvedNodeOptions } from '../api/resolve-options.ts'
+import { type Description, discover } from '../formation/discovery.ts'
+import { hasCluster, isEmpty } from '../peers/identity/metadata.ts'
+
+const problem = 'an empty storage whose `snapshotStore` has snapshots'
+
+export async function hasOrphanedSnapshots(storage: AsyncStorage): Promise<boolean> {
+  return isEmpty(storage) && !hasCluster(storage) && (await storage.snapshotStore?.isEmpty?.()) === false
+}
+
+export function orphanedSnapshotsError(): OptionsError {
+  const fix =
+    'Nothing was changed. Check the path of the storage. If it is meant to be empty, move the snapshot directory aside too'
+  return new OptionsError('storage', 'the storage that wrote its snapshots', problem, fix)
+}
+
+/**
+ * Lets a node with orphaned snapshots start only in order to join a running cluster that has the data. Like
+ * the repair of a directory, it waits `joinTimeoutMs` for that cluster.
+ * @throws OptionsError if there is no such cluster
+ */
+export async function assertNoOrphanedSnapshots(options: ResolvedNodeOptions): Promise<void> {
+  const { name, storage, seeds, clock, log } = options
+  if (!(await hasOrphanedSnapshots(storage))) return
+  // A cluster from a restore or a recovery may lack the data of a node that it does not list.
+  const hasData = ({ cluster, members }: Description): boolean =>
+    cluster.origin === undefined || members.some((member) => member.name === name)
+  const deadline = clock.now() + options.joinTimeoutMs
+  while (seeds.length > 0) {
+    const { responses } = await discover(options, seeds)
+    if (responses.some(hasData)) return
+    if (clock.now() >= deadline) break
+    log('warn', `found ${problem}; check its path. Waiting for a running cluster to rejoin`)
+    await sleep(clock, options.electionTimeoutMs / 2)
+  }
+  throw orphanedSnapshotsError()
+}
