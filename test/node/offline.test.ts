@@ -138,8 +138,6 @@ test('the types refuse each combination of options that the functions refuse', a
 
   // @ts-expect-error -- only one place
   await refuses('directory', inspectLog({ ...inStorage, directory: 'data' }))
-  // @ts-expect-error -- a storage does not record its cluster
-  await refuses('cluster', inspectLog({ ...inStorage, cluster: 'app' }))
   // @ts-expect-error -- only for a directory
   await refuses('wal', inspectLog({ ...inStorage, wal: {} }))
   // @ts-expect-error -- a directory needs a name
@@ -147,8 +145,6 @@ test('the types refuse each combination of options that the functions refuse', a
 
   // @ts-expect-error -- only one place
   await refuses('directory', recoverCluster({ ...inStorage, acceptDataLoss, directory: 'data' }))
-  // @ts-expect-error -- a storage does not record its cluster
-  await refuses('cluster', recoverCluster({ ...inStorage, acceptDataLoss, cluster: 'app' }))
   // @ts-expect-error -- only for a directory
   await refuses('wal', recoverCluster({ ...inStorage, acceptDataLoss, wal: {} }))
   // @ts-expect-error -- only for a storage
@@ -160,8 +156,6 @@ test('the types refuse each combination of options that the functions refuse', a
 
   // @ts-expect-error -- only one place
   await refuses('directory', restoreBackup({ ...inStorage, backup, directory: 'data' }))
-  // @ts-expect-error -- a storage does not record its cluster
-  await refuses('cluster', restoreBackup({ ...inStorage, backup, cluster: 'app' }))
   // @ts-expect-error -- only for a directory
   await refuses('wal', restoreBackup({ ...inStorage, backup, wal: {} }))
   // @ts-expect-error -- only for a storage

@@ -3,7 +3,7 @@
 import { resolve } from 'node:path'
 import { OptionsError, redacted } from '../../base/errors.ts'
 import { assertMethods } from '../../base/validate.ts'
-import { notEmbedded } from '../../cluster/operations/start.ts'
+import type { Embedding, StartedNode } from '../../cluster/operations/start.ts'
 import { readMetadata } from '../../cluster/peers/identity/metadata.ts'
 import type { Log } from '../../common/diagnostics/logger.ts'
 import { nodeFileSystem } from '../../storage/fs/node-fs.ts'
@@ -48,14 +48,28 @@ export function customStore(options: Options, hasOnDiskState: boolean, log: Log)
       (path === null ? null : checkDirectory({ name, directory: path }, path, isRemote)),
 
     async start(startNode) {
-      if (path === null) return startNode(storage, notEmbedded)
+      readMetadata(storage, { name, cluster })
+      const embedding: Embedding = { rejoin: null, onStarted: (node) => recordClusterName(node, cluster) }
+      if (path === null) return startNode(storage, embedding)
       await runAsync(nodeFileSystem, prepareDirectory(path))
-      return startNode(storage, { ...notEmbedded, replacedData: replacedDataIn(path, nodeFileSystem, log) })
+      return startNode(storage, { ...embedding, replacedData: replacedDataIn(path, nodeFileSystem, log) })
     },
 
     async close() {},
     async abandon() {},
   }
+}
+
+/**
+ * Records the name once the node knows a leader. A start with a mistyped name that fails, or that the peers
+ * reject, can therefore be corrected.
+ */
+function recordClusterName({ tasks, core, identity }: StartedNode, cluster: string): void {
+  tasks.pollAfterPasses(() => {
+    if (core.leader === null) return false
+    void tasks.spawn(identity.setClusterName(cluster))
+    return true
+  })
 }
 
 /** @throws OptionsError if the directory has a log, whose data the member would ignore */

@@ -88,6 +88,32 @@ test('refuses the storage of another member', async () => {
   await expect(open(await Member.create('b'), { storage })).rejects.toMatchObject({ option: 'name' })
 })
 
+test('refuses the storage of another cluster, also after a restore and a recovery', async () => {
+  const [a, storage] = [await Member.create('a'), customStorage()]
+  const refusal = { code: 'ERR_INVALID_OPTION', option: 'cluster' }
+  const node = await open(a, { storage, cluster: 'staging' })
+  await node.propose(5)
+  const backup = await Array.fromAsync(node.backup())
+  await node.stop()
+  await expect(recoverCluster({ storage, cluster: 'prod', acceptDataLoss: true })).rejects.toMatchObject(
+    refusal,
+  )
+  await recoverCluster({ storage, cluster: 'staging', acceptDataLoss: true })
+  await expect(open(a, { storage, cluster: 'prod' })).rejects.toMatchObject(refusal)
+
+  const copy = customStorage()
+  await restoreBackup({ name: 'a', storage: copy, cluster: 'prod', backup })
+  await expect(open(a, { storage: copy, cluster: 'staging' })).rejects.toMatchObject(refusal)
+  await open(a, { storage: copy, cluster: 'prod' })
+})
+
+test('does not record the name of a cluster in which it has found no leader', async () => {
+  const [a, storage] = [await Member.create('a'), customStorage()]
+  const members = { a: a.address, b: await freeAddress() }
+  await (await open(a, { storage, members, cluster: 'pord' })).stop()
+  await expect(open(a, { storage, members, cluster: 'prod' })).resolves.toBeDefined()
+})
+
 test('leaves the storage to the caller, after a failed start and after a stop', async () => {
   const a = await Member.create('a')
   const storage = { ...customStorage(), close: vi.fn<() => void>() }

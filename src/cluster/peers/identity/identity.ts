@@ -183,6 +183,10 @@ export class Identity {
     return this.#fingerprint
   }
 
+  setClusterName(clusterName: string): Promise<void> {
+    return this.#write((current) => (current.clusterName === clusterName ? null : { clusterName }))
+  }
+
   get version(): number {
     return this.cluster?.version ?? 1
   }

@@ -29,6 +29,8 @@ export interface StoredIncarnations {
 export interface Metadata extends StoredIncarnations {
   readonly node: NodeId
   readonly name: string | null
+  /** The option `cluster` of a member on a custom storage. See `node/member/custom-store.ts`. */
+  readonly clusterName?: string | undefined
   /** A random id, by which peers notice that the storage was replaced. See `cluster-record.ts`. */
   readonly storageId: number
   /** Binds an on-disk state machine to this storage. Unlike `storageId`, it survives a recovery. */
@@ -66,15 +68,19 @@ export function creationTime(clock: Clock): number {
 
 /**
  * Returns the metadata, or `null` if the storage has none.
- * @param owner - the id or the name that the storage must have. An omitted one is not checked
+ * @param owner - the id, name or cluster name that the storage must have. An omitted one is not checked
  * @throws StorageError if the metadata is damaged, or is that of a `RawNode`
- * @throws OptionsError if the storage belongs to another node
+ * @throws OptionsError if the storage belongs to another node or cluster
  * @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if the storage has a later format level. A start, a repair and
  * a recovery all read the metadata first, so none of them discards data that this release cannot read
  */
 export function readMetadata(
   storage: Pick<AsyncStorage, 'metadata'>,
-  owner: { readonly id?: NodeId | undefined; readonly name?: string },
+  owner: {
+    readonly id?: NodeId | undefined
+    readonly name?: string | undefined
+    readonly cluster?: string | undefined
+  },
 ): Metadata | null {
   const bytes = storage.metadata()
   if (bytes === null) return null
@@ -86,13 +92,23 @@ export function readMetadata(
   assertFormatLevel('The stored data', metadata.cluster?.formatLevel ?? 1)
   assertOwner('id', metadata.node, owner.id)
   assertOwner('name', metadata.name, owner.name)
+  if (metadata.clusterName !== undefined)
+    assertOwner('cluster', metadata.clusterName, owner.cluster, otherClusterAdvice)
   return metadata
 }
 
-function assertOwner(option: string, stored: NodeId | string | null, given?: NodeId | string): void {
+const otherClusterAdvice =
+  'Check `cluster` and the path of the storage. To rename a cluster, start it under the old name, take a backup, and restore that into an empty storage'
+
+function assertOwner(
+  option: string,
+  stored: NodeId | string | null,
+  given?: NodeId | string,
+  fix = 'Use the storage that belongs to this node',
+): void {
   if (given === undefined || given === stored) return
   const expected = `${stored ?? 'omitted'}, as for the node that wrote this storage`
-  throw new OptionsError(option, expected, given, 'Use the storage that belongs to this node')
+  throw new OptionsError(option, expected, given, fix)
 }
 
 /** Returns whether the storage has metadata in another format, as that of a `RawNode` may have. */
