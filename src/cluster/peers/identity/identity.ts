@@ -78,6 +78,17 @@ export class Identity {
         'Restore the backup again, or delete the data to start without it',
       )
     }
+    // The name is recorded once the node knows a leader, so an initial member has bootstrapped before. A node
+    // that has joined may have recorded the name before its first entry, but it never bootstraps.
+    const isInitial = metadata?.cluster?.initialMembers.some((member) => member.id === id) === true
+    if (isInitial && metadata?.clusterName !== undefined && isEmpty(storage)) {
+      throw new OptionsError(
+        'storage',
+        'complete',
+        'the metadata of a member without its log',
+        'Nothing was changed. Check the path of the log. If it is lost, delete the metadata too to rejoin the cluster, or restore a backup',
+      )
+    }
 
     if (metadata === null) {
       const storageId = randomId(random)
