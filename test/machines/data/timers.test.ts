@@ -69,7 +69,8 @@ clusterTest(
     for (const lateMs of [(delay?.elapsed ?? 0) - setAt - 6000, (date?.timestamp ?? 0) - at])
       expect(lateMs).toSatisfy((ms: number) => ms >= 0 && ms < 50)
     await cluster.sleep(5000)
-    expect(leader.status().lastIndex).toBe(lastIndex + 2)
+    // The third entry has committed the time, five seconds after the last command.
+    expect(leader.status().lastIndex).toBe(lastIndex + 3)
   },
 )
 
