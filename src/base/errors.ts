@@ -16,8 +16,9 @@ export type RaftErrorCode =
   /**
    * The member's `permissions` do not allow the client's call, which had no effect. Grant the access that the
    * message names. If the message concerns the idempotency key, run `quorate-raft activate`, and never change
-   * the key of a retry. If an earlier attempt is in doubt, the caller receives an `OutcomeUnknownError`
-   * instead.
+   * the key of a retry. The error has `applied: 'no'`, unless its message says that an earlier call with that
+   * key may have been applied. If an earlier attempt of this call is in doubt, the caller receives an
+   * `OutcomeUnknownError` instead, whose message names the denial.
    */
   | 'ERR_PERMISSION_DENIED'
   /** `CommandRejectedError`: the state machine rejected the command, with its own `reason` and `details`. */

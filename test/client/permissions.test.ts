@@ -109,7 +109,7 @@ test.each(Object.keys(levels))('each method of the built-in machines, with the a
       const machine = group === 'election' ? 'locks' : group
       // `forceRelease` first reads the holders.
       const access = level === 'none' && method === 'forceRelease' ? 'read' : needs
-      expect(error, label).toMatchObject({ code, machine, constructor: RaftError })
+      expect(error, label).toMatchObject({ code, machine, applied: 'no', constructor: RaftError })
       expect(error?.message).toContain(`the client ${level} ${access} access to the machine ${machine}`)
       expect(now() - calledAt, label).toBeLessThan(50)
     }
@@ -168,7 +168,12 @@ test('a command that is refused when it is sent again has an unknown outcome', a
   cluster.network.heal()
 
   expect(await outcome).toBeInstanceOf(OutcomeUnknownError)
-  expect(await outcome).toMatchObject({ cause: { code } })
+  expect(await outcome).toMatchObject({
+    applied: 'unknown',
+    message: expect.stringContaining('does not grant the client app write access') as string,
+  })
+  // A handler that reads `applied` along the causes must not conclude that a retry is safe.
+  expect(await outcome).not.toHaveProperty('cause')
   expect(await flags.get('n')).toBe(2)
 })
 

@@ -119,21 +119,23 @@ export class Permissions {
       client,
       `${need} and was used before format level ${digestFormatLevel} was in effect`,
       'If this is a retry, the command may have been applied, so check its effect before you send it with another key. Otherwise, each distinct command needs its own key',
+      {},
     )
   }
 
   /**
    * Logs a refusal, and returns its error. That is no `RefusedError`, which locks, jobs and `follow` would
    * retry forever, and no `CommandRejectedError`, which would also settle the outcome of an earlier attempt.
+   * @param fields - are added to the error. They lack `applied` if the command may have been applied earlier
    */
-  #refuse(client: string, need: string, fix: string): RaftError {
+  #refuse(client: string, need: string, fix: string, fields: object = { applied: 'no' }): RaftError {
     const problem = `Node ${this.#member} does not grant the client ${client} ${need}`
     const now = this.#clock.now()
     if (now - (this.#loggedAt.get(problem) ?? -Infinity) >= logIntervalMs) {
       this.#loggedAt.set(problem, now)
       this.#log('warn', `refused a request of the client ${client}, which lacks ${need}`, { client })
     }
-    return new RaftError('ERR_PERMISSION_DENIED', problem, fix)
+    return Object.assign(new RaftError('ERR_PERMISSION_DENIED', problem, fix), fields)
   }
 }
 

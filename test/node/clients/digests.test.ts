@@ -54,12 +54,17 @@ test('after the activation, only a key from before it needs the prefix', async (
 
   await leader.machines.balances.with({ idempotencyKey: 'deposit' }).increment('ada', 5)
   expect(await increment('orders:1')).toBe(5)
-  await expect(increment('shared')).rejects.toMatchObject(denied('run `quorate-raft activate`'))
+  await expect(increment('shared')).rejects.toMatchObject({
+    ...denied('run `quorate-raft activate`'),
+    applied: 'no',
+  })
 
   await leader.activateVersion()
   await cluster.advance(1000)
   expect(await increment('shared')).toBe(10)
   expect(await increment('shared')).toBe(10)
   expect(await increment('orders:1')).toBe(5)
-  await expect(increment('deposit', forgedKey)).rejects.toMatchObject(denied('used before format level 2'))
+  const inDoubt = increment('deposit', forgedKey)
+  await expect(inDoubt).rejects.toMatchObject(denied('used before format level 2'))
+  await expect(inDoubt).rejects.not.toHaveProperty('applied')
 })
