@@ -10,22 +10,15 @@ import type { EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
 /**
  * The reason for a {@link RefusedError}. A retry is always safe, but does not always help.
  *
- * Members give each other `not-leader`, `leadership-lost`, `transferring`, `unreachable` and `name-in-use`. A
- * node handles these itself, so you see them only in logs or in a `cause`.
+ * A log or a `cause` can also show a reason that a node or a client handles itself, such as `not-leader`.
  */
 export type RefusalReason =
-  /** The node that was to carry out the request is not the leader, or not yet ready to act as one. */
-  | 'not-leader'
   /**
    * The request could not complete within its timeout at the current throughput, too many requests are
    * waiting, `maxPendingBytes` is reached, or there is no room for a new idempotency key. Retry after
    * `retryAfterMs`.
    */
   | 'overloaded'
-  /** A leadership transfer is in progress. */
-  | 'transferring'
-  /** Leadership changed, and the request will never commit. */
-  | 'leadership-lost'
   /** Another membership change did not end in time. */
   | 'conf-change-in-progress'
   /** The membership is no longer the basis of the change, such as the one at `expectedConfIndex`. */
@@ -47,8 +40,6 @@ export type RefusalReason =
   | 'not-a-voter'
   /** No target of a leadership transfer has confirmed that it can take over now. */
   | 'transferee-not-ready'
-  /** A member with the same name is running. */
-  | 'name-in-use'
   /** The idempotency key was used with a different command. Use a new key for each distinct command. */
   | 'idempotency-key-reused'
   /**
@@ -151,13 +142,19 @@ export type RefusalReason =
    * node, or once this one is ready.
    */
   | 'stale'
+
+/** The reasons that a node or a client handles itself, so that no call of the application fails with one. */
+export type PeerRefusalReason =
+  /** The node that was to carry out the request is not the leader, or not yet ready to act as one. */
+  | 'not-leader'
+  /** Leadership changed, and the request will never commit. */
+  | 'leadership-lost'
+  /** A leadership transfer is in progress. */
+  | 'transferring'
   /** The transport could not deliver the request to a peer. */
   | 'unreachable'
-
-/**
- * The reasons that only a peer receives. Its node handles them, so no call of the application fails with one.
- */
-export type PeerRefusalReason =
+  /** A member with the same name is running. */
+  | 'name-in-use'
   /** The peer does not recognize the sending process as a member of its cluster. */
   | 'unknown-sender'
   /** The sender cannot become a member with its credentials or address. */
