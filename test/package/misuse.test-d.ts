@@ -23,8 +23,8 @@ import type {
   Term,
   Transport,
 } from 'quorate-raft'
-import { type ClusterTransport, RaftNode, type StateMachine } from 'quorate-raft/cluster'
-import type { LocksClient } from 'quorate-raft/machines'
+import { type ClusterTransport, RaftNode, type RefusalReason, type StateMachine } from 'quorate-raft/cluster'
+import type { Fence, HeldLock, JobRun, Lock, LocksClient } from 'quorate-raft/machines'
 import { openNode } from 'quorate-raft/node'
 import type { TcpTransport } from 'quorate-raft/tcp'
 import type { Role } from '../../src/core/raft/role.ts'
@@ -220,3 +220,27 @@ void (locks.request('a', { ifAvailable: false }, ({ token }) => token) satisfies
 void (locks.request('a', { ifAvailable: true }, ({ token }) => token) satisfies Promise<number | null>)
 // @ts-expect-error -- the result is `null` if the lock is taken
 void (locks.request('a', { ifAvailable: true }, () => 1) satisfies Promise<number>)
+
+// Fences
+declare const held: HeldLock
+declare const frozen: Readonly<Lock>
+declare const run: JobRun
+declare const fenced: (fence: Fence) => void
+fenced(held)
+fenced(frozen)
+fenced(run)
+void locks.request('a', fenced)
+void locks.election('a').run(fenced)
+void locks.election('a').run((leadership: { token: number; signal: AbortSignal }) => leadership.token)
+// @ts-expect-error -- only the library creates a fence
+fenced({ token: held.token, signal: held.signal })
+// @ts-expect-error -- a copy of a lock is no fence
+fenced({ ...held })
+// @ts-expect-error -- a copy of a job's argument is no fence
+fenced({ ...run })
+
+// Refusals
+void ('timeout' satisfies RefusalReason)
+type PeerReason = 'not-leader' | 'leadership-lost' | 'transferring' | 'unreachable' | 'name-in-use'
+declare const exposedReason: Extract<RefusalReason, PeerReason>
+void (exposedReason satisfies never)

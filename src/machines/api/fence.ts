@@ -8,6 +8,16 @@
 import { argumentError, OptionsError, redacted } from '../../base/errors.ts'
 
 /**
+ * Distinguishes a fence from other objects with a token and a signal. The property exists only for the
+ * compiler. It is the getter of a class, so that `{ ...lock }` lacks it, and its key is a string, so that two
+ * copies of the package agree on it.
+ */
+declare class FenceBrand {
+  /** @hidden */
+  get '~fence'(): unknown
+}
+
+/**
  * The object that a lock, an election or a job gives to its callback, or a lock from `acquire`. Pass that
  * object itself as {@link MachineCallOptions.fence}, because a copy of it or its token is not a fence.
  *
@@ -37,7 +47,7 @@ import { argumentError, OptionsError, redacted } from '../../base/errors.ts'
  * lock-lost
  * ```
  */
-export interface Fence {
+export interface Fence extends FenceBrand {
   readonly token: number
   readonly signal: AbortSignal
 }
@@ -71,13 +81,15 @@ export function makeFence<Grant extends object>(
   machine: object,
   key: string,
   token: number,
-): Grant {
-  return Object.defineProperty(grant, condition, { value: [machineNameOf(machine), key, token] })
+): Grant & FenceBrand {
+  const value: FenceCondition = [machineNameOf(machine), key, token]
+  return Object.defineProperty(grant as Grant & FenceBrand, condition, { value })
 }
 
 /** Makes `target` the same fence as `source`. */
-export function copyFence<Target extends object>(target: Target, source: object): Target {
-  return Object.defineProperty(target, condition, { value: Reflect.get(source, condition) })
+export function copyFence<Target extends object>(target: Target, source: object): Target & FenceBrand {
+  const value: unknown = Reflect.get(source, condition)
+  return Object.defineProperty(target as Target & FenceBrand, condition, { value })
 }
 
 /** @throws OptionsError unless `fence` is a grant */

@@ -20,13 +20,14 @@ import { describeCause } from '../../../base/errors.ts'
 import { RefusedError } from '../../../common/api/errors.ts'
 import { sleep } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
+import type { Fence } from '../../api/fence.ts'
 import { checkJobResult, runCallback } from '../shared/callback.ts'
 import { checkOnRead } from '../shared/renewal.ts'
 import type { Grant } from './row.ts'
 import { maxErrorLength, type Outcome } from './table.ts'
 
 /** The argument of a job. Pass it as the `fence` of a command that must not outlast the attempt's lease. */
-export interface JobRun {
+export interface JobRun extends Fence {
   /**
    * The scheduled time, or the time of `trigger`, in milliseconds since the epoch by the cluster's time. All
    * attempts at a slot have the same value, so use the value in an idempotency key, together with the name of

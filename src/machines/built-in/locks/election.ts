@@ -9,7 +9,7 @@ import { refuseGenerator } from '../../../common/api/generators.ts'
 import { onAbort, sleep } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { LockLostError } from '../../api/errors.ts'
-import { copyFence } from '../../api/fence.ts'
+import { copyFence, type Fence } from '../../api/fence.ts'
 import { checkCallback } from '../shared/callback.ts'
 import { checkOnRead } from '../shared/renewal.ts'
 import { refuseOptions } from '../shared/writes.ts'
@@ -87,9 +87,7 @@ export interface Election<Value = unknown> {
    * a fatal error of the member, the reason is `stopped`, and the `cause` is that error
    * @throws CommandRejectedError (`too-many-waiters`) if the lock already has 10,000 requests
    */
-  run(
-    callback?: (leadership: { readonly token: number; readonly signal: AbortSignal }) => unknown,
-  ): Promise<void>
+  run(callback?: (leadership: Fence) => unknown): Promise<void>
   /**
    * Returns whether this process is the leader. Each call compares the lease with the clock, whereas a stored
    * result is stale after a pause of the process.

@@ -8,13 +8,13 @@ import { argumentError } from '../../../base/errors.ts'
 import { settlesWithin } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { LockLostError } from '../../api/errors.ts'
-import { makeFence } from '../../api/fence.ts'
+import { type Fence, makeFence } from '../../api/fence.ts'
 import { checkOnRead, Renewal } from '../shared/renewal.ts'
 import { onStopping, retryUntilStop, type StopSubscription } from '../shared/waiting.ts'
 import { type LockMachine, type LockMode, requestKey } from './table.ts'
 
 /** A granted lock. Pass it as the `fence` of a command that must run only while the lock is held. */
-export interface Lock {
+export interface Lock extends Fence {
   readonly name: string
   readonly mode: LockMode
   /**
@@ -48,7 +48,7 @@ export interface HeldLock extends Lock, AsyncDisposable {
   release(): Promise<void>
 }
 
-interface Grant extends Omit<Lock, 'signal'> {
+interface Grant extends Pick<Lock, 'name' | 'mode' | 'token'> {
   /** The id of the request. */
   readonly id: string
   readonly ttlMs: number
@@ -59,6 +59,7 @@ interface Grant extends Omit<Lock, 'signal'> {
 }
 
 export class Lease implements HeldLock {
+  declare readonly '~fence': unknown
   readonly name: string
   readonly mode: LockMode
   readonly token: number

@@ -6,7 +6,7 @@
 import { argumentError } from '../../../base/errors.ts'
 import { isObject } from '../../../base/validate.ts'
 import { assertNoGenerator, callbackAdvice, refuseGenerator } from '../../../common/api/generators.ts'
-import { copyFence } from '../../api/fence.ts'
+import { copyFence, type Fence } from '../../api/fence.ts'
 
 /**
  * Refuses the functions that return before their work is done, which would then run without the lease.
@@ -52,8 +52,8 @@ export function checkJobResult(result: unknown): void {
  * @param isAborted - tells whether the signal counts as aborted once the callback has returned
  * @throws the reason of `signal` if the callback may have given up
  */
-export async function runCallback<Fields extends object>(
-  callback: (argument: Fields & { readonly signal: AbortSignal }) => unknown,
+export async function runCallback<Fields extends { readonly token: number }>(
+  callback: (argument: Fields & Fence) => unknown,
   fields: Fields,
   signal: AbortSignal,
   isAborted: () => boolean = () => signal.aborted,

@@ -80,7 +80,7 @@ function factsIn(log: CommandLog) {
   return { done, triggers, starts, hasGoneBack }
 }
 
-interface Attempt extends Omit<JobRun, 'signal'> {
+interface Attempt extends Pick<JobRun, 'slot' | 'attempt' | 'token'> {
   readonly clock: VirtualClock
   /**
    * Set by a listener. Reading `signal.aborted` from another process would check the lease on behalf of a
