@@ -2,7 +2,7 @@
 
 import type { ScannedKey, WriteResult } from '../../machines/built-in/map/operations.ts'
 import type { Invocation } from '../command.ts'
-import { CommandError, toCommandError } from '../errors.ts'
+import { CommandError, interruptedError, toCommandError } from '../errors.ts'
 import { plural, printable, type Terminal, wrapQuoting } from '../terminal.ts'
 import type { PendingChange, RemoteMap } from './remote-map.ts'
 
@@ -23,6 +23,8 @@ export function toDeletion({ key, isRegistered }: Target): PendingChange {
 }
 
 interface WriteOptions {
+  /** What the operator has asked for. An import may also delete keys. */
+  readonly task: 'deletion' | 'import'
   /** Whether a key that exists with another value is changed. */
   readonly mayReplace: boolean
   /** Whether the command has made other changes before these. */
@@ -36,23 +38,23 @@ export function write(
   map: RemoteMap,
   operation: 'delete' | 'import',
   changes: readonly PendingChange[],
-  { mayReplace, hasBegun = false, stopsAtQuota = false }: WriteOptions,
+  { task, mayReplace, hasBegun = false, stopsAtQuota = false }: WriteOptions,
   terminal: Terminal,
 ): Promise<WriteResult & { readonly remaining: readonly PendingChange[] }> {
   const bytesOf = (some: readonly PendingChange[]): number => some.reduce((sum, one) => sum + one.bytes, 0)
+  const advice = `The ${task} is partial, and repeating the command completes it`
   return terminal.showProgress(operation === 'delete' ? 'Deleting' : 'Importing', async (progress) => {
     const total = { changed: 0, unchanged: 0, kept: [] as string[] }
     let doneCount = 0
     progress.total = bytesOf(changes)
     for (const batch of map.toBatches(changes)) {
       const result = await map.change(operation, batch, mayReplace).catch((error: unknown) => {
+        // Even the first batch may have been applied, because an interruption does not recall it.
+        if (terminal.signal.aborted && task === 'import') throw interruptedError(advice)
         const { code, message, reason } = toCommandError(error)
         if (stopsAtQuota && reason === 'quota-exceeded') return null
         if (doneCount === 0 && !hasBegun) throw error
-        throw new CommandError(
-          code,
-          `${message}. A part of the work is done, and the same command finishes it`,
-        )
+        throw new CommandError(code, `${message}. ${advice}`)
       })
       if (result === null) break
       doneCount += batch.length

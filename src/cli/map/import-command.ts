@@ -17,7 +17,7 @@ export const mapImportCommand: Commands = {
     options: ['overwrite', 'prune', 'dry-run', 'as', 'yes', ...connectionOptions],
     summary: 'Add the keys of an export, of etcd or of Consul to a map',
     details:
-      'FILE has the output of `map export`, `etcdctl get "" --prefix -w json` or `consul kv export`, and - is standard input. For etcd and Consul, pass --as. The whole file is checked before the first write. A key that exists with another value is kept, and the command then exits with 1. --overwrite asks if the file is an export of another map. --prune needs --overwrite and one complete export. It lists the keys to delete and asks, and deletes no registered key. It deletes last, unless the quota leaves no room for the import. The import is not atomic. After an interruption, repeat the command.',
+      'FILE has the output of `map export`, `etcdctl get "" --prefix -w json` or `consul kv export`, and - is standard input. For etcd and Consul, pass --as. The whole file is checked before the first write. A key that exists with another value is kept, and the command then exits with 1. --overwrite asks if the file is an export of another map. --prune needs --overwrite and one complete export. It lists the keys to delete and asks, and deletes no registered key. It deletes last, unless the import would leave less than a tenth of the quota free, or is refused by the quota. The import is not atomic. After an interruption, repeat the command.',
     example: 'map import flags flags.jsonl --overwrite --prune --dry-run',
     async run(invocation) {
       const { values } = invocation
@@ -32,12 +32,17 @@ export const mapImportCommand: Commands = {
 /** What an import does besides writing the file's keys. The operator must agree to all of it. */
 interface Plan {
   readonly deleted: readonly string[]
+  /**
+   * The deletions normally come last, so that readers find a renamed key under one of its names. But an
+   * import that filled the quota would have the application's writes refused too.
+   */
+  readonly deletesFirst: boolean
   readonly takenOver: ReadonlySet<string>
   readonly risks: readonly string[]
 }
 
 /** @param replaceable - the existing keys that the import may change, so none without `--overwrite` */
-function makePlan({ name }: RemoteMap, file: ImportFile, replaceable: readonly Target[]): Plan {
+function makePlan(map: RemoteMap, file: ImportFile, replaceable: readonly Target[]): Plan {
   const { changes, prunedPrefix, otherMaps } = file
   const deleted: string[] = []
   const takenOver = new Set<string>()
@@ -46,10 +51,18 @@ function makePlan({ name }: RemoteMap, file: ImportFile, replaceable: readonly T
     if (prunedPrefix !== undefined && !isRegistered && !changes.has(key)) deleted.push(key)
   }
   const risks = otherMaps.map(
-    (other) => `The file is an export of the map ${printable(other)}, not of ${printable(name)}.`,
+    (other) => `The file is an export of the map ${printable(other)}, not of ${printable(map.name)}.`,
   )
   if (takenOver.size > 0) risks.push(describeTakeover(takenOver.size))
-  return { deleted, takenOver, risks }
+
+  const existingKeys = new Set(replaceable.map(({ key }) => key))
+  const added = [...changes.values()].filter(({ key }) => !existingKeys.has(key))
+  const deletesFirst = deleted.length > 0 && !map.hasRoomFor(added)
+  if (deletesFirst)
+    risks.push(
+      'The quota has too little room for both the old and the new keys, so the deletions come first. Readers will miss keys until the import is complete.',
+    )
+  return { deleted, deletesFirst, takenOver, risks }
 }
 
 /**
@@ -62,7 +75,7 @@ async function importFile(map: RemoteMap, file: ImportFile, invocation: Invocati
   const mayReplace = values.overwrite === true
   const selection = prunedPrefix === undefined ? 'registered-keys' : 'keys'
   const existing = mayReplace ? await map.keys(prunedPrefix ?? '', selection) : []
-  const { deleted, takenOver, risks } = makePlan(map, file, existing)
+  const { deleted, deletesFirst, takenOver, risks } = makePlan(map, file, existing)
 
   for (const key of deleted) terminal.note(`delete ${printable(key)}`)
   const deletion = `${plural(deleted.length, 'key')} of ${printable(map.name)} will be deleted.`
@@ -73,18 +86,21 @@ async function importFile(map: RemoteMap, file: ImportFile, invocation: Invocati
     takenOver.has(change.key) ? { ...change, takesOver: true } : change,
   )
   const deletions = deleted.map((key) => toDeletion({ key, isRegistered: false }))
-  // The deletions come last, so that readers find a renamed key under one of its names, unless the keys to
-  // delete fill the quota.
+  const options = { task: 'import', mayReplace } as const
+  // The plan misses values that grow, and the writes of others. After a refusal, the deletions make room.
   const stopsAtQuota = deletions.length > 0
-  // An import that ran into the quota would have the application's writes refused too.
-  const existingKeys = new Set(existing.map(({ key }) => key))
-  const hasRoom = !stopsAtQuota || map.hasRoomFor(changes.filter(({ key }) => !existingKeys.has(key)))
-  const first = await write(map, 'import', hasRoom ? changes : [], { mayReplace, stopsAtQuota }, terminal)
-  const remaining = hasRoom ? first.remaining : changes
-  if (remaining.length > 0)
-    terminal.note('The quota leaves no room, so the deletions precede the rest of the import.')
-  const pruned = await write(map, 'delete', deletions, { mayReplace, hasBegun: first.changed > 0 }, terminal)
-  const rest = await write(map, 'import', remaining, { mayReplace, hasBegun: true }, terminal)
+  const first = await write(
+    map,
+    'import',
+    deletesFirst ? [] : changes,
+    { ...options, stopsAtQuota },
+    terminal,
+  )
+  if (first.remaining.length > 0)
+    terminal.note('The quota is reached, so the deletions precede the rest of the import.')
+  const pruned = await write(map, 'delete', deletions, { ...options, hasBegun: first.changed > 0 }, terminal)
+  const remaining = deletesFirst ? changes : first.remaining
+  const rest = await write(map, 'import', remaining, { ...options, hasBegun: true }, terminal)
   const changed = first.changed + rest.changed
   const unchanged = first.unchanged + rest.unchanged
   const kept = [...first.kept, ...rest.kept, ...pruned.kept]

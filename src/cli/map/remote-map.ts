@@ -139,6 +139,7 @@ export class RemoteMap {
   hasRoomFor(added: readonly PendingChange[]): boolean {
     const [{ machines, maxDataBytes }] = this.#members
     const usedBytes = machines.reduce((sum, { dataBytes }) => sum + dataBytes, 0)
+    // The quota counts memory, in which a row takes more than its key and value.
     const addedBytes = added.reduce((sum, { bytes }) => sum + bytes + 128, 0)
     return usedBytes + addedBytes <= 0.9 * (maxDataBytes ?? Infinity)
   }

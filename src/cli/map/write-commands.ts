@@ -72,7 +72,8 @@ export const mapWriteCommands: Commands = {
         ? confirmPrefix(map, invocation)
         : confirmKey(map, key, invocation))
       const changes = keys.map(toDeletion)
-      const { changed, kept } = await write(map, 'delete', changes, { mayReplace: true }, invocation.terminal)
+      const options = { task: 'deletion', mayReplace: true } as const
+      const { changed, kept } = await write(map, 'delete', changes, options, invocation.terminal)
       return {
         json: { deleted: changed, kept },
         lines: [

@@ -1,13 +1,15 @@
 /** The preview and the pruning of `quorate-raft map import`, and the slips that it refuses. */
 
 import * as fc from 'fast-check'
-import { map } from 'quorate-raft/machines'
+import { type MachineNode, map } from 'quorate-raft/machines'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { CommandError } from '../../../src/cli/errors.ts'
 import { RemoteMap } from '../../../src/cli/map/remote-map.ts'
 import { largeLength } from '../../../src/common/encoding/codecs.ts'
 import { storedValues } from '../../compatibility/stored-values.ts'
 import { anyValue, text } from '../../machines/any-value.ts'
 import { Member } from '../../node/nodes.ts'
+import type { CommandOptions } from '../../support/command.ts'
 import { MapCluster, maxCommandBytes } from './cluster.ts'
 
 const cluster = new MapCluster()
@@ -211,21 +213,123 @@ describe('--prune', () => {
     expect(spy.mock.calls.map(([operation]) => operation)).toEqual(['import', 'delete'])
   })
 
-  test('undoes a flood that has filled the quota', async () => {
-    const member = await Member.create('a')
-    await member.open({
-      stateMachine: undefined,
-      machines: { flags: map() },
-      maxDataBytes: 1_000_000,
-    } as never)
-    const out = (args: string, input = '') => cluster.out(`${args} --endpoints ${member.address}`, { input })
-    const value = 'x'.repeat(400_000)
-    await out('import flags -', lines({ key: 'a', value }, { key: 'b', value }))
-    const input = await out('export flags')
-    await out('delete flags --all --yes')
-    await out('import flags -', lines({ key: 'c', value }, { key: 'd', value }))
-    expect(await out(`${prune} --yes`, input)).toMatch(/Imported 2 keys.*Deleted 2 keys/s)
-    expect((await out('export flags')) === input).toBe(true)
+  /** Calls `observe` after each batch, with the number of batches so far. */
+  function afterEachBatch(observe: (count: number) => unknown): void {
+    const change = Reflect.get(RemoteMap.prototype, 'change')
+    let count = 0
+    const spy = vi.spyOn(RemoteMap.prototype, 'change').mockImplementation(async function (
+      this: RemoteMap,
+      ...args
+    ) {
+      const result = await change.apply(this, args)
+      await observe(++count)
+      return result
+    })
+    onTestFinished(() => spy.mockRestore())
+  }
+
+  test.each([
+    ['its first batch', 1],
+    ['its last write', 3],
+    ['its first deletion', 4],
+  ])(
+    'loses no renamed key if it is interrupted after %s, and a repetition completes it',
+    async (_title, batches) => {
+      const names = (prefix: string): string[] => Array.from({ length: 800 }, (_, i) => `${prefix}/${i}`)
+      await cluster.out('import flags -', { input: exportOf(names('old')) })
+      const input = exportOf(names('new'))
+      const interruption = new AbortController()
+      const sizes: number[] = []
+      afterEachBatch(async (count) => {
+        sizes.push((await cluster.entries('flags')).length)
+        if (count === batches) interruption.abort()
+      })
+
+      const { code, out, error } = await cluster.run(`${prune} --yes --json`, {
+        input,
+        signal: interruption.signal,
+      })
+      const message = 'Interrupted. The import is partial, and repeating the command completes it'
+      expect([code, JSON.parse(out)]).toEqual([130, { error: { code: 'ABORT_ERR', message } }])
+      expect(error).toContain(message)
+      await cluster.out(`${prune} --yes`, { input })
+      expect(Object.keys(await contents())).toEqual(names('new').toSorted())
+      expect(Math.min(...sizes)).toBe(800)
+    },
+  )
+
+  test('calls the import partial only if an error or an interruption follows the start of its writes', async () => {
+    await fill({ old: 0 })
+    const input = exportOf(['new'])
+    expect(await cluster.error(130, `${prune} --yes`, { input, signal: AbortSignal.abort() })).toBe(
+      'quorate-raft: Interrupted\n',
+    )
+    const failure = new CommandError('ERR_REFUSED', 'No leader')
+    const spy = vi.spyOn(RemoteMap.prototype, 'change').mockRejectedValue(failure)
+    onTestFinished(() => spy.mockRestore())
+    expect(await cluster.error(1, `${prune} --yes`, { input })).toMatch(/No leader\n$/)
+    spy.mockResolvedValueOnce({ changed: 1, unchanged: 0, kept: [] })
+    expect(await cluster.error(1, `${prune} --yes`, { input })).toContain('No leader. The import is partial')
+  })
+
+  describe('with a quota of 1 MB', () => {
+    const deletionsFirst = /so\s+the\s+deletions\s+come\s+first/
+
+    /** Returns an export whose values have these numbers of kilobytes. */
+    function exportWith(sizes: Record<string, number>): string {
+      const header = { format: 'quorate-map', version: 1, map: 'flags', prefix: '' }
+      const entries = Object.entries(sizes).map(([key, size]) => ({ key, value: 'x'.repeat(1000 * size) }))
+      return lines(header, ...entries, { end: true, count: entries.length })
+    }
+
+    async function startWith(sizes: Record<string, number>) {
+      const member = await Member.create('a')
+      const machines = { flags: map<string>(), orders: map<string>() }
+      const node = await member.open({ stateMachine: undefined, machines, maxDataBytes: 1_000_000 } as never)
+      const run = (args: string, options?: CommandOptions) =>
+        cluster.run(`${args} --endpoints ${member.address}`, options)
+      expect(await run('import flags -', { input: exportWith(sizes) })).toMatchObject({ code: 0 })
+      return { run, ...(node as unknown as MachineNode<typeof machines>).machines }
+    }
+
+    test('undoes a flood that has filled the quota, and says before it asks that it deletes first', async () => {
+      const { run } = await startWith({ c: 400, d: 400 })
+      const input = exportWith({ a: 400, b: 400 })
+      expect((await run(`${prune} --dry-run`, { input })).out).toMatch(deletionsFirst)
+      const refusal = await run(prune, { input })
+      expect([refusal.code, refusal.error]).toEqual([2, expect.stringMatching(deletionsFirst)])
+      expect((await run(`${prune} --yes`, { input })).out).toMatch(/Imported 2 keys.*Deleted 2 keys/s)
+      expect((await run('export flags')).out === input).toBe(true)
+    })
+
+    test.each([
+      [440, false],
+      [480, true],
+    ])('leaves a tenth of it to the application while it renames %i kB', async (size, deletesFirst) => {
+      const { run, orders } = await startWith({ old: size })
+      afterEachBatch(async () => {
+        await orders.set('order', 'x'.repeat(90_000))
+        await orders.delete('order')
+      })
+      const { code, error } = await run(`${prune} --yes`, { input: exportWith({ new: size }) })
+      expect([code, deletionsFirst.test(error)], error).toEqual([0, deletesFirst])
+    })
+
+    test('deletes before the rest of the import if values that grow reach it', async () => {
+      const { run } = await startWith({ a: 1, b: 1, old: 500 })
+      const input = exportWith({ a: 400, b: 400 })
+      const { code, out, error } = await run(`${prune} --yes --json`, { input })
+      expect([code, JSON.parse(out)]).toMatchObject([0, { imported: 2, unchanged: 0, deleted: 1 }])
+      expect(error).not.toMatch(deletionsFirst)
+      expect(error).toContain('the deletions precede the rest of the import')
+      expect((await run('export flags')).out === input).toBe(true)
+    })
+
+    test('fails if the file exceeds it even after the deletions', async () => {
+      const { run } = await startWith({ a: 1, b: 1, old: 1 })
+      const { code, error } = await run(`${prune} --yes`, { input: exportWith({ a: 600, b: 600 }) })
+      expect([code, error]).toEqual([1, expect.stringMatching(/First make room.*The import is partial/)])
+    })
   })
 
   const loose = lines({ key: 'b', value: 1 })
