@@ -98,8 +98,10 @@ test('the status and the log guide the rollout and the rollback of a faulty migr
   await expectStatus(a, 'release: b.', 'Start or upgrade those members, or roll back the others.')
   await nodeB.stop()
   nodeB = await open(b, faulty)
-  await expectStatus(a, 'has failed: invalid price')
-  expect(a.logs.error.join()).toContain('You can also roll back')
+  const rollback =
+    'You can also roll back, unless another migration of the release has completed, or the activation has raised the format level above what the earlier release reads'
+  await expectStatus(a, 'has failed: invalid price', rollback)
+  expect(a.logs.error.join()).toContain(rollback)
 
   await nodeB.stop()
   nodeB = await open(b, release())

@@ -149,7 +149,8 @@ function fail(instance: Instance, attempt: Attempt, { error, problem, fix }: Cau
   const advice =
     fix ??
     `Deploy a corrected migration with the same version and the name ${JSON.stringify(attempt.name)}. It must store the same shape; another shape needs a further migration`
-  const rollback = 'You can also roll back, unless another migration of the release has completed'
+  const rollback =
+    'You can also roll back, unless another migration of the release has completed, or the activation has raised the format level above what the earlier release reads'
   instance.failures.recordFailedMigration(attempt.version)
   instance.logError(`${message}. The data is unchanged. ${advice}. ${rollback}`, error)
   return toCandidate(toOutcome('failed'), [instance.name, 'discard', failureWrites(attempt, message), []])
