@@ -100,7 +100,7 @@ export interface Limits {
   readonly maxDeadLearners: number
   /** The size of the writes in flight above which no entries are accepted. */
   readonly maxUnwrittenBytes: number
-  /** With a lower level than the supported one, the node creates a cluster as an earlier release would. */
+  /** The highest format level of a new cluster. Tests lower it to imitate an earlier release. */
   readonly maxInitialFormatLevel: number
 }
 

@@ -302,10 +302,9 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly checksumIntervalMs?: number | undefined
   /**
-   * Keeps the cluster from activating a version of the application later than `holdVersion`, so
-   * that an upgrade can still be rolled back when all members run the new version.
-   * `activateVersion()` overrides the option.
-   * See {@link StateMachine.version}.
+   * Keeps the cluster from activating a version of the application later than `holdVersion`, so that an
+   * upgrade can still be rolled back when all members run the new version. `activateVersion()` overrides the
+   * option. It does not affect the format level of a new cluster. See {@link StateMachine.version}.
    * @defaultValue Infinity
    */
   readonly holdVersion?: number | undefined

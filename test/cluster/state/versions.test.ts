@@ -153,6 +153,48 @@ describe('an upgrade', () => {
     expect(node.status().version).toBe(2)
   })
 
+  clusterTest(
+    'is activated by `activateVersion` on a member that restarts after it has joined',
+    async (cluster) => {
+      await cluster.bootstrap(3, { ...at(2), holdVersion: 1 })
+      await cluster.join(4, 'learner')
+      expect(await (await cluster.restart(4)).activateVersion()).toBe(2)
+      expect(await cluster.converged()).toEqual(['migrated to 2'])
+    },
+  )
+
+  clusterTest('is activated by a program that calls `activateVersion` in a new cluster', async (cluster) => {
+    cluster.initialMembers = [1, 2, 3]
+    const run = async (id: number) =>
+      (await cluster.start(id, { ...at(2), holdVersion: 1 })).activateVersion()
+    expect(await Promise.all([1, 2, 3].map(run))).toEqual([2, 2, 2])
+    expect(await cluster.converged()).toEqual(['migrated to 2'])
+  })
+
+  clusterTest('is refused by a member whose cluster has not formed', async (cluster) => {
+    cluster.initialMembers = [1, 2, 3]
+    const node = await cluster.start(1, { ...at(2), holdVersion: 1 })
+    await expect(node.activateVersion()).rejects.toMatchObject({ code: 'ERR_REFUSED', reason: 'timeout' })
+  })
+
+  clusterTest('names the members that block `activateVersion` even without a quorum', async (cluster) => {
+    await cluster.bootstrap(3, { ...at(2), holdVersion: 1 })
+    await cluster.sleep(1000)
+    for (const id of [2, 3]) cluster.crash(id)
+    await expect((await cluster.restart(1)).activateVersion()).rejects.toMatchObject({
+      reason: 'version-blocked',
+      message: expect.stringMatching(/n2, n3|n3, n2/) as string,
+    })
+  })
+
+  clusterTest('can be rolled back in a cluster that was created with `holdVersion`', async (cluster) => {
+    const node = await cluster.bootstrap(3, { ...at(2), holdVersion: 1 })
+    await node.propose('a')
+    expect(node.status()).toMatchObject({ version: 1, formatLevel: 2 })
+    await upgrade(cluster, [1, 2, 3], at(1))
+    expect(await cluster.converged()).toEqual(['a'])
+  })
+
   for (const end of ['stop', 'crash'] as const)
     clusterTest(
       `is not activated by \`activateVersion\` just after the ${end} of a member`,

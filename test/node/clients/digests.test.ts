@@ -46,6 +46,16 @@ test("a client can neither read another caller's result nor pass for its command
   await expect(deposit('second')).rejects.toMatchObject(reused)
 })
 
+test.each([1, 1000])(
+  'a cluster that is created with `holdVersion: %i` refuses a forged retry',
+  async (holdVersion) => {
+    await using cluster = await startTestCluster({ ...options, holdVersion })
+    const { balances, limits } = (await cluster.leader()).machines
+    await balances.with({ idempotencyKey: 'k' }).increment('ada', 5)
+    await expect(limits.with({ idempotencyKey: 'k' }).increment(forgedKey, 5)).rejects.toMatchObject(reused)
+  },
+)
+
 test('after the activation, only a key from before it needs the prefix', async () => {
   await using cluster = await startTestCluster({ ...options, ...atFirstLevel })
   const leader = await cluster.leader()

@@ -106,6 +106,19 @@ test.each([1, 2])(
   },
 )
 
+test('`activateVersion` at the start of a new cluster sets no revision', async () => {
+  let offsetMs = 86_400_000
+  await using node = await openNode({
+    ...alone(),
+    clock: clockAt(() => offsetMs),
+    stateMachine: new ListMachine(),
+  })
+  expect(await node.activateVersion()).toBe(1)
+
+  offsetMs = 0
+  expect(Math.abs((await node.propose('a')).revision / 1000 - Date.now())).toBeLessThan(60_000)
+})
+
 test('a new cluster refuses commands while its time is beyond the year 2200', async () => {
   let offsetMs = 1e13
   await using node = await openNode({
