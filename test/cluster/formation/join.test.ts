@@ -380,3 +380,22 @@ clusterTest('a server is replaced under its old name, even if the old server ret
   expect(await roles(cluster)).toEqual(['n1 voter host-1', 'n2 voter host-2', 'n3 voter host-4'])
   expect(await cluster.converged()).toEqual(['a'])
 })
+
+clusterTest(
+  'a node starts if it is admitted and then removed between two requests to join',
+  async (cluster) => {
+    const leader = await bootstrapNamed(cluster)
+    // The leader adds the node, which learns nothing of that from the response.
+    cluster.intercept = async ({ type }, send) => {
+      if (type !== 'join') return send()
+      send().catch(() => {})
+      throw new Error('The response is lost')
+    }
+    const starting = start(cluster, 4, { join: ['host-1'], electionTimeoutMs: 4000 })
+    await cluster.until(() => leader.members().length === 4)
+    await cluster.sleep(500)
+    await leader.changeMembership({ remove: 'n4' })
+
+    expect((await starting).health()).toBe('removed')
+  },
+)
