@@ -142,8 +142,9 @@ export interface Evaluation {
 }
 
 /**
- * The evaluation of a retry, which the leader has not run. No entry has revision 0, so its effect is stale
- * everywhere, and no real effect has the counter 0.
+ * The evaluation of a command that the leader has not run, such as a retry. It accompanies an empty effect,
+ * which keeps the command's arguments out of the log. No real effect has the counter 0. No entry has revision
+ * 0, so a member of 1.0.0-rc.5, which does not know this value, finds the effect stale.
  */
 export const notEvaluated: Omit<Evaluation, 'checksum'> = {
   counter: 0,
@@ -151,7 +152,10 @@ export const notEvaluated: Omit<Evaluation, 'checksum'> = {
   context: { revision: 0, term: 0, timestamp: 0, elapsed: 0, version: 0 },
 }
 
-/** Returns whether the leader has run the command. The log of an earlier leader has a retry as it was sent. */
+/**
+ * Returns whether the leader has run the command. A leader of 1.0.0-rc.5 or earlier appends a retry as it was
+ * sent, without an evaluation.
+ */
 export function wasRun(evaluation: Evaluation | undefined): evaluation is Evaluation {
   return evaluation !== undefined && evaluation.counter !== notEvaluated.counter
 }

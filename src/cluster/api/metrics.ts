@@ -75,7 +75,7 @@ export interface Metrics {
   /**
    * Counter: with `machines`, the effects of commands that this node has found in the log and not applied.
    * Their commands were evaluated again. A few effects are skipped after the eviction of a client session. A
-   * larger number indicates a bug in quorate.
+   * larger number indicates a bug in quorate. Retries are not counted.
    * @experimental
    */
   readonly skippedEffects: number

@@ -5,6 +5,7 @@ import { defineMachine, map, table, type MachineNode } from 'quorate-raft/machin
 import { expect } from 'vitest'
 import { withInternals } from '../../../src/cluster/api/internals.ts'
 import { inNewSession } from '../../cluster/sessions.ts'
+import { atFirstLevel } from '../../support/format-level.ts'
 import { clusterTest, type NodeCluster } from '../../support/node-cluster.ts'
 import { accessOf, running, shortTimeouts, start } from '../cluster.ts'
 
@@ -28,6 +29,14 @@ const checksumIntervalMs = 100
 
 function mismatches(cluster: NodeCluster): unknown[] {
   return cluster.ids.flatMap((id) => cluster.host(id).eventsOf('stateMismatch'))
+}
+
+function logText(cluster: NodeCluster, id: number): string {
+  const { storage } = cluster.host(id)
+  const entries = storage.entries(storage.firstIndex(), storage.lastIndex() + 1, Infinity) as readonly Entry[]
+  return entries
+    .map((entry) => entry.type === 'EntryNormal' && new TextDecoder().decode(entry.data ?? undefined))
+    .join()
 }
 
 clusterTest('an edited command, rejection or initial value changes no earlier outcome', async (cluster) => {
@@ -293,20 +302,59 @@ clusterTest(
   },
 )
 
-clusterTest('the log has no argument of a retry', async (cluster) => {
-  const on = await start(cluster, release(1))
-  const deposit = (id: number, amount = 987_654_321) =>
-    on(id).account.with({ idempotencyKey: 'k' }).deposit(amount)
-  expect(await Promise.all([deposit(1), deposit(1)])).toEqual([987_654_320, 987_654_320])
-  expect(await deposit(2)).toBe(987_654_320)
-  await expect(deposit(2, 987_654_322)).rejects.toMatchObject({ reason: 'idempotency-key-reused' })
+for (const [level, options] of [
+  [1, atFirstLevel],
+  [2, {}],
+] as const)
+  clusterTest(`at format level ${level}, no log has an argument of a retry`, async (cluster) => {
+    const on = await start(cluster, release(1), options)
+    const deposit = (id: number, amount = 987_654_321) =>
+      on(id).account.with({ idempotencyKey: 'k' }).deposit(amount)
+    expect(await Promise.all([deposit(1), deposit(1)])).toEqual([987_654_320, 987_654_320])
+    expect(await deposit(2)).toBe(987_654_320)
+    await expect(deposit(2, 987_654_322)).rejects.toMatchObject({ reason: 'idempotency-key-reused' })
 
-  const { storage } = cluster.host(2)
-  const entries = storage.entries(storage.firstIndex(), storage.lastIndex() + 1, Infinity) as readonly Entry[]
-  const text = entries
-    .map((entry) => entry.type === 'EntryNormal' && new TextDecoder().decode(entry.data ?? undefined))
-    .join()
-  expect(text).toContain('987654320')
-  expect(text).not.toMatch(/98765432[12]/)
-  expect(cluster.node(2).metrics().skippedEffects).toBe(0)
+    for (const id of cluster.ids) {
+      expect(await on(id).account.get()).toBe(987_654_320)
+      expect(logText(cluster, id)).toContain('987654320')
+      expect(logText(cluster, id)).not.toMatch(/98765432[12]/)
+      expect(cluster.node(id).status().formatLevel).toBe(level)
+      expect(cluster.node(id).metrics().skippedEffects).toBe(0)
+    }
+    // A replay must skip the retries too.
+    await cluster.restart(3)
+    expect(await deposit(3)).toBe(987_654_320)
+    expect(await on(3).account.deposit(2)).toBe(987_654_321)
+  })
+
+clusterTest('the log has no argument of a retry in a client session', async (cluster) => {
+  await start(cluster, release(1))
+  const inSession = await inNewSession(cluster.node(1))
+  for (const id of cluster.ids) {
+    const outcome = await accessOf(cluster, id).node.propose(
+      ['account', 'deposit', 987_654_321],
+      {},
+      inSession,
+    )
+    expect(outcome).toMatchObject({ result: 987_654_320 })
+    expect(logText(cluster, id)).not.toContain('987654321')
+    expect(cluster.node(id).metrics().skippedEffects).toBe(0)
+  }
+})
+
+clusterTest('a retry runs with its arguments if the attempt in flight before it fails', async (cluster) => {
+  let runs = 0
+  const echo = defineMachine({
+    state: () => ({}),
+    commands: {
+      say(_, text: string) {
+        if (++runs === 1) throw new Error('A transient bug')
+        return text
+      },
+    },
+  })
+  const on = await start(cluster, { echo })
+  const say = () => on(1).echo.with({ idempotencyKey: 'k' }).say('hello')
+  expect(await Promise.allSettled([say(), say()])).toMatchObject([{ status: 'rejected' }, { value: 'hello' }])
+  expect(runs).toBe(2)
 })
