@@ -189,6 +189,19 @@ describe('the options', () => {
     await expect(openNode(new Config())).rejects.toMatchObject({ option: 'droppedNames' })
   })
 
+  test('need no `machines` if the getter of `droppedNames` returns nothing', async () => {
+    class Config {
+      readonly name = 'a'
+      readonly directory = temporaryDirectory()
+      readonly stateMachine = counter()
+      get droppedNames(): undefined {
+        return undefined
+      }
+    }
+    await using node = await openNode(new Config())
+    expect(await node.propose(1)).toMatchObject({ result: 1 })
+  })
+
   test('include the getters of a nested object', async () => {
     class WalConfig {
       get segmentSize(): number {
