@@ -98,3 +98,15 @@ export const searches: Readonly<Record<string, string>> = {
   openNode: 'api/quorate-raft/node/functions/openNode.html#opennode',
   'RawNode.propose': 'classes/RawNode.html#propose',
 }
+
+/**
+ * Queries with words that their page need not have. Some section of that page must be among the first
+ * results, so that a change of the wording does not fail the check.
+ */
+export const questions: Readonly<Record<string, string>> = {
+  'undo a mistaken import': 'guide/undo-a-mistake.html',
+  'how do I secure my cluster': 'guide/secure-a-cluster.html',
+  'what does ERR_WAL_LOCKED mean': 'reference/errors.html',
+  // No page has the last word.
+  'remove a member xyzzy': 'guide/membership.html',
+}

@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import MiniSearch, { type Options, type SearchOptions } from 'minisearch'
-import { searches } from './contents.ts'
+import { questions, searches } from './contents.ts'
 import { errorCodes } from './errors.ts'
 import { listFiles } from './files.ts'
 
@@ -16,13 +16,14 @@ export const options: Pick<Options, 'tokenize' | 'processTerm'> = {
   tokenize: (text) => [...text.split(/[\s\p{P}]+/u), ...(text.match(/\bERR_\w+/gi) ?? [])],
   // Drops filler words and common endings, so that "remove a member" matches "Removing a member".
   processTerm: (term) =>
-    /^(a|an|the|to|of|how|do|i)$/i.test(term)
+    /^(a|an|the|to|of|how|what|can|do|does|i|my|mean)$/i.test(term)
       ? null
       : term.toLowerCase().replace(/(?<=...)(ing|ed|es|e|s)$/, ''),
 }
 
 export const searchOptions: SearchOptions = {
-  combineWith: 'AND',
+  // A section that lacks a word still matches, and `filter` ranks it lower.
+  combineWith: 'OR',
   prefix: true,
   fuzzy: 0.1,
   boost: { title: 6, text: 1, titles: 1 },
@@ -40,10 +41,14 @@ export const searchOptions: SearchOptions = {
     if (/\/(guide|recipes)\//.test(page)) return isInPageTitle ? 5 : 3
     return isInPageTitle && /\/(classes|functions)\//.test(page) ? 4.5 : 1
   },
-  // A method or a property comes first if the query is its full name, such as `RawNode.propose`, in any case
-  // and with any punctuation. `boostDocument` sees one term at a time, so it cannot tell. MiniSearch sorts
-  // after it filters, which `checkSearch` verifies.
+  // `boostDocument` sees one term at a time, so this adjusts the scores that depend on all terms. MiniSearch
+  // sorts after it filters, which `checkSearch` verifies.
   filter: (result) => {
+    // A section with more words of the query comes first, whatever its other boosts.
+    result.score *= 10_000 ** result.queryTerms.length
+
+    // A method or a property comes first if the query is its full name, such as `RawNode.propose`, in any
+    // case and with any punctuation.
     const name = /\/(?:classes|interfaces)\/(\w+)\.html#(\w+)$/.exec(String(result.id))?.slice(1) ?? []
     // The terms have lost their endings.
     const stems = name.map((word) => word.toLowerCase().replace(/(?<=...)(ing|ed|es|e|s)$/, ''))
@@ -54,7 +59,7 @@ export const searchOptions: SearchOptions = {
 
 /**
  * Returns a line for each of `searches`, each error code and each method whose first result is wrong, and for
- * each exported class or function whose page is not among the first three results.
+ * each of `questions` and each exported class or function whose page is not among the first few results.
  */
 export async function checkSearch(outDir: string): Promise<string[]> {
   const chunks = join(outDir, 'assets/chunks')
@@ -65,7 +70,7 @@ export async function checkSearch(outDir: string): Promise<string[]> {
   const check = (query: string, expected: string, count: number): string[] => {
     const results = index.search(query).slice(0, count)
     const found = results.map(({ id }) => String(id))
-    if (found.some((id) => id.endsWith(expected))) return []
+    if (found.some((id) => id.endsWith(expected) || id.includes(`${expected}#`))) return []
     return [`The search for "${query}" finds ${found.join(', ') || 'nothing'} instead of ${expected}`]
   }
   const codes = errorCodes().map(({ name }) => name)
@@ -74,6 +79,7 @@ export async function checkSearch(outDir: string): Promise<string[]> {
     readFileSync(join(outDir, page), 'utf8').match(/(?<=<h3 id="\w+"[^>]*>)\w+(?=\(\))/g) ?? []
   return [
     ...Object.entries(searches).flatMap(([query, expected]) => check(query, expected, 1)),
+    ...Object.entries(questions).flatMap(([query, page]) => check(query, page, 5)),
     ...codes.flatMap((code) => check(code, `reference/errors.html#${code.toLowerCase()}`, 1)),
     ...exportPages.flatMap((page) => {
       const name = basename(page, '.html')
