@@ -5,7 +5,7 @@ export type RaftErrorCode =
   // Requests.
   /**
    * `RefusedError`: the request had no effect, so a retry is safe. Its `reason` says whether a retry can
-   * help.
+   * help. See `quorate-raft/docs/reference/errors.md#refusal-reasons`.
    */
   | 'ERR_REFUSED'
   /**

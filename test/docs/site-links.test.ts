@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { linkNames, linkTargets } from '../../tools/docs/api-links.ts'
-import { collectPages, pathOf } from '../../tools/docs/pages.ts'
+import { collectPages, errorsPage, linkGuidePaths, pathOf } from '../../tools/docs/pages.ts'
 
 test('the first mention of a type or a method links to its API page', () => {
   const paths = new Map([
@@ -24,4 +24,28 @@ test('the first mention of a type or a method links to its API page', () => {
 test('a page that the package names without a link is linked', () => {
   const { pages } = collectPages(['README.md'])
   expect(pages.get(pathOf('README.md'))).toContain('[Contributing](/contributing.md)')
+})
+
+test.each([
+  ['See docs/CONTRIBUTING.md.', 'See [Contributing](/contributing.md).'],
+  ['A log (docs/CONTRIBUTING.md)', 'A log ([Contributing](/contributing.md))'],
+  ['See\ndocs/CONTRIBUTING.md#layout.', 'See\n[Layout](/contributing.md#layout).'],
+  ['`a` or `quorate-raft/docs/CONTRIBUTING.md#layout`', '`a` or [Layout](/contributing.md#layout)'],
+  ['docs/CONTRIBUTING.md#err\\_x', '[Contributing](/contributing.md#err_x)'],
+])('the path of a guide in the doc comment %j becomes a link', (comment, linked) => {
+  expect(linkGuidePaths(comment)).toBe(linked)
+})
+
+test.each([
+  '```ts\n// docs/CONTRIBUTING.md\n```',
+  '`cat docs/CONTRIBUTING.md`',
+  '[docs/CONTRIBUTING.md](docs/CONTRIBUTING.md)',
+  'https://example.com/docs/CONTRIBUTING.md',
+])('the path in %j stays as it is', (comment) => {
+  expect(linkGuidePaths(comment)).toBe(comment)
+})
+
+test('the description of ERR_REFUSED links to the reasons', () => {
+  const page = collectPages([errorsPage]).pages.get(pathOf(errorsPage))
+  expect(page).toMatch(/request had no effect.*\]\([^)]*#[\w-]*reasons[\w-]*\)/)
 })

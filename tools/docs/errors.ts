@@ -34,6 +34,5 @@ export const refusalReasons = (): Member[] => membersOf('src/common/api/errors.t
 export function withErrorSections(page: string): string {
   const reasons = refusalReasons().map(({ name, text }) => `- \`${name}\`: ${text}\n`)
   const codes = errorCodes().map(({ name, text }) => `\n### ${name}\n\n${text}\n`)
-  const linked = codes.join('').replaceAll(/`quorate-raft\/docs\/(\S+)`/g, '[$1](../$1)')
-  return page.replace('\n## Error codes', (heading) => `\n${reasons.join('')}${heading}`) + linked
+  return page.replace('\n## Error codes', (heading) => `\n${reasons.join('')}${heading}`) + codes.join('')
 }

@@ -70,7 +70,7 @@ function convert(file: string, linked: Set<string>): string {
       return `]${lesson ?? `(${pathOf(target)}${anchor})`}`
     },
   )
-  if (file === errorsPage) return withErrorSections(converted)
+  if (file === errorsPage) return linkGuidePaths(withErrorSections(converted))
   return file === lessonsPage ? addLessonLinks(converted) : converted
 }
 
@@ -81,6 +81,25 @@ function withRepositoryLinks(text: string, directory: string): string {
     (_, file: string, anchor: string | undefined) =>
       `[${titleOf(readFileSync(file, 'utf8'))}](${posix.relative(directory, file)}${anchor ?? ''})`,
   )
+}
+
+/**
+ * A doc comment cannot link to a guide, so it gives the path, with or without an anchor, backticks and the name
+ * of the package. Turns each such path outside code and links into a link, whose text is the heading.
+ */
+export function linkGuidePaths(text: string): string {
+  const pathOrSkipped =
+    /(?<![\w/])(`?)(?:quorate-raft\/)?(docs\/[\w/-]+\.md)(?:#([\w\\-]+))?\1|^ *```[^]*?^ *```$|`[^`\n]*`|\[[^\]]*\]\([^)]*\)/gm
+  return text.replaceAll(pathOrSkipped, (match, _backtick, file?: string, escapedAnchor?: string) => {
+    if (file === undefined) return match
+    const page = readFileSync(file, 'utf8')
+    if (escapedAnchor === undefined) return `[${titleOf(page)}](${pathOf(file)})`
+
+    // TypeDoc escapes underscores.
+    const anchor = escapedAnchor.replaceAll('\\', '')
+    const heading = page.match(/(?<=^#+ ).+/gm)?.find((one) => slugify(one) === anchor)
+    return `[${heading ?? titleOf(page)}](${pathOf(file)}#${anchor})`
+  })
 }
 
 /**
