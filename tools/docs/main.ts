@@ -1,11 +1,11 @@
 /**
  * Builds the documentation site into docs/api: the guides, the API reference and the visualizer.
  *
- *   npm run docs                      builds it
- *   npm run docs -- --serve           also serves it on 127.0.0.1
+ *   npm run docs                      builds it, and checks its layout in Chromium
+ *   npm run docs -- --serve           builds it, and serves it on 127.0.0.1
  *   npm run docs -- --base /quorate/  builds it for that path of a web server
  *
- * Exits with 1 after a warning or a broken link, and with 2 for an unknown option or if its dependencies
+ * Exits with 1 after a warning or a failed check, and with 2 for an unknown option or if its dependencies
  * cannot be installed.
  */
 
@@ -48,6 +48,12 @@ if (!run('node ../../node_modules/ts7/bin/tsc')) process.exit(1)
 
 const { buildSite, outDir } = await import('./site.ts')
 const problems = await buildSite(values.base)
+// Those who only want to read the site need no Chromium.
+if (problems.length === 0 && values.serve !== true) {
+  console.log('Checking the layout on a narrow screen')
+  const { findWidePages } = await import('./narrow-screen.ts')
+  problems.push(...(await findWidePages(outDir, values.base)))
+}
 for (const problem of problems) console.error(problem)
 if (problems.length > 0) process.exit(1)
 

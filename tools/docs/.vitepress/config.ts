@@ -35,6 +35,11 @@ export default defineConfig({
   transformHtml: (html) => html.replace('vitepress-theme-appearance', storageKey),
   markdown: {
     anchor: { slugify },
+    // The theme lays out only fenced code blocks, so a long line in an indented one would widen the page.
+    config: (markdown) =>
+      markdown.core.ruler.push('fence_indented_code', ({ tokens }) => {
+        for (const token of tokens) if (token.type === 'code_block') token.type = 'fence'
+      }),
     theme: { light: 'github-light-high-contrast', dark: 'github-dark-default' },
   },
   vite: { build: { chunkSizeWarningLimit: 2000 } },
