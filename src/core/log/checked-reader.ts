@@ -1,6 +1,6 @@
-import { describeCause, describeValue } from '../../base/errors.ts'
+import { describeValue } from '../../base/errors.ts'
 import { isUint, isIndex, isObject, isIntegerAtLeast } from '../../base/validate.ts'
-import { StorageError } from '../errors.ts'
+import { StorageError, storageFailure } from '../errors.ts'
 import type { ByteCount, Entry, HardState, LogIndex, NodeId, Snapshot, Term } from '../types.ts'
 import { validateConfState, validateEntries, validateHardState, validateSnapshot } from '../validate.ts'
 import type { LogReader, StoredConfState } from './log-reader.ts'
@@ -139,10 +139,6 @@ function validateStoredEntries(entries: unknown, lo: LogIndex, hi: LogIndex): st
   if (problem !== null) return problem
   const { length } = entries as readonly Entry[]
   return length === 0 || length > hi - lo ? `it has ${length} entries instead of 1 to ${hi - lo}` : null
-}
-
-function storageFailure(call: string, cause: unknown): StorageError {
-  return new StorageError(`Storage failed in ${call}: ${describeCause(cause)}`, undefined, cause)
 }
 
 /** Returns the error for a storage result that violates the LogReader contract. */

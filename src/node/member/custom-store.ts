@@ -3,6 +3,7 @@
 import { resolve } from 'node:path'
 import { OptionsError, redacted } from '../../base/errors.ts'
 import { assertMethods } from '../../base/validate.ts'
+import { toStorageReader } from '../../cluster/api/storage-adapter.ts'
 import type { Embedding, StartedNode } from '../../cluster/operations/start.ts'
 import { readMetadata } from '../../cluster/peers/identity/metadata.ts'
 import type { Log } from '../../common/diagnostics/logger.ts'
@@ -35,11 +36,12 @@ export function customStore(options: Options, hasOnDiskState: boolean, log: Log)
     throw new OptionsError('directory', 'a path, because the state machine is on disk', directory, fix)
   }
   const path = directory === undefined ? null : resolve(directory)
+  const reader = toStorageReader(storage)
 
   return {
     // Later members are recorded only in the log, which the node has yet to read.
     recordedPeers() {
-      const members = readMetadata(storage, { name })?.cluster?.initialMembers
+      const members = readMetadata(reader, { name })?.cluster?.initialMembers
       return members?.flatMap((member) => (member.name === name ? [] : (member.address ?? []))) ?? null
     },
 
@@ -48,7 +50,8 @@ export function customStore(options: Options, hasOnDiskState: boolean, log: Log)
       (path === null ? null : checkDirectory({ name, directory: path }, path, isRemote)),
 
     async start(startNode) {
-      readMetadata(storage, { name, cluster })
+      // Refuses the storage of another cluster. The node itself does not know the name of its cluster.
+      readMetadata(reader, { name, cluster })
       const embedding: Embedding = { rejoin: null, onStarted: (node) => recordClusterName(node, cluster) }
       if (path === null) return startNode(storage, embedding)
       await runAsync(nodeFileSystem, prepareDirectory(path))

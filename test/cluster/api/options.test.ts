@@ -87,7 +87,9 @@ clusterTest('a Storage may have helpers that are named like methods of AsyncStor
 test('an AsyncStorage that extends a Storage is written asynchronously', () => {
   const methods = { write: vi.fn(), writeSnapshot: vi.fn(), writeConfState: vi.fn(), writeMetadata: vi.fn() }
   const storage = Object.assign(new MemStorage(), methods)
-  expect(toAsyncStorage(storage)).toBe(storage)
+  void toAsyncStorage(storage).writeMetadata(Uint8Array.of(1))
+  expect(methods.writeMetadata).toHaveBeenCalledOnce()
+  expect(storage.metadata()).toBeNull()
 })
 
 for (const names of [['load', 'commit'], ['begin', 'commit', 'rollback'], ['attachNode']])
