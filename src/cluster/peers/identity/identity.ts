@@ -51,7 +51,8 @@ export class Identity {
 
   /**
    * Reads the identity, or creates one in an empty storage.
-   * @throws OptionsError if the storage belongs to another node, or has a log but no identity
+   * @throws OptionsError if the storage belongs to another node, has a log but no identity, or has lost its
+   * log
    * @throws LogLostError if an earlier start found that this storage replaces a lost storage
    */
   static async open(options: Options, id: NodeId): Promise<Identity> {
@@ -78,15 +79,16 @@ export class Identity {
         'Restore the backup again, or delete the data to start without it',
       )
     }
-    // The name is recorded once the node knows a leader, so an initial member has bootstrapped before. A node
-    // that has joined may have recorded the name before its first entry, but it never bootstraps.
+    // An initial member with an empty log would bootstrap an empty cluster. The cluster's name shows that the
+    // member has had a log, because the name is recorded only once the member knows a leader. A node that has
+    // joined may have recorded the name before its first entry, but such a node never bootstraps.
     const isInitial = metadata?.cluster?.initialMembers.some((member) => member.id === id) === true
     if (isInitial && metadata?.clusterName !== undefined && isEmpty(storage)) {
       throw new OptionsError(
         'storage',
         'complete',
         'the metadata of a member without its log',
-        'Nothing was changed. Check the path of the log. If it is lost, delete the metadata too to rejoin the cluster, or restore a backup',
+        'Nothing was changed. Check the path of the log. If the log is lost and the other members have a leader, delete the metadata too, and this member rejoins. Otherwise see quorate-raft/docs/guide/storage-and-transport.md#replacing-a-storage',
       )
     }
 

@@ -29,7 +29,10 @@ export interface StoredIncarnations {
 export interface Metadata extends StoredIncarnations {
   readonly node: NodeId
   readonly name: string | null
-  /** The option `cluster` of a member on a custom storage. See `node/member/custom-store.ts`. */
+  /**
+   * The option `cluster` of `openNode` on a custom storage (`node/member/custom-store.ts`). It is absent until
+   * the member has known a leader, unless a restore has recorded it.
+   */
   readonly clusterName?: string | undefined
   /** A random id, by which peers notice that the storage was replaced. See `cluster-record.ts`. */
   readonly storageId: number
@@ -91,7 +94,7 @@ export function readMetadata(
     throw new StorageError('The metadata was not written by this version of RaftNode', bytes)
   assertFormatLevel('The stored data', metadata.cluster?.formatLevel ?? 1)
   assertOwner('id', metadata.node, owner.id)
-  assertOwner('name', metadata.name, owner.name)
+  assertOwner('name', metadata.name, owner.name, unnamedRestoreAdvice(bytes))
   if (metadata.clusterName !== undefined)
     assertOwner('cluster', metadata.clusterName, owner.cluster, otherClusterAdvice)
   return metadata
@@ -99,6 +102,16 @@ export function readMetadata(
 
 const otherClusterAdvice =
   'Check `cluster` and the path of the storage. To rename a cluster, start it under the old name, take a backup, and restore that into an empty storage'
+
+/**
+ * Returns the advice for a named member, if the metadata comes from a restore without `name`. Once a node
+ * with an id has run on the storage, another restore would lose its writes, so there is no such advice.
+ */
+export function unnamedRestoreAdvice(bytes: Uint8Array | null): string | undefined {
+  const metadata = bytes && parseMetadata(bytes)
+  if (metadata?.isFromBackup !== true || metadata.name !== null || metadata.incarnation !== undefined) return
+  return 'A backup was restored into this storage without `name`. Move the storage aside, with its snapshot directory if it has one, and call `restoreBackup` with `name` and an empty storage'
+}
 
 function assertOwner(
   option: string,
