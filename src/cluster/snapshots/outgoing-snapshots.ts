@@ -18,6 +18,7 @@ import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Applier } from '../state/applier.ts'
 import { logCompletion } from './log-completion.ts'
+import { retryDelayMs } from './snapshot-policy.ts'
 import { type SendResult, sendSnapshot, type TransferOptions } from './snapshot-sender.ts'
 import type { Snapshotter } from './snapshotter.ts'
 
@@ -39,6 +40,13 @@ export interface Capture {
   exclusively<T>(operation: () => Promise<T>): Promise<T>
 }
 
+/** The consecutive failed transfers to one follower. */
+interface Failures {
+  readonly count: number
+  /** How many of them failed because this node could not read the snapshot. */
+  readonly unreadable: number
+}
+
 /** A refusal or two are normal while a follower restarts or the leadership changes. */
 const failuresBeforeWarning = 3
 
@@ -49,8 +57,7 @@ export class OutgoingSnapshots {
   readonly #capture: Capture
   /** The latest message for each follower that is being sent a snapshot. */
   readonly #outgoing = new Map<NodeId, MsgSnap>()
-  /** The number of consecutive failed transfers to each follower. */
-  readonly #failedTransfers = new Map<NodeId, number>()
+  readonly #failedTransfers = new Map<NodeId, Failures>()
 
   constructor(options: Options, parts: SendingParts, snapshotter: Snapshotter, capture: Capture) {
     this.#options = options
@@ -94,9 +101,13 @@ export class OutgoingSnapshots {
       const summary = `sent the snapshot at index ${index} to node ${peer}`
       logCompletion(this.#options, summary, { peer, index }, startedAt)
     } else if (result.type === 'failed' && this.#isNeeded(message)) {
-      await this.#sendFailed(snapshot, to, result)
+      const { count, unreadable } = this.#countFailedTransfer(to, result.isUnreadable)
+      await this.#sendFailed(snapshot, to, result, count >= failuresBeforeWarning)
       // The core would retry at the first heartbeat after the report, but the cause is likely to last longer.
-      await tasks.sleep(electionTimeoutMs)
+      // Each attempt after a failed read costs a whole new snapshot, so those attempts back off.
+      await tasks.sleep(
+        result.isUnreadable ? retryDelayMs(electionTimeoutMs, unreadable - 1) : electionTimeoutMs,
+      )
     }
     const status = result.type === 'sent' ? 'finish' : 'failure'
     if (this.#isNeeded(message)) core.request((raw) => raw.reportSnapshot(to, status))
@@ -142,14 +153,15 @@ export class OutgoingSnapshots {
     snapshot: Snapshot,
     follower: NodeId,
     { error, isUnreadable }: Extract<SendResult, { type: 'failed' }>,
+    keepsFailing: boolean,
   ): Promise<void> {
     const { log } = this.#options
     const { core, peers } = this.#parts
     const { index } = snapshot
     const peer = peers.nameOf(follower)
-    const problem = `could not send the snapshot at index ${index} to node ${peer}: ${withoutFix(error)}`
+    // The index is only a field, because the logger suppresses a repetition only if its message is the same.
+    const problem = `could not send a snapshot to node ${peer}: ${withoutFix(error)}`
     const fields = { peer, index, err: error }
-    const keepsFailing = this.#countFailedTransfer(follower) >= failuresBeforeWarning
 
     // A snapshot that a newer snapshot has replaced may be unreadable only because its data has been deleted.
     const isDamaged = isUnreadable && index >= (this.#snapshotter.latest?.index ?? 0)
@@ -163,15 +175,16 @@ export class OutgoingSnapshots {
     await this.#snapshotter.markUnreadable(snapshot)
   }
 
-  /** Records a failed transfer, and returns how many transfers to that follower have failed in a row. */
-  #countFailedTransfer(follower: NodeId): number {
+  /** Records a failed transfer, and returns the failures since that follower's last success. */
+  #countFailedTransfer(follower: NodeId, isUnreadable: boolean): Failures {
     const counts = this.#failedTransfers
     // The followers that have caught up or left are forgotten, so the map does not grow.
     for (const id of counts.keys()) if (!this.#mayNeedSnapshot(id)) counts.delete(id)
 
-    const count = (counts.get(follower) ?? 0) + 1
-    counts.set(follower, count)
-    return count
+    const { count, unreadable } = counts.get(follower) ?? { count: 0, unreadable: 0 }
+    const failures = { count: count + 1, unreadable: isUnreadable ? unreadable + 1 : unreadable }
+    counts.set(follower, failures)
+    return failures
   }
 
   /**

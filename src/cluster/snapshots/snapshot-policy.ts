@@ -130,9 +130,14 @@ export class SnapshotPolicy {
     }
   }
 
-  /** Delays the next attempt after a failure. The delay doubles with each of the `earlierFailures`. */
+  /** Delays the next attempt after a failure. */
   delayRetry(earlierFailures: number): void {
     const { clock, electionTimeoutMs } = this.#options
-    this.#retryAt = clock.now() + Math.min(electionTimeoutMs * 2 ** earlierFailures, maxRetryDelayMs)
+    this.#retryAt = clock.now() + retryDelayMs(electionTimeoutMs, earlierFailures)
   }
+}
+
+/** Returns the delay after a failure of the snapshot store. It doubles with each of the `earlierFailures`. */
+export function retryDelayMs(electionTimeoutMs: number, earlierFailures: number): number {
+  return Math.min(electionTimeoutMs * 2 ** earlierFailures, maxRetryDelayMs)
 }
