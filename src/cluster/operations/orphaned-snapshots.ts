@@ -6,15 +6,21 @@
 
 import { OptionsError } from '../../base/errors.ts'
 import { sleep } from '../../common/time/async.ts'
+import type { SnapshotStore } from '../../storage/snapshot-store.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import type { ResolvedNodeOptions } from '../api/resolve-options.ts'
 import { type Description, discover } from '../formation/discovery.ts'
 import { hasCluster, isEmpty } from '../peers/identity/metadata.ts'
+import { WatchedStore } from '../snapshots/watched-store.ts'
 
 const problem = 'an empty storage whose `snapshotStore` has snapshots'
 
-export async function hasOrphanedSnapshots(storage: AsyncStorage): Promise<boolean> {
-  return isEmpty(storage) && !hasCluster(storage) && (await storage.snapshotStore?.isEmpty?.()) === false
+/** @param store - the storage's snapshot store, or a wrapper of it */
+export async function hasOrphanedSnapshots(
+  storage: AsyncStorage,
+  store: SnapshotStore | undefined,
+): Promise<boolean> {
+  return isEmpty(storage) && !hasCluster(storage) && (await store?.isEmpty?.()) === false
 }
 
 export function orphanedSnapshotsError(): OptionsError {
@@ -30,7 +36,8 @@ export function orphanedSnapshotsError(): OptionsError {
  */
 export async function assertNoOrphanedSnapshots(options: ResolvedNodeOptions): Promise<void> {
   const { name, storage, seeds, clock, log } = options
-  if (!(await hasOrphanedSnapshots(storage))) return
+  const store = storage.snapshotStore && new WatchedStore(options, storage.snapshotStore)
+  if (!(await hasOrphanedSnapshots(storage, store))) return
   // A cluster from a restore or a recovery may lack the data of a node that it does not list.
   const hasData = ({ cluster, members }: Description): boolean =>
     cluster.origin === undefined || members.some((member) => member.name === name)
