@@ -37,6 +37,7 @@ describe('FileSnapshotStore', () => {
   test('locks its directory until it is closed', async () => {
     const directory = temporaryDirectory()
     const store = await FileSnapshotStore.open({ directory })
+    expect(await store.isEmpty()).toBe(true)
     const ref = await store.save([body])
     expect(ref).toHaveLength(40)
     expect(await errorCodeOf(FileSnapshotStore.open({ directory }))).toBe('ERR_WAL_LOCKED')
@@ -45,12 +46,14 @@ describe('FileSnapshotStore', () => {
     for (const call of [
       store.save([body]),
       store.prune(null),
+      store.isEmpty(),
       store.delete(ref),
       collect(store.read(ref)),
     ].map(errorCodeOf))
       expect(await call).toBe('ERR_WAL_CLOSED')
     const next = await FileSnapshotStore.open({ directory })
     deepStrictEqual(await collect(next.read(ref)), body)
+    expect(await next.isEmpty()).toBe(false)
     await next.close()
   })
 

@@ -132,12 +132,22 @@ clusterTest('a follower that was paused reads its heartbeats before it campaigns
   expect(host.eventsOf('electionStarted')).toEqual([])
 })
 
+for (const method of ['snapshot', 'lastIndex'])
+  clusterTest(`a follower stops with a StorageError if storage.${method}() throws`, async (cluster) => {
+    const leader = await cluster.bootstrap(3, { snapshots: { everyEntries: 1, minRatio: 0 } })
+    Object.assign(cluster.host(2).storage, { [method]: () => BigInt('unreadable') })
+    await leader.propose('a')
+    expect(await cluster.failure(2)).toMatchObject({ code: 'ERR_STORAGE', cause: { name: 'SyntaxError' } })
+  })
+
 for (const method of ['lastIndex', 'firstIndex', 'term'])
   clusterTest(`a node stops if storage.${method}() throws`, async (cluster) => {
     const node = await cluster.bootstrap(3)
     Object.assign(cluster.host(1).storage, { [method]: () => BigInt('unreadable') })
     const proposal = outcomeOf(node.propose('a'))
-    expect((await cluster.failure(1)).message).toContain('unreadable')
+    const error = await cluster.failure(1)
+    expect(error.message).toContain('unreadable')
+    expect(error).toMatchObject({ code: 'ERR_STORAGE', cause: { name: 'SyntaxError' } })
     await proposal
     expect(node.status().state).toBe('stopped')
     await node.stop()

@@ -4,11 +4,11 @@ import { once } from 'node:events'
 import { createReadStream, existsSync, readdirSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
-import { MemNetwork, MemStorage, MemTransport } from 'quorate-raft'
+import { type AsyncStorage, MemNetwork, MemStorage, MemTransport } from 'quorate-raft'
 import { connect } from 'quorate-raft/client'
 import { RaftNode } from 'quorate-raft/cluster'
 import { type MachineNode, map } from 'quorate-raft/machines'
-import { recoverCluster, restoreBackup } from 'quorate-raft/node'
+import { inspectLog, recoverCluster, restoreBackup } from 'quorate-raft/node'
 import { FileSnapshotStore } from 'quorate-raft/wal'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
@@ -112,6 +112,119 @@ test('does not record the name of a cluster in which it has found no leader', as
   const members = { a: a.address, b: await freeAddress() }
   await (await open(a, { storage, members, cluster: 'pord' })).stop()
   await expect(open(a, { storage, members, cluster: 'prod' })).resolves.toBeDefined()
+})
+
+describe('the name of the cluster', () => {
+  const metadataOf = (storage: AsyncStorage) =>
+    JSON.parse(Buffer.from(storage.metadata()!).toString()) as Record<string, unknown>
+
+  /** Leaves the metadata of 1.0.0-rc.5. */
+  function forgetName(storage: AsyncStorage): Promise<void> {
+    return storage.writeMetadata(
+      Buffer.from(JSON.stringify({ ...metadataOf(storage), clusterName: undefined })),
+    )
+  }
+
+  test('is adopted by a storage without one, unless the peers reject it', async () => {
+    const [a, b] = [await Member.create('a'), await Member.create('b')]
+    const storage = customStorage()
+    const options = { members: { a: a.address, b: b.address }, cluster: 'prod' }
+    const [first] = await Promise.all([open(a, { ...options, storage }), open(b, options)])
+    await first.propose(5)
+    await first.stop()
+    await forgetName(storage)
+
+    const mistyped = await open(a, { ...options, storage, cluster: 'pord' })
+    await until(() => a.logs.warn.some((message) => message.includes('pord')), 'the rejection')
+    await mistyped.stop()
+    const corrected = await open(a, { ...options, storage })
+    expect(await corrected.read(null)).toBe(5)
+    await corrected.stop()
+    expect(metadataOf(storage)['clusterName']).toBe('prod')
+  })
+
+  test('can be corrected after a first start that could not listen, and after a rejected join', async () => {
+    const [a, b] = [await Member.create('a'), await Member.create('b')]
+    const [first, joiner] = [{ storage: customStorage() }, { storage: customStorage(), join: [a.address] }]
+    const server = createServer().listen(Number(a.address.split(':')[1]), '127.0.0.1')
+    await once(server, 'listening')
+    await expect(open(a, { ...first, cluster: 'pord' })).rejects.toMatchObject({
+      code: 'ERR_TRANSPORT_LISTEN',
+    })
+    await once(server.close(), 'close')
+    await (await open(a, { ...first, cluster: 'prod', join: [b.address] })).propose(5)
+
+    await expect(open(b, { ...joiner, cluster: 'pord', joinTimeoutMs: 100 })).rejects.toMatchObject({
+      code: 'ERR_JOIN',
+    })
+    expect(await (await open(b, { ...joiner, cluster: 'prod' })).read(null)).toBe(5)
+  })
+
+  test('is kept by `RaftNode.start`, and by the offline functions without `cluster`', async () => {
+    const [a, storage] = [await Member.create('a'), customStorage()]
+    const transport = () => new MemTransport(new MemNetwork(), { address: 'a' })
+    const withTransport = { storage, listen: undefined, tcp: undefined }
+    const node = await open(a, { ...withTransport, transport: transport(), cluster: 'prod' })
+    await node.propose(5)
+    await node.stop()
+    const options = {
+      name: 'a',
+      storage,
+      transport: transport(),
+      stateMachine: counter(),
+      logger: false,
+    } as const
+    await (await RaftNode.start(options)).stop()
+    await inspectLog({ name: 'a', storage })
+    await recoverCluster({ name: 'a', storage, acceptDataLoss: true })
+
+    await expect(open(a, { ...withTransport, transport: transport() })).rejects.toMatchObject({
+      option: 'cluster',
+    })
+    expect(await (await open(a, { storage, cluster: 'prod' })).read(null)).toBe(5)
+  })
+
+  test('must be valid in the offline functions', async () => {
+    const options = { storage: customStorage(), cluster: '' }
+    const refusal = { code: 'ERR_INVALID_OPTION', option: 'cluster' }
+    await expect(inspectLog(options)).rejects.toMatchObject(refusal)
+    await expect(recoverCluster({ ...options, acceptDataLoss: true })).rejects.toMatchObject(refusal)
+    await expect(restoreBackup({ ...options, backup: [] })).rejects.toMatchObject(refusal)
+  })
+})
+
+test.each(['metadata', 'snapshot', 'lastIndex'])(
+  'reports a failed %s() as a StorageError',
+  async (method) => {
+    const [a, intact] = [await Member.create('a'), customStorage()]
+    await (await open(a, { storage: intact })).stop()
+    const cause = new Error('database is locked')
+    const storage = {
+      ...intact,
+      [method]() {
+        throw cause
+      },
+    }
+    const failure = { name: 'StorageError', code: 'ERR_STORAGE', cause }
+    await expect(open(a, { storage })).rejects.toMatchObject(failure)
+    await expect(inspectLog({ name: 'a', storage })).rejects.toMatchObject(failure)
+    await expect(recoverCluster({ storage, acceptDataLoss: true })).rejects.toMatchObject(failure)
+    if (method !== 'snapshot')
+      await expect(restoreBackup({ name: 'a', storage, backup: [] })).rejects.toMatchObject(failure)
+  },
+)
+
+test('a node with an id starts on a restore without `name`, which is then not to be repeated', async () => {
+  const [a, storage] = [await Member.create('a'), customStorage()]
+  const source = await open(a)
+  await source.propose(5)
+  await restoreBackup({ storage, backup: source.backup() })
+  await source.stop()
+  const transport = new MemTransport(new MemNetwork())
+  const node = await RaftNode.start({ id: 1, storage, transport, stateMachine: counter(), logger: false })
+  expect((await node.propose(1)).result).toBe(6)
+  await node.stop()
+  await expect(open(a, { storage })).rejects.toThrow('Use the storage that belongs to this node')
 })
 
 test('leaves the storage to the caller, after a failed start and after a stop', async () => {
