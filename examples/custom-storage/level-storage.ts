@@ -1,5 +1,5 @@
 import { constants, existsSync } from 'node:fs'
-import { type FileHandle, open, readdir, readFile, writeFile } from 'node:fs/promises'
+import { type FileHandle, mkdir, open, readFile, realpath, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { ClassicLevel } from 'classic-level'
@@ -50,12 +50,11 @@ class Checksum {
   }
 }
 
-/** Returns whether LevelDB's log ends like a whole write, whose last bytes are those of the state. */
-async function endsWithWholeWrite(directory: string): Promise<boolean> {
-  const names = existsSync(directory) ? await readdir(directory) : []
-  const name = names.toSorted().findLast((each) => each.endsWith('.log'))
-  return name !== undefined && /"checksum":\d+}$/.test(await readFile(join(directory, name), 'latin1'))
-}
+/**
+ * The real paths of the open databases. LevelDB refuses a second open in one process too, but then closes a
+ * descriptor of its lock file, which releases the POSIX lock that keeps other processes out.
+ */
+const openPaths = new Set<string>()
 
 /**
  * An `AsyncStorage` on LevelDB.
@@ -84,19 +83,27 @@ export class LevelStorage implements AsyncStorage {
   /**
    * Opens or creates the database. LevelDB locks the directory, and syncs the writes that it recovers.
    * @throws an error with the code `LEVEL_CORRUPTION` if the database is damaged, also at every later call
+   * @throws an error with the code `LEVEL_LOCKED` if this thread has the database open. If another process
+   * has, that error is the `cause`
    */
   static async open(directory: string): Promise<LevelStorage> {
-    const wasWhole = await endsWithWholeWrite(directory) // Opening the database deletes that log.
-    const database: Database = new ClassicLevel(directory, { valueEncoding: 'view' })
-    await database.open()
+    await mkdir(directory, { recursive: true })
+    const path = await realpath(directory)
+    if (openPaths.has(path))
+      throw Object.assign(new Error(`Cannot open ${directory}: it is already open`), { code: 'LEVEL_LOCKED' })
+    openPaths.add(path)
+
+    const database: Database = new ClassicLevel(path, { valueEncoding: 'view' })
     let countFile: FileHandle | undefined
     try {
-      countFile = await open(join(directory, 'write-count'), constants.O_RDWR | constants.O_CREAT)
+      await database.open()
+      countFile = await open(join(path, 'write-count'), constants.O_RDWR | constants.O_CREAT)
       const storage = new LevelStorage(database, countFile)
-      await storage.#load(wasWhole)
+      await storage.#load()
+      database.once('closed', () => openPaths.delete(path))
       return storage
     } catch (error) {
-      await Promise.all([database.close(), countFile?.close()])
+      await Promise.all([database.close(), countFile?.close()]).finally(() => openPaths.delete(path))
       throw error
     }
   }
@@ -173,9 +180,9 @@ export class LevelStorage implements AsyncStorage {
     await this.#countFile.datasync()
   }
 
-  async #load(wasWhole: boolean): Promise<void> {
+  async #load(): Promise<void> {
     const records = new Map(await this.#database.iterator().all())
-    const state = await this.#verify(records, wasWhole)
+    const state = await this.#verify(records)
     this.#writeCount = state?.writeCount ?? 0
     await this.#storeCount(this.#writeCount)
     if (state === null) return
@@ -197,7 +204,7 @@ export class LevelStorage implements AsyncStorage {
   }
 
   /** Returns the state, or `null` if the database is new. Throws if `records` are not what was written. */
-  async #verify(records: ReadonlyMap<string, Uint8Array>, wasWhole: boolean): Promise<State | null> {
+  async #verify(records: ReadonlyMap<string, Uint8Array>): Promise<State | null> {
     const directory = this.#database.location
     // LevelDB deletes a damaged log once it has read it, so later starts need a record of the damage.
     const marker = join(directory, 'damaged')
@@ -211,13 +218,11 @@ export class LevelStorage implements AsyncStorage {
     const stateBytes = records.get('state')
     const stored = stateBytes && (JSON.parse(new TextDecoder().decode(stateBytes)) as State)
     const countText = await this.#countFile.readFile('utf8')
-    const lostWrites = Number(countText) - (stored?.writeCount ?? 0)
     const hasBadRecord = (await readFile(join(directory, 'LOG'), 'utf8')).includes('; Corruption: ')
     if (hasBadRecord && countText === '') await fail('its log has a bad record')
-    // A log that ends within its last write counts as torn. A torn write may also leave a bad record, but
-    // such a write has not been counted.
-    const mayBeCutShort = !wasWhole && !hasBadRecord
-    if (!(lostWrites <= (mayBeCutShort ? 1 : 0))) await fail('completed writes are missing')
+    // A write is counted only after its sync, so one that a crash has torn is not missed here.
+    const hasAllWrites = (stored?.writeCount ?? 0) >= Number(countText)
+    if (!hasAllWrites) await fail('completed writes are missing')
 
     if (stored === undefined) return records.size === 0 ? null : fail('its state is missing')
     for (const [key, value] of records) if (key !== 'state') this.#checksum.update(put(key, value))

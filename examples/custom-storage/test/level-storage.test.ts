@@ -4,6 +4,7 @@ import {
   readFileSync,
   rmSync,
   statSync,
+  symlinkSync,
   truncateSync,
   writeFileSync,
 } from 'node:fs'
@@ -13,6 +14,7 @@ import { ClassicLevel } from 'classic-level'
 import { storageSuite } from 'quorate-raft/testing'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { entriesOf, fill, joint, write } from '../../../src/testing/storage-suite/helpers.ts'
+import { TestProcess } from '../../../tools/support/processes.ts'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { LevelStorage } from '../level-storage.ts'
 
@@ -140,9 +142,16 @@ test('fails every start after damage in a table', async () => {
   await expectDamaged(directory)
 })
 
-test('fails every start after the loss of the log', async () => {
-  const { directory, log } = await createDatabase(3)
-  rmSync(log)
+test.each<[string, (log: string) => void]>([
+  ['deleted', (log) => rmSync(log)],
+  ['emptied', (log) => truncateSync(log)],
+  ['cut short', (log) => truncateSync(log, statSync(log).size - 1)],
+])('fails every start after a log that holds only the last vote is %s', async (_, lose) => {
+  const { directory } = await createDatabase(1)
+  const storage = await open(directory) // Starts a new log.
+  await write(storage, { hardState: { term: 2, vote: 3, commit: 0 } })
+  await storage.close()
+  lose(fileOf(directory, '.log'))
   await expectDamaged(directory)
 })
 
@@ -154,12 +163,40 @@ test.each<[string, number, (log: string, lastWriteAt: number) => void]>([
 ])('opens and continues after a torn write that %s', async (_, lastIndex, tear) => {
   const { directory, log, lastWriteAt } = await createDatabase(3)
   tear(log, lastWriteAt)
+  // The crash came before the torn write was counted.
+  writeFileSync(join(directory, 'write-count'), String(lastIndex).padStart(16, '0'))
   for (const index of [lastIndex, lastIndex + 1]) {
     const storage = await open(directory)
     expect(storage.lastIndex()).toBe(index)
     await write(storage, { entries: entriesOf([1], index + 1) })
     await storage.close()
   }
+})
+
+test('opens after a crash between a write and its count', async () => {
+  const { directory } = await createDatabase(3)
+  writeFileSync(join(directory, 'write-count'), '2'.padStart(16, '0'))
+  const storage = await open(directory)
+  expect(storage.lastIndex()).toBe(3)
+  await storage.close()
+})
+
+test('keeps its lock after it has refused a second open in the same process', async () => {
+  const earlier = await open()
+  const { directory } = earlier
+  await earlier.close()
+  const storage = await open(directory)
+  onTestFinished(() => storage.close())
+  await earlier.close()
+
+  const link = join(temporaryDirectory(), 'link')
+  symlinkSync(directory, link, 'junction')
+  for (const path of [directory, link])
+    await expect(open(path)).rejects.toMatchObject({ code: 'LEVEL_LOCKED' })
+
+  const program = `new (require('classic-level').ClassicLevel)(process.argv[1]).open()`
+  const other = new TestProcess(['--eval', program, directory], { cwd: import.meta.dirname })
+  expect((await other.result()).error).toContain('LEVEL_LOCKED')
 })
 
 test('opens a database without a checksum, and protects it from its next write on', async () => {
