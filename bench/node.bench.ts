@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { bundleBaseline } from './node/baseline.ts'
 import { type BurstResult, burstRows, burstTargets, measureBurst } from './node/burst.ts'
 import { renderChart } from './node/chart.ts'
-import { buildLibraries, variants } from './node/libraries.ts'
+import { buildLibraries, onSqlite, variants } from './node/libraries.ts'
 import {
   measureLog,
   measureRestart,
@@ -32,7 +32,16 @@ import {
 } from './node/throughput.ts'
 import { type Benchmark, logProgress, type Row, type Target } from './report.ts'
 
-export const partNames = ['throughput', 'burst', 'overload', 'sweep', 'restart', 'log', 'snapshot'] as const
+export const partNames = [
+  'throughput',
+  'burst',
+  'overload',
+  'sweep',
+  'restart',
+  'log',
+  'snapshot',
+  'storage',
+] as const
 
 export interface NodeOptions {
   readonly parts: readonly (typeof partNames)[number][]
@@ -69,6 +78,8 @@ const quick = {
   logMb: 100,
 }
 const smallDatabaseMb = 10
+const storageWorkloads = new Set(['1x100B', '64x100B'])
+const storagePlan = { ...full, turnMs: 500, leadInMs: 200, warmUpMs: 500, compileMs: 3000 }
 
 export function nodeBenchmark(options: NodeOptions): Benchmark<NodeResult> {
   return { run: (report) => run(options, report), rows, targets }
@@ -91,6 +102,12 @@ async function run(options: NodeOptions, report: (result: NodeResult) => void): 
       for (const sweep of sweeps) results.push(await measureSweep(sweep, plan))
       for (const result of results) report(result)
       if (options.chart !== undefined) writeFileSync(options.chart, renderChart(results))
+    } else if (part === 'storage') {
+      const libraries = [...(await buildLibraries(['quorate'])), onSqlite]
+      for (const workload of workloads.filter(({ name }) => storageWorkloads.has(name))) {
+        const samples = await runTurns(libraries, workload, options.quick ? quick : storagePlan)
+        report({ bench: 'node', part: 'throughput', workload, samples })
+      }
     } else {
       const libraries = await buildLibraries(options.libraries)
       for (const workload of workloads.filter(({ name }) => options.workloads.includes(name))) {

@@ -22,6 +22,9 @@ export const variants = {
   heap: { command: node, settings: { liveObjects: 1_000_000 } },
 } satisfies Record<string, Omit<Library, 'name'>>
 
+/** quorate with its log in the `SqliteStorage` of examples/custom-storage. */
+export const onSqlite: Library = { name: 'sqlite', command: node, settings: { isOnSqlite: true } }
+
 const goLibraries = ['dragonboat', 'hashicorp']
 
 export const libraryNames: readonly string[] = ['quorate', ...goLibraries, ...Object.keys(variants)]

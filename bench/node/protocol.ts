@@ -29,6 +29,8 @@ export interface NodeSettings {
   readonly commands?: 'bytes' | 'objects' | 'keyed'
   /** Only for quorate: the number of other objects in the heap. */
   readonly liveObjects?: number
+  /** Only for quorate: whether the log is in the example's `SqliteStorage`, in place of the WAL. */
+  readonly isOnSqlite?: boolean
   /** Only for quorate: the duration of `apply`. */
   readonly applyMs?: number
   /** Only for a client of quorate: the timeout of its calls. */

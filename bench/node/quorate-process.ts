@@ -3,20 +3,20 @@
 import { randomUUID } from 'node:crypto'
 import { bytesCodec } from 'quorate-raft/cluster'
 import { openNode } from 'quorate-raft/node'
+import { SqliteStorage } from '../../examples/custom-storage/sqlite-storage.ts'
 import { nextObject, nextPayload, offer, runFor } from './load.ts'
 import type { Status } from './protocol.ts'
 import { serve, settings, versions } from './serve.ts'
 import { type Command, CountingMachine } from './state-machine.ts'
 
-const { commands: kind = 'bytes', liveObjects = 0, applyMs = 0, ...options } = settings
+const { commands: kind = 'bytes', liveObjects = 0, applyMs = 0, isOnSqlite, directory, ...options } = settings
 /** Exported so that it stays alive. */
 export const heap: object[] = Array.from({ length: liveObjects }, (_, id) => ({ id, name: `object-${id}` }))
 const stateMachine = new CountingMachine(applyMs)
-const node = await openNode<Command, void, null, number>({
-  ...options,
-  stateMachine,
-  ...(kind === 'bytes' && { codecs: { command: bytesCodec } }),
-})
+const common = { ...options, stateMachine, ...(kind === 'bytes' && { codecs: { command: bytesCodec } }) }
+const node = isOnSqlite
+  ? await openNode<Command, void, null, number>({ ...common, storage: new SqliteStorage(directory) })
+  : await openNode<Command, void, null, number>({ ...common, directory })
 const next = kind === 'bytes' ? nextPayload : nextObject
 
 await serve(versions, {

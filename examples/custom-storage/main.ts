@@ -1,19 +1,19 @@
 /**
- * Runs the members `a`, `b` and `c` of a cluster on LevelDB, or only the named ones.
+ * Runs the members `a`, `b` and `c` of a cluster on SQLite, or only the named ones.
  *
  * Usage: node main.ts [NAME...]
  */
 
 import { map } from 'quorate-raft/machines'
 import { openNode } from 'quorate-raft/node'
-import { LevelStorage } from './level-storage.ts'
+import { SqliteStorage } from './sqlite-storage.ts'
 
 const { DATA = '.data/custom-storage', MEMBERS, CLUSTER_SECRET } = process.env
 const onOneHost = { a: '127.0.0.1:7100', b: '127.0.0.1:7101', c: '127.0.0.1:7102' }
 const members = MEMBERS === undefined ? onOneHost : (JSON.parse(MEMBERS) as Record<string, string>)
 
 async function runMember(name: string): Promise<void> {
-  const storage = await LevelStorage.open(`${DATA}/${name}`)
+  const storage = new SqliteStorage(`${DATA}/${name}`)
   const node = await openNode({
     name,
     members,
@@ -21,8 +21,8 @@ async function runMember(name: string): Promise<void> {
     storage,
     machines: { flags: map<boolean>() },
     onStopped: () => storage.close(),
-  }).catch(async (error: unknown) => {
-    await storage.close()
+  }).catch((error: unknown) => {
+    storage.close()
     throw error
   })
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => void node.stop())

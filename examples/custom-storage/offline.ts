@@ -5,14 +5,14 @@
 
 import { createReadStream } from 'node:fs'
 import { inspectLog, recoverCluster, restoreBackup } from 'quorate-raft/node'
-import { LevelStorage } from './level-storage.ts'
+import { SqliteStorage } from './sqlite-storage.ts'
 
 const { DATA = '.data/custom-storage' } = process.env
 const [command, name, file] = process.argv.slice(2)
 const usage = 'Usage: node offline.ts inspect NAME | recover NAME | restore NAME FILE'
 if (name === undefined) throw new Error(usage)
 
-const storage = await LevelStorage.open(`${DATA}/${name}`)
+const storage = new SqliteStorage(`${DATA}/${name}`)
 try {
   if (command === 'inspect') {
     const { lastTerm, lastIndex } = await inspectLog({ name, storage })
@@ -27,5 +27,5 @@ try {
     throw new Error(usage)
   }
 } finally {
-  await storage.close()
+  storage.close()
 }

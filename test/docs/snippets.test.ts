@@ -1,7 +1,8 @@
-import { writeFileSync } from 'node:fs'
+import { cpSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, test } from 'vitest'
+import { freePorts } from '../../tools/support/ports.ts'
 import { readSource, repository, repositoryFiles } from '../../tools/support/repository.ts'
 import { spawnSync } from '../../tools/support/sync-processes.ts'
 import { useProject } from './project.ts'
@@ -118,7 +119,7 @@ test.each([
   expect(result).toEqual({ status: 0, stdout: `${expected}\n`, stderr: '' })
 })
 
-// The storage of the guide rewrites and syncs its whole file for each of the suite's thousands of writes.
+// The storage of the guide syncs each of the suite's thousands of writes.
 const suiteTimeoutMs = 600_000
 /** Applies `QUORATE_SEED` to the properties of a child process. */
 const seedSetup = pathToFileURL(join(repository, 'test/support/vitest/seed.ts')).href
@@ -133,6 +134,28 @@ test.each([...snippets, ...copiedPrograms].filter(({ file }) => file.endsWith('.
   },
   suiteTimeoutMs,
 )
+
+test('the test for transports of the guide also delivers over HTTP, and names a missing setPeer', async () => {
+  const filter = (path: string) => !path.endsWith('/test')
+  cpSync(join(repository, 'examples/custom-transport'), join(project, 'http'), { recursive: true, filter })
+  const code = guideProgram('transport.test.ts')
+    .replace(/new MemTransport\(.*/, 'new HttpTransport(addressOf(id))')
+    .replace('7200 + ids.indexOf(id)', `${JSON.stringify(await freePorts(4))}[ids.indexOf(id)]`)
+  function runOneTest(program: string, timeoutMs: number): string {
+    const options = program.replace('wait:', `timeoutMs: ${timeoutMs}, $&`)
+    writeFileSync(
+      join(project, 'http/guide.ts'),
+      `import { HttpTransport } from './http-transport.ts'\n${options}`,
+    )
+    return runNode(
+      ['--test-reporter=tap', '--test-name-pattern=only to its recipient', 'http/guide.ts'],
+      project,
+    ).stdout
+  }
+
+  expect(runOneTest(code, 20_000)).toMatch(/^# pass 1\n# fail 0$/m)
+  expect(runOneTest(code.replace(/.*\.setPeer\(.*/, ''), 100)).toMatch(/did not arrive.*`setPeer`/)
+})
 
 test.each(excerpts)('$location is an excerpt of $source', ({ source, code }) => {
   const indentation = /^ +/gm

@@ -45,6 +45,7 @@ export const snippets: readonly Snippet[] = blocks.filter(({ code }) => !excerpt
 
 /** The example programs that a reader of the guides copies beside the code blocks of those guides. */
 export const copiedPrograms: readonly Pick<Snippet, 'file' | 'code'>[] = repositoryFiles(
+  'examples/custom-storage/sqlite-storage.ts',
   'examples/raw-node/*.ts',
   'examples/raft-node/*.ts',
   'examples/rollout/*.ts',

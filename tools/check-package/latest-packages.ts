@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { freePorts } from '../support/ports.ts'
+import { checkCustomStorage } from './custom-storage.ts'
 import { type Project, run } from './project.ts'
 
 const setUpPage = 'docs/guide/getting-started.md'
@@ -49,6 +49,10 @@ class ReaderProject {
 
   write(file: string, text: string): void {
     writeFileSync(join(this.#cwd, file), text)
+  }
+
+  edit(file: string, change: (code: string) => string): void {
+    this.write(file, change(readFileSync(join(this.#cwd, file), 'utf8')))
   }
 
   /** Saves the code block that names `file` in a comment. */
@@ -127,13 +131,12 @@ const checks: Record<string, (project: ReaderProject) => unknown> = {
   },
   async 'examples/custom-storage/README.md'(project) {
     project.copyExample('custom-storage')
-    // The default ports of the example may be in use.
-    const [port] = await freePorts(1)
-    const command = `npx quorate-raft health --endpoints 127.0.0.1:${port}`
-    const output = await project.sh(`
-      MEMBERS='{"a":"127.0.0.1:${port}"}' node custom-storage/main.ts & trap "kill $!" EXIT
-      for i in $(seq 30); do ${command} && break; sleep 1; done`)
-    assert.match(output, /a is ready/)
+    project.edit('custom-storage/main.ts', (code) =>
+      code
+        .replace(/import \{ SqliteStorage.*/, "import { LevelStorage } from './level-storage.ts'")
+        .replace('new SqliteStorage', 'await LevelStorage.open'),
+    )
+    await checkCustomStorage((line) => project.sh(line))
   },
 }
 

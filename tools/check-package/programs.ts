@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { checkCustomStorage } from './custom-storage.ts'
 import { type Project, run } from './project.ts'
 
 /** A block that names its file, and the output that follows it before the next block of code. */
@@ -25,5 +26,7 @@ export async function checkPrograms({ folder }: Project): Promise<void> {
   assert.match(await node('many-groups/main.ts'), /^\d+ messages in \d+ batches$/m)
   assert.notEqual(await node('raw-node/follower-read.ts'), '')
   assert.match(await node('--test-reporter=tap', 'raft-node/seats.test.ts'), /^# fail 0$/m)
+  await checkCustomStorage((line) => run('sh', ['-c', line], cwd))
+  assert.match(await node('custom-storage/offline.ts', 'inspect', 'a'), /^last entry: term [1-9]/)
   await run('sh', ['tls/make-certificates.sh', 'orders', 'member:a'], cwd)
 }

@@ -2,10 +2,10 @@
 
 import { map } from 'quorate-raft/machines'
 import { openNode, type TlsFiles } from 'quorate-raft/node'
-import { LevelStorage } from '../level-storage.ts'
+import { SqliteStorage } from '../sqlite-storage.ts'
 
 const { NAME, DATA, MEMBERS, TLS } = process.env
-const storage = await LevelStorage.open(`${DATA}/${NAME}`)
+const storage = new SqliteStorage(`${DATA}/${NAME}`)
 const node = await openNode({
   name: NAME!,
   members: JSON.parse(MEMBERS!) as Record<string, string>,

@@ -1,6 +1,6 @@
 /** Follows docs/guide/storage-and-transport.md with real processes. */
 
-import { renameSync, symlinkSync, writeFileSync } from 'node:fs'
+import { renameSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { build } from 'esbuild'
@@ -20,14 +20,12 @@ async function setUp() {
   const root = temporaryDirectory()
   const example = resolve('examples/custom-storage')
   // A bundle restarts much faster than the TypeScript sources.
-  symlinkSync(join(example, 'node_modules'), join(root, 'node_modules'))
   await build({
     entryPoints: ['main.ts', 'offline.ts', 'test/member-process.ts'].map((file) => join(example, file)),
     outdir: root,
     entryNames: '[name]',
     outExtension: { '.js': '.mjs' },
     bundle: true,
-    external: ['classic-level'],
     platform: 'node',
     format: 'esm',
   })

@@ -48,9 +48,9 @@ const cases: readonly StorageCase[] = [
 
 /**
  * Registers tests of the `Storage` or `AsyncStorage` contract. They cannot make a write fail, or verify that
- * a sync reaches the physical disk or that the storage syncs when it opens. They find a race between
- * overlapping writes only by chance. Without the crash hooks, they cannot see a missing transaction, sync or
- * `await`.
+ * a sync reaches the physical disk or that the storage syncs when it opens. They never open a storage twice
+ * at once, so they cannot see a missing lock. They find a race between overlapping writes only by chance.
+ * Without the crash hooks, they cannot see a missing transaction, sync or `await`.
  *
  * The tests write entries of up to 4 MiB and batches of up to 10 MiB. If the storage has a cache with higher
  * limits, lower them for the suite. A correct storage that syncs can take a minute, and can exceed Vitest's

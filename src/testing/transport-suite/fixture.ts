@@ -7,8 +7,9 @@ import { AbsentPartError, type TestCase } from '../runner.ts'
 /** Creates the transports for one test of {@link transportSuite}. */
 export interface TransportNetwork {
   /**
-   * Returns an unstarted transport for node `id` that can reach the other nodes. It is called again to
-   * restart a stopped node, and must then reuse the node's address.
+   * Returns an unstarted transport for node `id` that can reach the other nodes, so give it their addresses,
+   * for example with `setPeer`. It is called again to restart a stopped node, and must then reuse the node's
+   * address.
    */
   readonly open: (id: NodeId) => Transport | PromiseLike<Transport>
   /** Releases the network's resources after all its transports have stopped. */
@@ -227,8 +228,12 @@ export class TransportFixture {
       })
     } catch (error) {
       this.check()
+      const hint =
+        to.received.length === 0
+          ? '. Check that `open` gives each transport the addresses of the other ids, for example with `setPeer`'
+          : ''
       throw new ConformanceError(
-        `${missing.length} of ${messages.length} messages did not arrive at node ${to.id}, including ${show(missing[0])}`,
+        `${missing.length} of ${messages.length} messages did not arrive at node ${to.id}, including ${show(missing[0])}${hint}`,
         undefined,
         undefined,
         error,
