@@ -52,7 +52,7 @@ export class AttachedMachines implements Host {
       propose: calls.propose,
       read: (call, options, details) => {
         if (options?.consistency === 'local') this.#localQueries.add(call)
-        if (details?.failsIfMigrating === true) this.#logTime.backdate(call, details.waitedMs)
+        if (details?.waitedMs !== undefined) this.#logTime.backdate(call, details.waitedMs)
         return calls.read(call, options, details)
       },
       barrier: (options) => attached.barrier(options),

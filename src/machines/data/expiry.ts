@@ -1,4 +1,7 @@
-/** The clocks by which things expire: `elapsed`, `elapsed` with downtime, and leader time (ADR 0024). */
+/**
+ * The clocks by which things expire: `elapsed`, `elapsed` with downtime, and leader time (ADR 0024). The
+ * function {@link overdueTest} decides whether a query omits a key that its timer has not deleted yet.
+ */
 
 import type { ClusterTime } from '../../common/api/state-machine.ts'
 import { metaWrite, readMeta } from './meta.ts'
@@ -156,8 +159,9 @@ export interface LoggedTime {
 }
 
 /**
- * Returns the test by which a query regards a due time as overdue. A local query decides by `estimate`. Any
- * other decides by the log, and first waits for it if the present time could lead to another result.
+ * Returns the test that decides whether a query omits a key, from the due time of the key's timer. A local
+ * query decides by `estimate`. Any other decides by `log`, and first waits for a recent command if the key is
+ * overdue only by the present time. The test then throws, as `assertRecent` does.
  */
 export function overdueTest(store: Store, estimate: number, log?: LoggedTime): (dueAt: number) => boolean {
   const decided = log === undefined ? estimate : log.elapsed + recordedDowntime(store)

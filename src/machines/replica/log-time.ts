@@ -1,10 +1,14 @@
 /**
- * The time by which a linearizable query omits an overdue key: that of the applied log (ADR 0024).
+ * Provides the time of the applied log, by which `overdueTest` (data/expiry.ts) decides whether a
+ * linearizable query omits a key (ADR 0024).
  *
  * A member's own estimate of the time will not do. A new leader continues from the last command when it
  * applies that command, so its time can be far behind the estimate, and it would find the key again. The time
  * in the log never decreases, but it advances only with commands. A query that meets a key which is overdue
  * only by the estimate therefore waits for a command, which this member proposes.
+ *
+ * A command is dated by its proposal. Its time is as old as its commit was slow, so a command that has just
+ * been applied may be too old for a query.
  */
 
 import type { NodeEnvironment } from '../../cluster/raft-node.ts'
@@ -21,13 +25,15 @@ const retryMs = 100
 export class LogTime {
   readonly #node: MachineHandle
   readonly #environment: NodeEnvironment
-  /** When each query first met such a key. A query that used the present time could wait forever. */
+  /**
+   * When each query first needed a command. If each run of a query needed the time of that run, a list over
+   * keys that keep expiring would never end under slow commits.
+   */
   readonly #beganAt = new WeakMap<MachineCall, number>()
   /** When the latest command was proposed, unless it has failed. Like `#beganAt`, a monotonic time. */
   #askedAt = -Infinity
   /** When the latest applied command was proposed. The log has at least the leader's time of that moment. */
   #answeredAt = -Infinity
-  #latencyMs = 0
   #cancelPause: (() => void) | null = null
 
   constructor(node: MachineHandle, environment: NodeEnvironment) {
@@ -36,12 +42,9 @@ export class LogTime {
     environment.lifecycle.onStopped(() => this.#cancelPause?.())
   }
 
-  /**
-   * Lets a client's retry use the command of its first attempt. Otherwise each would need a later one. A
-   * client of an earlier release is assumed to have waited for as long as the latest command took.
-   */
-  backdate(call: MachineCall, waitedMs: number = this.#latencyMs): void {
-    if (waitedMs > 0) this.#beganAt.set(call, this.#environment.config.clock.now() - waitedMs)
+  /** Lets a client's retry use the command of its first attempt. Otherwise each would need a later one. */
+  backdate(call: MachineCall, waitedMs: number): void {
+    this.#beganAt.set(call, this.#environment.config.clock.now() - waitedMs)
   }
 
   /** Returns the time in the log, for one run of a query. */
@@ -52,6 +55,8 @@ export class LogTime {
   }
 
   /**
+   * Lets a query continue if a command that serves it has been applied. Otherwise proposes such a command,
+   * unless one is in flight.
    * @throws RefusedError (`migrating`) if the query must wait. The node then runs it again, and clients retry
    * this reason in every release
    */
@@ -67,14 +72,14 @@ export class LogTime {
   async #ask(): Promise<void> {
     const { config, lifecycle, reads } = this.#environment
     const { clock } = config
-    const askedAt = (this.#askedAt = clock.now())
+    const askedAt = clock.now()
+    this.#askedAt = askedAt
     this.#cancelPause?.()
     // The proposal is deferred, because the query runs within a pass of the node.
     await nextTurn(clock)
     try {
       await this.#node.propose(fireTimers, { priority: 'high' })
       this.#answeredAt = Math.max(this.#answeredAt, askedAt)
-      this.#latencyMs = clock.now() - this.#answeredAt
     } catch {
       // A later command serves the queries of this one too.
       if (this.#askedAt !== askedAt || !lifecycle.isRunning) return

@@ -17,7 +17,7 @@ import type { Instance } from './instance.ts'
 /**
  * Returns a copy of the result, which refers to the tables only if the machine borrows bytes.
  * @param version - the version in effect
- * @param logTime - decides which timers are overdue. Without it, this member's estimate of the time does
+ * @param logTime - the time by which timers are overdue. The default is this member's estimate
  * @throws RefusedError if the query must wait for `logTime`
  * @throws UsageError if a schema rejects an argument
  * @throws CommandRejectedError if the query throws a rejection, and HandlerError if the query fails in any

@@ -224,7 +224,9 @@ export class ClientConnection implements ChannelListener {
       // would use up the limits of the connection and of the session.
       case 'query': {
         this.#checkCall(request, call)
-        const details = { failsIfMigrating: true, waitedMs: request.waitedMs }
+        const { waitedMs } = request
+        if (waitedMs !== undefined) assertInteger('waitedMs', waitedMs, 0)
+        const details = { failsIfMigrating: true, waitedMs }
         return machines.call('queries', call, { signal, timeoutMs, consistency }, details)
       }
       case 'command': {

@@ -2,7 +2,7 @@
  * Reads and writes the keys of a map for the handlers in map.ts, with their revisions, events and timers.
  *
  * A key is **overdue** if its time to live has ended, but its timer has not removed it yet. Commands and
- * queries treat such a key as missing, queries only after a margin (replica/query.ts). values.ts defines
+ * queries treat such a key as missing, queries only after a margin (data/expiry.ts). values.ts defines
  * stored and packed values.
  */
 
