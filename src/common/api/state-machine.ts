@@ -164,8 +164,8 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    * Runs a read-only query. Asynchronous queries may overlap each other, but no command is applied until they
    * have completed.
    *
-   * A query receives no time, so pass `node.time().elapsed` in it if necessary. That estimate can be far too
-   * low just after a start. If a deadline must be enforced, check it in a command.
+   * A query receives no time, so check a deadline in a command, against the time in its
+   * {@link ApplyContext}.
    */
   query?(query: Query, context: VersionContext): QueryResult | PromiseLike<QueryResult>
   /**
