@@ -66,6 +66,19 @@ callerTest('at a stop, a listener of the signal can write the key', async (_, st
   expect(await other.machines.values.get('a')).toBe('offline')
 })
 
+callerTest('at a stop, a listener of the signal cannot bring the registration back', async (_, start) => {
+  const [caller, other] = await start(machines)
+  const { values } = caller.machines
+  const registration = await values.register('a', 1)
+  const calls = Promise.withResolvers<unknown>()
+  registration.signal.addEventListener('abort', () =>
+    calls.resolve(Promise.allSettled([registration.unregister(), values.register('a', 2)])),
+  )
+  await caller.stop()
+  expect(await calls.promise).toMatchObject([{ status: 'fulfilled' }, { reason: { reason: 'stopped' } }])
+  expect(await other.machines.values.get('a')).toBeUndefined()
+})
+
 callerTest('a stop deletes no key that was taken over, and leaves none in flight', async (cluster, start) => {
   const [caller, other] = await start(machines)
   const { values } = caller.machines
