@@ -22,7 +22,8 @@ export interface RegisterOptions {
    * play no part.
    *
    * The quota never refuses a renewal, but renewals cost disk writes. An idle process adds eight log entries
-   * per `ttlMs`, and each further process of that map adds four.
+   * per `ttlMs`, and each further process of that map adds four. However long `ttlMs` is, the log gets an
+   * entry at least every five seconds.
    * @defaultValue 10,000
    */
   readonly ttlMs?: number | undefined

@@ -6,6 +6,9 @@ export interface SetOptions {
    * Deletes the key after this many milliseconds, never earlier. The time also passes while the cluster is
    * down, and the age of a restored backup counts too. A later write replaces or removes the limit.
    *
+   * Each crash or change of the leader can delay the deletion by up to five seconds, plus the time without a
+   * leader. To keep that bound, the log gets an entry at least every five seconds while such a key exists.
+   *
    * The members measure an outage with their wall clocks. Setting the clocks of a running cluster expires no
    * key, and neither does correcting clocks that had jumped back. After the clocks have stepped back, outages
    * of up to twice that step do not count, even days later, because they look like a correction.
@@ -14,6 +17,9 @@ export interface SetOptions {
    * key that should have been deleted over a second ago, it waits for a command of the leader. While commands
    * fail, it is refused with `migrating`. A `local` read never waits. It omits the key by its member's clock,
    * as do the later pages that `follow` reads, so after a change of leader the key can be found again.
+   *
+   * With correct clocks and a steady leader, a linearizable or `lease` read returns no key that had expired
+   * over two seconds before the read began, however slow commits are.
    */
   readonly ttlMs?: number | undefined
 }
