@@ -1,10 +1,13 @@
 #!/bin/sh
 # Creates certificates for a cluster in the directory `tls`, with OpenSSL or LibreSSL. The first run also
 # creates the CA. A role is `member`, `operator` or `client`, and no two processes may have the same name
-# unless they share the certificate.
+# unless they share the certificate. A run that fails adds no key or certificate, so you can repeat it.
 #
 #   sh make-certificates.sh CLUSTER ROLE:NAME...
 set -eu
+
+# Otherwise Git Bash rewrites the subject "/CN=..." into a Windows path.
+export MSYS_NO_PATHCONV=1
 
 fail() {
   echo "$1" >&2
@@ -16,16 +19,15 @@ check_name() {
   case $1 in '' | *[!A-Za-z0-9._-]*) fail 'A name may have only letters, digits, ".", "_" and "-"' ;; esac
 }
 
-# Writes the key and the certificate of $1, for the subject $2 and with the extensions $3. The other
-# arguments say who signs it.
+# Writes the key and the certificate of $1 into $staging, for the subject $2 and with the extensions $3. The
+# other arguments say who signs it.
 issue() {
-  file=tls/$1 subject=$2
+  file=$staging/$1 subject=$2 issued="$issued $1"
   printf '%b\n' "$3" >"$file.ext"
   shift 3
   (umask 077 && openssl ecparam -name prime256v1 -genkey -noout -out "$file.key")
   openssl req -new -sha256 -key "$file.key" -subj "/CN=$subject" -out "$file.csr"
   openssl x509 -req -sha256 -in "$file.csr" -extfile "$file.ext" -out "$file.crt" "$@"
-  rm "$file.csr" "$file.ext"
 }
 
 [ $# -ge 2 ] || fail 'Usage: sh make-certificates.sh CLUSTER ROLE:NAME...'
@@ -34,12 +36,19 @@ shift
 check_name "$cluster"
 mkdir -p tls
 
+# The new files stay in this directory until all are signed.
+staging=$(mktemp -d tls/staging.XXXXXX)
+trap 'rm -rf "$staging"' EXIT
+trap 'exit 1' HUP INT TERM
+issued='' ca=tls/ca
+
 # Each CA gets another subject, so that a peer can tell two of them apart during a rotation.
 if [ ! -e tls/ca.crt ] && [ ! -e tls/ca.key ]; then
+  ca=$staging/ca
   issue ca "quorate CA $(openssl rand -hex 4)" 'basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign' \
-    -signkey tls/ca.key -days 3650
+    -signkey "$ca.key" -days 3650
 fi
-[ -e tls/ca.crt ] && [ -e tls/ca.key ] || fail 'To issue a certificate, put both ca.crt and ca.key into tls'
+[ -e "$ca.crt" ] && [ -e "$ca.key" ] || fail 'To issue a certificate, put both ca.crt and ca.key into tls'
 
 for argument; do
   name=${argument#*:}
@@ -52,7 +61,12 @@ for argument; do
   check_name "$name"
   [ "$name" != ca ] || fail 'The name ca is taken by the CA'
   [ ! -e "tls/$name.crt" ] || fail "tls/$name.crt exists. To renew it, delete it first"
+  [ ! -e "$staging/$name.crt" ] || fail "The name $name is given twice"
   # A common name has at most 64 characters. Only the URI identifies the process.
   issue "$name" "$(printf %.64s "$name")" "subjectAltName=URI:$scheme://$cluster/$name\nextendedKeyUsage=$usage" \
-    -CA tls/ca.crt -CAkey tls/ca.key -CAserial tls/ca.srl -CAcreateserial -days 365
+    -CA "$ca.crt" -CAkey "$ca.key" -CAserial tls/ca.srl -CAcreateserial -days 365
+done
+
+for name in $issued; do
+  mv "$staging/$name.key" "$staging/$name.crt" tls
 done

@@ -1,7 +1,7 @@
 /** Follows "Secure a cluster" with the `openssl` on the PATH. */
 
-import { X509Certificate } from 'node:crypto'
-import { cpSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { TestCa } from '../../tools/support/certificates.ts'
@@ -65,6 +65,45 @@ test('the script renews a certificate with the same CA, and replaces no file una
   rmSync(join(cwd, 'tls/ca.key'))
   expect(make(cwd, 'orders', 'member:b').stderr).toContain('put both ca.crt and ca.key into tls')
   expect(read(cwd, 'ca.crt')).toBe(ca)
+})
+
+/** Expects that the certificate of `name` is signed by the CA, and belongs to its key. */
+function expectIssued(cwd: string, name: string): void {
+  const certificate = new X509Certificate(read(cwd, `${name}.crt`))
+  expect(certificate.verify(new X509Certificate(read(cwd, 'ca.crt')).publicKey)).toBe(true)
+  expect(certificate.checkPrivateKey(createPrivateKey(read(cwd, `${name}.key`)))).toBe(true)
+}
+
+test('the script can be repeated after a run without the configuration of OpenSSL', () => {
+  const cwd = temporaryDirectory()
+  const env = { ...process.env, OPENSSL_CONF: join(cwd, 'missing.cnf') }
+  expect(spawnSync('sh', [join(repository, script), 'orders', 'member:a'], { cwd, env }).status).toBe(1)
+  expect(readdirSync(join(cwd, 'tls'))).toEqual([])
+
+  expect(make(cwd, 'orders', 'member:a').status).toBe(0)
+  expectIssued(cwd, 'a')
+})
+
+test('the script can be repeated after a run with the wrong key of the CA', () => {
+  const cwd = temporaryDirectory()
+  make(cwd, 'orders', 'operator:alice')
+  const [key, ca] = [read(cwd, 'ca.key'), read(cwd, 'ca.crt')]
+  writeFileSync(join(cwd, 'tls/ca.key'), read(cwd, 'alice.key'))
+  expect(make(cwd, 'orders', 'member:a').status).toBe(1)
+  expect(read(cwd, 'ca.key')).toBe(read(cwd, 'alice.key'))
+
+  writeFileSync(join(cwd, 'tls/ca.key'), key)
+  expect(make(cwd, 'orders', 'member:a').status).toBe(0)
+  expectIssued(cwd, 'a')
+  expect(read(cwd, 'ca.crt')).toBe(ca)
+})
+
+test.each(['voter:b', 'client:a'])('the script can be repeated after the later argument %s', (mistake) => {
+  const cwd = temporaryDirectory()
+  expect(make(cwd, 'orders', 'member:a', mistake).status).toBe(2)
+  expect(make(cwd, 'orders', 'member:a', 'member:.b').status).toBe(0)
+  expectIssued(cwd, 'a')
+  expectIssued(cwd, '.b')
 })
 
 // OpenSSL 1.1.1 adds no key identifiers, so only the subject tells the CAs apart during a rotation.
