@@ -26,13 +26,13 @@ test('a release gets its links and its date', () => {
   expect(files['CHANGELOG.md']).toBe('## [9.0.0-rc.1] - 2030-01-02\n')
 })
 
-test.each(pages)('%s installs a candidate from `next`, and the following release from `latest`', (page) => {
+test.each(pages)('%s pins a candidate from `next`, and installs a stable release from `latest`', (page) => {
   const first = prepare()
-  expect(first[page]).toContain('npm install quorate-raft@next')
+  expect(first[page]).toContain('npm install --save-exact quorate-raft@next')
   expect(first[page]).not.toMatch(/not published|npm pack|\.tgz/i)
   const second = prepare({ version: '9.0.0' }, { ...first, ...unreleased })
   expect(second[page]).toContain('npm install quorate-raft')
-  expect(second[page]).not.toMatch(/@next|release candidate/i)
+  expect(second[page]).not.toMatch(/@next|--save-exact|release candidate/i)
 })
 
 test('the README states whether the version is a candidate or stable', () => {

@@ -69,11 +69,12 @@ function setCloneCommand(text: string, release: Release): string {
 }
 
 function setInstallInstructions(text: string, release: Release): string {
-  const specifier = isPrerelease(release) ? 'quorate-raft@next' : 'quorate-raft'
+  // A caret range would accept the next prerelease, which may have another API or protocol.
+  const specifier = isPrerelease(release) ? '--save-exact quorate-raft@next' : 'quorate-raft'
   const withoutNotice = text.replace(/^# Not published yet.*\n/m, '')
   return replace(
     withoutNotice,
-    /(?<=npm install )(path\/to\/quorate-raft-\*\.tgz|quorate-raft(@next)?)/g,
+    /(?<=npm install )(path\/to\/quorate-raft-\*\.tgz|(--save-exact )?quorate-raft(@next)?)/g,
     specifier,
   )
 }
