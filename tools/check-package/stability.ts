@@ -8,35 +8,14 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import ts from 'typescript'
+import { declarationsOf, isExperimental, readDeclarations } from './declarations.ts'
 
 /** @param folder - a project in which the tarball is installed */
 export function checkStability(folder: string): void {
-  const packageFolder = join(folder, 'node_modules/quorate-raft')
-  const { exports } = JSON.parse(readFileSync(join(packageFolder, 'package.json'), 'utf8')) as {
-    exports: Record<string, string | { types: { require: string } }>
-  }
-  const entryPoints = new Map(
-    Object.entries(exports).flatMap(([path, target]) =>
-      typeof target === 'string' ? [] : [[path, join(packageFolder, target.types.require)] as const],
-    ),
-  )
-
-  // Only the package's own names are resolved, so the standard library need not be loaded.
-  const program = ts.createProgram([...entryPoints.values()], {
-    module: ts.ModuleKind.NodeNext,
-    noLib: true,
-    types: [],
-  })
-  const checker = program.getTypeChecker()
-  const exportsOf = (path: string): ts.Symbol[] => {
-    const file = program.getSourceFile(entryPoints.get(path) ?? '')
-    const module = file && checker.getSymbolAtLocation(file)
-    assert.ok(module, `Cannot read the declarations of the entry point ${path}`)
-    return checker.getExportsOfModule(module)
-  }
+  const { checker, entryPoints, exportsOf } = readDeclarations(join(folder, 'node_modules/quorate-raft'))
   const isStable = (symbol: ts.Symbol): boolean => !declarationsOf(checker, symbol).some(isExperimental)
 
-  // The API reports omit the tags, so this comparison is what notices a tag that is added or lost.
+  // The program that every 1.x release must compile uses each stable export.
   const ownExports = [...exportsOf('./machines'), ...exportsOf('./client')]
   assert.deepEqual(
     new Set(ownExports.filter(isStable).map(({ name }) => name)),
@@ -46,7 +25,7 @@ export function checkStability(folder: string): void {
   const experimental = new Set(
     ownExports.filter((symbol) => !isStable(symbol)).flatMap((symbol) => declarationsOf(checker, symbol)),
   )
-  const stable = [...entryPoints.keys()].flatMap(exportsOf).filter(isStable)
+  const stable = entryPoints.flatMap(exportsOf).filter(isStable)
   const leaks = findLeaks(checker, stable, experimental)
   assert.ok(leaks.length === 0, `Stable signatures reach experimental types:\n${leaks.join('\n')}`)
 }
@@ -80,15 +59,6 @@ function findLeaks(
 
   for (const symbol of stable) follow(symbol, [])
   return [...leaks]
-}
-
-function declarationsOf(checker: ts.TypeChecker, symbol: ts.Symbol): ts.Declaration[] {
-  const isAlias = (symbol.flags & ts.SymbolFlags.Alias) !== 0
-  return (isAlias ? checker.getAliasedSymbol(symbol) : symbol).declarations ?? []
-}
-
-function isExperimental(node: ts.Node): boolean {
-  return ts.getJSDocTags(node).some(({ tagName }) => tagName.text === 'experimental')
 }
 
 /** Returns the names that a file imports from the machines and the client. */
