@@ -13,8 +13,8 @@ export type SnapshotRef = Uint8Array
  * Calls overlap, and must not wait for each other: a `save` or a `read` can last as long as a transfer over
  * the network. A `save` never replaces a stored snapshot, including one from before a restart.
  *
- * A node never cancels a call. It logs a warning if a call neither completes nor takes or yields a chunk for a
- * minute.
+ * A node never cancels a call. It logs a warning if a call neither completes nor takes or yields a chunk for
+ * a minute.
  *
  * Implementing this interface is experimental. Using one of the included stores in a custom storage is
  * stable.

@@ -3,8 +3,8 @@
  * the compaction or a follower's transfer without any error. The call is not cancelled, because it may still
  * complete, and the node's health does not change, because its log still works.
  *
- * Only the time in which the node waits for the store counts. A `save` also waits for its chunks, and a `read`
- * for its consumer, either of which may be a slow peer.
+ * Only the time in which the node waits for the store counts. A `save` also waits for its chunks, and a
+ * `read` for its consumer, either of which may be a slow peer.
  */
 
 import { promiseTry } from '../../common/time/async.ts'

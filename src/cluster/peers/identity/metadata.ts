@@ -30,8 +30,8 @@ export interface Metadata extends StoredIncarnations {
   readonly node: NodeId
   readonly name: string | null
   /**
-   * The option `cluster` of `openNode` on a custom storage (`node/member/custom-store.ts`). It is absent until
-   * the member has known a leader, unless a restore has recorded it.
+   * The option `cluster` of `openNode` on a custom storage (`node/member/custom-store.ts`). It is absent
+   * until the member has known a leader, unless a restore has recorded it.
    */
   readonly clusterName?: string | undefined
   /** A random id, by which peers notice that the storage was replaced. See `cluster-record.ts`. */
