@@ -45,7 +45,7 @@ function emptyStorage(snapshotStore: SnapshotStore = new MapStore()): AsyncStora
   return { ...toAsyncStorage(new MemStorage()), snapshotStore }
 }
 
-/** Starts three members with the command `a`. Then stops node 3, and returns its snapshots without its log. */
+/** Applies `a` on three members. Then stops node 3, and returns its snapshots without its log. */
 async function loseThirdLog(cluster: NodeCluster): Promise<MapStore> {
   const store = new MapStore()
   cluster.host(3).options = { storage: emptyStorage(store) }
