@@ -109,8 +109,8 @@ clusterTest('one command serves the reads of a member whose time is ahead for a 
 })
 
 /**
- * Starts members whose commits take three seconds, and a client of the last member. A key expires every 400 ms.
- * The value of each key is the time at which it expires.
+ * Starts members whose commits take three seconds, and a client of the last member. A key expires every
+ * 400 ms. The value of each key is the time at which it expires.
  */
 async function startSlow(cluster: NodeCluster, size: number) {
   const timing = { electionTimeoutMs: undefined, heartbeatIntervalMs: undefined, timeoutMs: 10_000 }
