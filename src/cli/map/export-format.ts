@@ -44,57 +44,62 @@ function toLine(record: object): string {
 }
 
 /**
+ * The reader's position: at the start of the file, inside an export of which it has read `count` entries, or
+ * outside of any export. `prefix` is that of the {@link Origin} if nothing follows the latest export.
+ */
+type Position =
+  | { readonly at: 'start' | 'outside'; readonly prefix: string | undefined }
+  | { readonly at: 'inside'; readonly prefix: string | undefined; readonly count: number }
+
+/**
  * Reads an export, or entries alone, as another program may have written them.
  * @param name - names the file in errors
  * @throws CommandError that names the line
  */
 export function readExport(bytes: Buffer, name: string, add: AddEntry): Origin {
-  /** The number of entries since the first line of an export, or `null` outside of an export. */
-  let count = null as number | null
-  let isEmpty = true as boolean
   const maps = new Set<string>()
-  let prefix: string | undefined
-
-  function readLine(text: string): void {
-    if (text.trim() === '') return
-    const isFirst = isEmpty
-    isEmpty = false
-    if (count === null) prefix = undefined
-    const record = parseJson(text, '. Each line must be one complete object, and end with LF or CRLF')
-    if (!isRecord(record)) throw new InputError('is not an object')
-    if ('format' in record) {
-      if (count !== null) throw new InputError('begins an export, but the previous one was cut short')
-      if (record['format'] !== format || record['version'] !== version)
-        throw new InputError('names a format that this release of quorate cannot read')
-      if (typeof record['map'] === 'string') maps.add(record['map'])
-      if (isFirst && maps.size === 1 && typeof record['prefix'] === 'string') prefix = record['prefix']
-      count = 0
-    } else if ('end' in record) {
-      if (count === null) throw new InputError('ends an export whose first line is missing')
-      if (record['count'] !== count) {
-        throw new InputError(
-          `has another \`count\` than the ${count} keys before it. If you have added or removed lines, correct it`,
-        )
-      }
-      count = null
-    } else {
-      add(toEntry(record))
-      if (count !== null) count++
-    }
-  }
-
+  let position: Position = { at: 'start', prefix: undefined }
   let line = 0
+  const describeLine = (): string => `Line ${line} of ${name}`
   for (const part of linesOf(bytes)) {
     line++
-    reading(
-      () => `Line ${line} of ${name}`,
-      () => readLine(decodeFile(part)),
-    )
+    position = reading(describeLine, (): Position => readLine(position, decodeFile(part), maps, add))
   }
-  if (isEmpty) throw usageError(`Cannot import ${name}, because it is empty. Its export may have failed`)
-  if (count !== null)
+  if (position.at === 'start')
+    throw usageError(`Cannot import ${name}, because it is empty. Its export may have failed`)
+  if (position.at === 'inside')
     throw usageError(`The export in ${name} was cut short after line ${line}. Export the map again`)
-  return { maps, prefix }
+  return { maps, prefix: position.prefix }
+}
+
+/** Passes an entry to `add`, or adds the map of an export to `maps`. Returns the position after the line. */
+function readLine(position: Position, text: string, maps: Set<string>, add: AddEntry): Position {
+  if (text.trim() === '') return position
+  const record = parseJson(text, '. Each line must be one complete object, and end with LF or CRLF')
+  if (!isRecord(record)) throw new InputError('is not an object')
+  if ('format' in record) return beginExport(position, record, maps)
+  if ('end' in record) return endExport(position, record['count'])
+  add(toEntry(record))
+  if (position.at === 'inside') return { ...position, count: position.count + 1 }
+  return { at: 'outside', prefix: undefined }
+}
+
+function beginExport({ at }: Position, record: Record<string, unknown>, maps: Set<string>): Position {
+  if (at === 'inside') throw new InputError('begins an export, but the previous one was cut short')
+  if (record['format'] !== format || record['version'] !== version)
+    throw new InputError('names a format that this release of quorate cannot read')
+  const { map, prefix } = record
+  if (typeof map === 'string') maps.add(map)
+  const describesFile = at === 'start' && typeof map === 'string' && typeof prefix === 'string'
+  return { at: 'inside', prefix: describesFile ? prefix : undefined, count: 0 }
+}
+
+function endExport(position: Position, count: unknown): Position {
+  if (position.at !== 'inside') throw new InputError('ends an export whose first line is missing')
+  if (count === position.count) return { at: 'outside', prefix: position.prefix }
+  throw new InputError(
+    `has another \`count\` than the ${position.count} keys before it. If you have added or removed lines, correct it`,
+  )
 }
 
 /** The lines are split before they are decoded, because a large file does not fit into one string. */
