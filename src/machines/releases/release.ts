@@ -12,52 +12,56 @@ import { convertedFields, findStartProblem } from './initial-version.ts'
 import { initialStore } from './initialization.ts'
 import { hasData } from './migrations.ts'
 
-export class Release {
+export interface Release {
   readonly name: string
   readonly machine: ResolvedMachine
   /** The member's option `droppedNames`. */
   readonly droppedNames: readonly string[]
   /** The result of `state()`. */
   readonly initial: Store
-  /** Why this release must not initialize the machine. A machine that has data is not affected. */
+  /** Why this release must not initialize the machine. It is reported only if the machine has no data. */
   readonly startProblem: OptionsError | null
   /** The fields whose initial values are already migrated (initial-version.ts). */
   readonly convertedFields: ReadonlyMap<string, number>
-  readonly #fields: readonly string[]
-
-  /**
-   * @param releaseVersion - the number of the latest migration of any machine
-   * @throws OptionsError if the machine must declare `initialVersion`, or UsageError if `state()` is invalid
-   */
-  constructor(
-    name: string,
-    machine: ResolvedMachine,
-    releaseVersion: number,
-    droppedNames: readonly string[],
-  ) {
-    this.name = name
-    this.machine = machine
-    this.droppedNames = droppedNames
-    this.initial = initialStore(name, machine)
-    this.#fields = fieldsOf(this.initial)
-    this.startProblem = findStartProblem(name, machine, this.initial, releaseVersion)
-    // Without a declared version, `findEarlyField` could not protect the data of an existing cluster.
-    if (this.startProblem !== null && machine.initialVersion === undefined) throw this.startProblem
-    this.convertedFields = convertedFields(name, machine, this.initial)
-  }
-
   /** Returns whether the store has been initialized with every field of `state()`. */
-  isInitialized(store: Store): boolean {
-    return hasData(store) && this.#fields.every((field) => hasInitialized(store, field))
-  }
+  readonly isInitialized: (store: Store) => boolean
+}
 
-  /** @throws OptionsError if the option `holdVersion` would keep the machine paused */
-  assertHoldVersion(holdVersion: number): void {
-    const { minVersion } = this.machine
-    if (holdVersion >= minVersion) return
-    const expected = `at least ${minVersion}, because the machine ${this.name} does not run on earlier data`
-    const fix =
-      'Raise or remove it. Alternatively, make the machine handle the earlier data, and declare that with `minVersion`'
-    throw new OptionsError('holdVersion', expected, holdVersion, fix)
+/**
+ * Runs the application's `state()`, and tries its migrations on the result (initial-version.ts).
+ * @param releaseVersion - the number of the latest migration of any machine
+ * @throws OptionsError if the machine must declare `initialVersion`, or UsageError if `state()` is invalid
+ */
+export function examineRelease(
+  name: string,
+  machine: ResolvedMachine,
+  releaseVersion: number,
+  droppedNames: readonly string[],
+): Release {
+  const initial = initialStore(name, machine)
+  const fields = fieldsOf(initial)
+
+  // Without a declared version, `findEarlyField` could not protect the data of an existing cluster. The
+  // problem then concerns every cluster, and not only a new one.
+  const startProblem = findStartProblem(name, machine, initial, releaseVersion)
+  if (startProblem !== null && machine.initialVersion === undefined) throw startProblem
+
+  return {
+    name,
+    machine,
+    droppedNames,
+    initial,
+    startProblem,
+    convertedFields: convertedFields(name, machine, initial),
+    isInitialized: (store) => hasData(store) && fields.every((field) => hasInitialized(store, field)),
   }
+}
+
+/** @throws OptionsError if the option `holdVersion` would keep the machine paused */
+export function assertHoldVersion({ name, machine: { minVersion } }: Release, holdVersion: number): void {
+  if (holdVersion >= minVersion) return
+  const expected = `at least ${minVersion}, because the machine ${name} does not run on earlier data`
+  const fix =
+    'Raise or remove it. Alternatively, make the machine handle the earlier data, and declare that with `minVersion`'
+  throw new OptionsError('holdVersion', expected, holdVersion, fix)
 }

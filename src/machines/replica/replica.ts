@@ -6,7 +6,7 @@ import { crc32 } from '../../codec/crc32.ts'
 import { defineMachine, type Machines, type ResolvedMachine } from '../api/definition.ts'
 import { fieldsInUse } from '../releases/edits.ts'
 import { hasData } from '../releases/migrations.ts'
-import { Release } from '../releases/release.ts'
+import { examineRelease } from '../releases/release.ts'
 import { MachineUpgrade } from '../releases/upgrade.ts'
 import { type Host, noHost } from './host.ts'
 import { Instance } from './instance.ts'
@@ -59,7 +59,7 @@ export class Replica {
   /** Also serves the effects and snapshots of a machine that this release lacks. */
   findOrCreate(name: string, machine: ResolvedMachine = unknownMachine): Instance {
     const create = (): Instance =>
-      new Instance(new Release(name, machine, this.upgrade.releaseVersion, this.#droppedNames), this)
+      new Instance(examineRelease(name, machine, this.upgrade.releaseVersion, this.#droppedNames), this)
     return this.allInstances.getOrInsertComputed(name, create)
   }
 

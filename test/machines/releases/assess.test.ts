@@ -4,7 +4,7 @@ import { defineMachine, type Machine, table } from 'quorate-raft/machines'
 import { expect, test } from 'vitest'
 import { Store } from '../../../src/machines/data/store.ts'
 import { assess } from '../../../src/machines/releases/assess.ts'
-import { Release } from '../../../src/machines/releases/release.ts'
+import { examineRelease, type Release } from '../../../src/machines/releases/release.ts'
 import { Replica } from '../../../src/machines/replica/replica.ts'
 
 function shop(state: () => object, options: object = {}): Machine {
@@ -12,7 +12,7 @@ function shop(state: () => object, options: object = {}): Machine {
 }
 
 function releaseOf({ resolved }: Machine): Release {
-  return new Release('shop', resolved, resolved.version, [])
+  return examineRelease('shop', resolved, resolved.version, [])
 }
 
 /** Returns the data that a cluster has after starting with this release. */
