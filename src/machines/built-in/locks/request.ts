@@ -49,30 +49,20 @@ export function acquire(parts: Parts, name: string, options: RequestOptions): Pr
   return new LockRequest(parts, name, options).run()
 }
 
+/** Decides when to claim, and ends either with a lease or by giving up its {@link QueuePlace}. */
 class LockRequest {
   readonly #parts: Parts
-  readonly #name: string
   readonly #options: RequestOptions
-  readonly #id: string
-
-  /** Aborted by the caller's signal, or when the node is about to stop. */
-  readonly #controller = new AbortController()
-  /** Ends the wait that follows the latest claim, even if that wait has not begun yet. */
-  #wake = new AbortController()
+  readonly #place: QueuePlace
+  /** For a request that does not wait: resolves once the requests aborted before it are out of its way. */
+  readonly #earlierAborts: Promise<void> | undefined
   /** A graceful stop that has aborted this request waits for `#stop.done`. */
   readonly #stop: ReturnType<typeof onStopping>
 
-  /** For a request that does not wait: resolves once the requests aborted before it are out of its way. */
-  readonly #earlierAborts: Promise<void> | undefined
-  /** What later requests wait for if this one is aborted: its first attempt to release, if it needs one. */
-  readonly #firstRelease = deferred()
-
-  /** The priority of the claims and of the release. */
-  #priority: 'normal' | 'high' = 'normal'
-  /** The monotonic time at which the latest claim was sent, or `null` before the first claim. */
-  #sentAt: number | null = null
-  /** Resolves once the latest claim has settled, with whether any claim may have been applied. */
-  #mayBeQueued = Promise.resolve(false)
+  /** Aborted when the caller gives up, or the node is about to stop. */
+  readonly #givenUp = new AbortController()
+  /** Ends the pause that follows the latest claim, even if that pause has not begun yet. */
+  #wake = new AbortController()
 
   #lateGrants = 0
   /** Whether the event of a forced release has arrived, or may have been missed. */
@@ -82,21 +72,19 @@ class LockRequest {
 
   constructor(parts: Parts, name: string, options: RequestOptions) {
     this.#parts = parts
-    this.#name = name
     this.#options = options
     this.#earlierAborts = options.wait ? undefined : parts.aborted.settled(name)
-
-    this.#stop = onStopping(parts.context, (error) => this.#controller.abort(error))
+    this.#stop = onStopping(parts.context, (error) => this.#giveUp(error))
     options.signal?.addEventListener('abort', this.#onCallerAbort)
-    this.#controller.signal.addEventListener('abort', () => this.#wake.abort())
-    this.#id = parts.events.add((event) => this.#onEvent(event))
+    const id = parts.events.add((event) => this.#onEvent(event))
+    this.#place = new QueuePlace(parts, name, id)
   }
 
   /** Claims until the lock is granted. After an abort, a stop or an error, withdraws the request. */
   async run(): Promise<HeldLock | null> {
-    const { context } = this.#parts
+    const { context, events } = this.#parts
     const { wait, ttlMs, onClaim } = this.#options
-    const { signal } = this.#controller
+    const { signal } = this.#givenUp
 
     try {
       if (this.#earlierAborts !== undefined) await settledOrAborted(this.#earlierAborts, signal)
@@ -109,90 +97,68 @@ class LockRequest {
         // No `await` may come between this check and the return of a lease. An abort in between would neither
         // reject the request nor release the lock.
         signal.throwIfAborted()
-        // Later claims renew a lease, and are urgent. The first is not, so that many new requests cannot
-        // delay the renewals of others.
-        this.#priority = 'high'
+        this.#place.priority = 'high'
 
-        if (token !== null) {
-          const lease = this.#acceptGrant(token)
-          if (lease !== null) return lease
-        } else {
-          if (!wait) return null
-          // The next claim follows an event, or renews the lease.
-          await sleep(context.clock, ttlMs / renewalsPerLease, this.#wake.signal)
-        }
+        if (token === null && !wait) return null
+        // The next claim follows an event, or renews the lease.
+        if (token === null) await sleep(context.clock, ttlMs / renewalsPerLease, this.#wake.signal)
+        else if (this.#isInTime()) return this.#hold(token)
+        else this.#countLateGrant()
       }
     } catch (error) {
       this.#withdraw()
 
       // A node that is about to stop fails the request before its first claim. Without a pause, a caller's
       // retry loop would then run in microtasks only, and would prevent the stop.
-      if (this.#sentAt === null && this.#options.signal?.aborted !== true) await pause(context)
+      if (this.#place.claimedAt === null && this.#options.signal?.aborted !== true) await pause(context)
       throw signal.aborted ? signal.reason : error
     } finally {
       // A granted request keeps receiving its events until its lease ends.
-      if (this.#lease === null) this.#parts.events.delete(this.#id)
+      if (this.#lease === null) events.delete(this.#place.id)
       this.#stop.unsubscribe()
       this.#options.signal?.removeEventListener('abort', this.#onCallerAbort)
     }
   }
 
-  /** Adds the request to the queue, or renews its lease. Resolves with the token if the lock is granted. */
+  /** Resolves with the token if the lock is granted. A request that waits also retries a failed claim. */
   #claim(): Promise<number | null> {
     this.#wake = new AbortController()
-    const send = (): Promise<number | null> => this.#sendClaim()
+    const { signal } = this.#givenUp
+    const send = (): Promise<number | null> => this.#place.claim(this.#options, signal)
     if (!this.#options.wait) return send()
-    return retry(this.#parts.context, `the lock ${this.#name}`, this.#controller.signal, send)
+    return retry(this.#parts.context, `the lock ${this.#place.name}`, signal, send)
   }
 
-  /**
-   * Sends one claim. An abort ends the wait for the response, but the command itself gets no signal, because
-   * `#leaveQueue` must know when the claim has settled.
-   */
-  async #sendClaim(): Promise<number | null> {
-    const { machine, context } = this.#parts
-    const { mode, ttlMs, wait } = this.#options
-    const claim = { mode, member: context.name, ttlMs, wait, ...variantOf(this.#options) }
-    this.#sentAt = context.clock.now()
-    const token = machine.with({ priority: this.#priority }).claim(this.#name, this.#id, claim)
-
-    const mayHaveBeenQueued = this.#mayBeQueued
-    this.#mayBeQueued = token.then(
-      () => true,
-      (error: unknown) => error instanceof OutcomeUnknownError || mayHaveBeenQueued,
-    )
-
-    await settledOrAborted(token, this.#controller.signal)
-    this.#controller.signal.throwIfAborted()
-    return token
+  /** Returns whether the grant that has just arrived leaves enough time for the first renewal. */
+  #isInTime(): boolean {
+    return this.#parts.context.clock.now() < (this.#place.claimedAt as number) + this.#options.ttlMs / 2
   }
 
-  /**
-   * Turns a grant into a held lock. Returns `null` if the grant is late: it took so long to arrive that too
-   * little time is left for the first renewal. The next claim then returns the grant with a fresh lease.
-   * @throws LockLostError if too many grants were late
-   */
-  #acceptGrant(token: number): Lease | null {
+  /** A late grant is not used. The next claim returns it again, with a fresh lease. */
+  #countLateGrant(): void {
+    this.#lateGrants++
+    if (this.#lateGrants < maxLateGrants) return
+    const problem = `each of ${this.#lateGrants} grants took more than half of its lease of ${this.#options.ttlMs} ms to arrive; raise \`ttlMs\``
+    throw new LockLostError(this.#place.name, problem)
+  }
+
+  #hold(token: number): Lease {
     const { machine, events, context } = this.#parts
     const { mode, ttlMs } = this.#options
-    const name = this.#name
-    const id = this.#id
-    const sentAt = this.#sentAt as number
-
-    if (context.clock.now() < sentAt + ttlMs / 2) {
-      const grant = { name, mode, id, token, ttlMs, sentAt, onEnd: () => events.delete(id) }
-      this.#lease = new Lease(machine, context, grant)
-      // The event of a forced release can arrive before the grant, as after the failover of a client.
-      if (this.#mayBeLost) this.#lease.verify()
-      return this.#lease
-    }
-
-    this.#lateGrants++
-    if (this.#lateGrants < maxLateGrants) return null
-    throw new LockLostError(
+    const { name, id, claimedAt } = this.#place
+    const grant = {
       name,
-      `each of ${this.#lateGrants} grants took more than half of its lease of ${ttlMs} ms to arrive; raise \`ttlMs\``,
-    )
+      mode,
+      id,
+      token,
+      ttlMs,
+      sentAt: claimedAt as number,
+      onEnd: () => events.delete(id),
+    }
+    this.#lease = new Lease(machine, context, grant)
+    // The event of a forced release can arrive before the grant, as after the failover of a client.
+    if (this.#mayBeLost) this.#lease.verify()
+    return this.#lease
   }
 
   /**
@@ -200,9 +166,81 @@ class LockRequest {
    * graceful stop waits for the removal, whether the stop has begun already (`#stop`) or begins later.
    */
   #withdraw(): void {
-    const left = this.#leaveQueue().then(this.#stop.done)
+    if (this.#givenUp.signal.reason === requeueReason) this.#place.priority = 'normal'
+    const left = this.#place.leave().then(this.#stop.done)
     const unsubscribe = this.#parts.context.beforeStop(() => left)
     void left.then(unsubscribe)
+  }
+
+  #onEvent(event: RequestEvent): void {
+    const isTurn = event === this.#place.id
+    if (!isTurn) this.#mayBeLost = true
+
+    // A waiter claims again after any event, and the response tells it where it stands.
+    const lease = this.#lease
+    if (lease === null) this.#wake.abort()
+    else if (event === eventsMissed) lease.verify()
+    else if (event === forcedEvent(this.#place.id, lease.token)) lease.lose('it was released by force')
+  }
+
+  readonly #onCallerAbort = (): void => {
+    // Later requests wait for this one, unless this one has itself waited for earlier aborts. That wait may
+    // be why it timed out, and the next request would then time out in turn, and so on without end.
+    const { name, firstRelease } = this.#place
+    if (this.#earlierAborts === undefined) this.#parts.aborted.add(name, firstRelease.promise)
+    this.#giveUp(this.#options.signal?.reason)
+  }
+
+  /** Ends whichever wait `run` is in, so that `run` withdraws the request. */
+  #giveUp(reason: unknown): void {
+    this.#givenUp.abort(reason)
+    this.#wake.abort()
+  }
+}
+
+/** A request's place in the cluster's queue. Sends the claims, and after them the release. */
+class QueuePlace {
+  readonly #parts: Parts
+  readonly name: string
+  readonly id: string
+  /**
+   * Raised once a claim is answered, because later claims renew a lease. The first claim is not urgent, so
+   * that many new requests cannot delay the renewals of others.
+   */
+  priority: 'normal' | 'high' = 'normal'
+  /** The monotonic time at which the latest claim was sent, or `null` before the first claim. */
+  claimedAt: number | null = null
+  /** Resolves once `leave` has made its first attempt to release the request, or needs none. */
+  readonly firstRelease = deferred()
+  /** Resolves once the latest claim has settled, with whether any claim may have been applied. */
+  #mayBeQueued = Promise.resolve(false)
+
+  constructor(parts: Parts, name: string, id: string) {
+    this.#parts = parts
+    this.name = name
+    this.id = id
+  }
+
+  /**
+   * Adds the request to the queue, or renews its lease. `signal` ends the wait for the response, but the
+   * command itself gets no signal, because `leave` must know when the claim has settled.
+   */
+  async claim(options: RequestOptions, signal: AbortSignal): Promise<number | null> {
+    const { machine, context } = this.#parts
+    const { mode, ttlMs, wait } = options
+    const claim = { mode, member: context.name, ttlMs, wait, ...variantOf(options) }
+    this.claimedAt = context.clock.now()
+    const token = machine.with({ priority: this.priority }).claim(this.name, this.id, claim)
+
+    const mayHaveBeenQueued = this.#mayBeQueued
+    this.#mayBeQueued = token.then(
+      () => true,
+      (error: unknown) => error instanceof OutcomeUnknownError || mayHaveBeenQueued,
+    )
+
+    await settledOrAborted(token, signal)
+    signal.throwIfAborted()
+    return token
   }
 
   /**
@@ -210,32 +248,14 @@ class LockRequest {
    * any order, because a leader evaluates a batch first if the batch includes a command of high priority. A
    * claim that was applied after its release would block the lock for the length of a lease.
    */
-  async #leaveQueue(): Promise<void> {
+  async leave(): Promise<void> {
     const { machine, context } = this.#parts
-    const priority = this.#controller.signal.reason === requeueReason ? 'normal' : this.#priority
+    const { name, id, priority, firstRelease } = this
     const release = (): Promise<void> =>
-      machine.with({ priority }).release(this.#name, this.#id).finally(this.#firstRelease.resolve)
+      machine.with({ priority }).release(name, id).finally(firstRelease.resolve)
 
     const mayBeQueued = await this.#mayBeQueued
-    if (mayBeQueued) await retryUntilStop(context, `the release of ${this.#name}`, release)
-    this.#firstRelease.resolve()
-  }
-
-  #onEvent(event: RequestEvent): void {
-    const isTurn = event === this.#id
-    if (!isTurn) this.#mayBeLost = true
-
-    // A waiter claims again after any event, and the response tells it where it stands.
-    const lease = this.#lease
-    if (lease === null) this.#wake.abort()
-    else if (event === eventsMissed) lease.verify()
-    else if (event === forcedEvent(this.#id, lease.token)) lease.lose('it was released by force')
-  }
-
-  readonly #onCallerAbort = (): void => {
-    // Later requests wait for this one, unless this one has itself waited for earlier aborts. That wait may
-    // be why it timed out, and the next request would then time out in turn, and so on without end.
-    if (this.#earlierAborts === undefined) this.#parts.aborted.add(this.#name, this.#firstRelease.promise)
-    this.#controller.abort(this.#options.signal?.reason)
+    if (mayBeQueued) await retryUntilStop(context, `the release of ${name}`, release)
+    firstRelease.resolve()
   }
 }
