@@ -10,7 +10,7 @@
  * change could be committed to undo it.
  */
 
-import { RefusedError, withoutFix } from '../../common/api/errors.ts'
+import { refusalReason, RefusedError, withoutFix } from '../../common/api/errors.ts'
 import { type Deferred, deferred } from '../../common/time/async.ts'
 import type { RequestContext } from '../../common/time/waiters.ts'
 import { isMember, memberIds } from '../../core/conf-state.ts'
@@ -53,7 +53,7 @@ export class Autopilot {
   readonly #leaderAdmin: LeaderAdmin
   /** The requests that the next round answers, at most one per member and kind. */
   readonly #requests: Request[] = []
-  #isWorking = false
+  #isRunningRounds = false
 
   constructor(parts: NodeParts, leaderAdmin: LeaderAdmin) {
     this.#parts = parts
@@ -66,7 +66,7 @@ export class Autopilot {
     while (lifecycle.isServing) {
       if (this.#isLeader()) {
         liveness.observe()
-        void this.#work()
+        void this.#runRounds()
       }
       await tasks.sleep(this.#parts.config.electionTimeoutMs)
     }
@@ -77,11 +77,17 @@ export class Autopilot {
    * asks again later.
    * @throws RefusedError if this node is not the leader
    */
-  clear(member: NodeId, clearance: Clearance): Promise<boolean> {
+  requestClearance(member: NodeId, clearance: Clearance): Promise<boolean> {
+    const answer = this.#enqueue(member, clearance)
+    void this.#runRounds()
+    return answer
+  }
+
+  /** Returns the answer of the next round. Equal requests share one answer. */
+  #enqueue(member: NodeId, clearance: Clearance): Promise<boolean> {
     const queued = this.#requests.find((one) => one.member === member && one.clearance === clearance)
     const request = queued ?? { member, clearance, answer: deferred<boolean>() }
     if (queued === undefined) this.#requests.push(request)
-    void this.#work()
     return request.answer.promise
   }
 
@@ -90,24 +96,27 @@ export class Autopilot {
   }
 
   /** Runs rounds while they have an effect or a member is waiting. Never rejects. */
-  async #work(): Promise<void> {
-    const { log } = this.#parts.config
-    if (this.#isWorking) return
-    this.#isWorking = true
-    let isDue = this.#isLeader() && this.#seemsToHaveWork()
-    while (isDue || this.#requests.length > 0) {
+  async #runRounds(): Promise<void> {
+    if (this.#isRunningRounds) return
+    this.#isRunningRounds = true
+    let mayHaveWork = this.#isLeader() && this.#seemsToHaveWork()
+    while (mayHaveWork || this.#requests.length > 0) {
       const requests = this.#requests.splice(0)
       try {
-        isDue = await this.#round(requests)
+        mayHaveWork = await this.#round(requests)
       } catch (error) {
-        isDue = false
-        for (const { answer } of requests) answer.reject(error)
-        const level = error instanceof RefusedError && error.reason === 'learner-behind' ? 'warn' : 'info'
-        if (this.#isLeader())
-          log(level, `an automatic membership change is not complete; retrying: ${withoutFix(error)}`)
+        mayHaveWork = false
+        this.#failRound(requests, error)
       }
     }
-    this.#isWorking = false
+    this.#isRunningRounds = false
+  }
+
+  #failRound(requests: readonly Request[], error: unknown): void {
+    for (const { answer } of requests) answer.reject(error)
+    if (!this.#isLeader()) return
+    const message = `an automatic membership change is not complete; retrying: ${withoutFix(error)}`
+    this.#parts.config.log(refusalReason(error) === 'learner-behind' ? 'warn' : 'info', message)
   }
 
   /**
@@ -132,17 +141,16 @@ export class Autopilot {
 
     liveness.observe()
     const plan = planVoters(clusterFacts(this.#parts, (id) => responses.get(id) ?? null))
-    const decided = requests.map((request) => ({ ...request, decision: decide(request, plan, confState) }))
-    for (const { decision, answer } of decided) if (decision === 'grant') answer.resolve(true)
+    const byDecision = Object.groupBy(requests, (request) => decide(request, plan, confState))
+    const { grant = [], evict = [], wait = [] } = byDecision
+    for (const { answer } of grant) answer.resolve(true)
 
-    const evictions = decided.filter(({ decision }) => decision === 'evict')
-    const leaving = plan.cleared.leave.filter((id) => evictions.some(({ member }) => member === id))
+    const leaving = plan.cleared.leave.filter((id) => evict.some(({ member }) => member === id))
     const hasChanged = (await this.#evict(leaving, confIndex)) || (await this.#moveVotes(plan, confIndex))
 
-    for (const { member, clearance, decision, answer } of decided) {
-      if (decision === 'evict') answer.resolve(true)
-      if (decision !== 'wait') continue
-      if (hasChanged) this.clear(member, clearance).then(answer.resolve, answer.reject)
+    for (const { answer } of evict) answer.resolve(true)
+    for (const { member, clearance, answer } of wait) {
+      if (hasChanged) this.#enqueue(member, clearance).then(answer.resolve, answer.reject)
       else answer.resolve(false)
     }
     return hasChanged
@@ -199,7 +207,7 @@ export class Autopilot {
       // A learner can be ready, and yet too slow to catch up (thesis §4.2.1). If that learner still counted
       // as stable, every round would choose it again, and no other learner would replace a voter that is dead
       // or leaving.
-      if (error instanceof RefusedError && error.reason === 'learner-behind')
+      if (refusalReason(error) === 'learner-behind')
         for (const id of next) if (!voters.includes(id)) liveness.restartObservation(id)
       throw error
     }

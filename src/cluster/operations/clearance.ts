@@ -42,7 +42,7 @@ export async function awaitClearance(
     latest = request
     try {
       const isGranted = await (leader === self
-        ? autopilot.clear(self, clearance)
+        ? autopilot.requestClearance(self, clearance)
         : rpc.request(leader, { type: 'clearance', clearance }, 2 * electionTimeoutMs))
       isCleared ||= isGranted
       if (!isCleared) onDenied()

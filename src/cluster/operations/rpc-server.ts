@@ -169,7 +169,7 @@ export class RpcServer {
       case 'readyToLead':
         return succession.confirmReady(request).then(() => null)
       case 'clearance':
-        return this.#autopilot.clear(peer, request.clearance)
+        return this.#autopilot.requestClearance(peer, request.clearance)
       case 'propose':
         return this.#driver.receiveProposals(peer, request, payloads)
       case 'transferLeadership':

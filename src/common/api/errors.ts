@@ -242,6 +242,11 @@ export function isRetryable({ reason }: { readonly reason: RefusalReason }): boo
   return retryableReasons.has(reason)
 }
 
+/** Returns `null` if the error is not a refusal. */
+export function refusalReason(error: unknown): RefusalReason | PeerRefusalReason | null {
+  return error instanceof RefusedError ? error.reason : null
+}
+
 /** Returns the message of an error without its advice, for use in another message. */
 export function withoutFix(error: unknown): string {
   const message = describeCause(error)
