@@ -10,7 +10,6 @@ import {
   isRetryable,
   OutcomeUnknownError,
   RefusedError,
-  withoutFix,
 } from '../../common/api/errors.ts'
 import { type Cancellation, type RequestContext, unknownOutcomeError } from '../../common/time/waiters.ts'
 import { isMember } from '../../core/conf-state.ts'
@@ -19,7 +18,7 @@ import { isMemberName, type Member, withKnownRole } from '../api/members.ts'
 import { LostRequestError } from '../peers/rpc/rpc-client.ts'
 import type { RpcRequest, RpcResponses } from '../peers/rpc/rpc.ts'
 import type { RequestedChange } from '../state/membership-change.ts'
-import { anyConfIndex, type ChangeResult, incomplete, type LeaderAdmin } from './leader-admin.ts'
+import { anyConfIndex, type ChangeResult, errorAfter, type LeaderAdmin } from './leader-admin.ts'
 import { waitOrRefuse } from './leader-checks.ts'
 import { transferAsLeader } from './leader-transfer.ts'
 import type { NodeParts } from './node-parts.ts'
@@ -33,6 +32,23 @@ interface LeaderOperation<Request extends RpcRequest> {
 }
 
 type Result<Request extends RpcRequest> = RpcResponses[Request['type']]
+
+/**
+ * Why an attempt must be repeated:
+ *
+ * - `refused`: the node that was asked cannot carry out the operation now, as during an election.
+ * - `lost`: the request has not reached the leader.
+ * - `unanswered`: the leader was replaced before it responded, and may have carried out the operation. Only a
+ *   transfer is repeated then, because a membership change is not idempotent.
+ */
+type Setback = 'refused' | 'lost' | 'unanswered'
+
+/** Throws the error again if another attempt would not help. */
+function toSetback(error: unknown): Setback {
+  if (error instanceof LostRequestError) return 'lost'
+  if (error instanceof RefusedError && isRetryable(error)) return 'refused'
+  throw error
+}
 
 export class Admin {
   readonly #parts: NodeParts
@@ -65,12 +81,11 @@ export class Admin {
     expectedConfIndex: LogIndex | null,
     context: RequestContext,
   ): Promise<readonly Member[]> {
-    // The error of the latest attempt that has carried out some of the steps.
-    let partial: IncompleteChangeError | null = null
+    let earlier: 'none' | IncompleteChangeError = 'none'
     for (;;) {
       // Another caller may have changed the membership in the meantime, for example removed the learner that
       // the first step added. Resuming the change regardless could undo that caller's change.
-      const expected = partial?.confIndex ?? expectedConfIndex
+      const expected = earlier === 'none' ? expectedConfIndex : earlier.confIndex
       try {
         const result = await this.#onLeader(context, {
           isIdempotent: false,
@@ -81,9 +96,8 @@ export class Admin {
         await this.#awaitLocally(result, context)
         return result.members.map(withKnownRole)
       } catch (error) {
-        if (partial !== null && error instanceof RefusedError) throw incomplete(error, partial.confIndex)
-        if (!(error instanceof IncompleteChangeError && isRetryable(error))) throw error
-        partial = error
+        if (error instanceof IncompleteChangeError && isRetryable(error)) earlier = error
+        else throw errorAfter(earlier, error)
       }
     }
   }
@@ -133,47 +147,35 @@ export class Admin {
     })
   }
 
-  /**
-   * Runs an operation on the leader, which may be this node. An attempt is repeated if it ends as:
-   *
-   * - `refused`: the node that was asked cannot carry out the operation now, as during an election.
-   * - `lost`: the request has not reached the leader.
-   * - `unanswered`: the leader was replaced before it responded, and may have carried out the operation.
-   */
+  /** Runs an operation on the leader, which may be this node, and repeats it after each {@link Setback}. */
   async #onLeader<R extends RpcRequest>(
     context: RequestContext,
     operation: LeaderOperation<R>,
   ): Promise<Result<R>> {
-    const { clock, tickMs } = this.#parts.config
-    const { core, rpc } = this.#parts
-    let mayHaveRun = false
+    let earlier: 'none' | 'unknown' = 'none'
     let resends = 0
-
     try {
       for (;;) {
         const leader = await this.waitForLeader(context)
-        const result = await this.#attempt(leader, operation, context).catch((error: unknown) => {
-          if (error instanceof LostRequestError) return 'lost' as const
-          if (error instanceof RefusedError && isRetryable(error)) return 'refused' as const
-          throw error
-        })
-        if (typeof result === 'object') return result.value
-
-        mayHaveRun ||= result === 'unanswered'
-        // Every retry waits for a tick. After a lost request it waits longer, unless the leader changes.
-        const retryAt = clock.now() + tickMs
-        const resendAt = clock.now() + (result === 'lost' ? rpc.resendDelayMs(resends++) : 0)
-        const mayRetry = (): boolean =>
-          clock.now() >= retryAt && (clock.now() >= resendAt || core.leader !== leader)
-        await waitOrRefuse(this.#parts, mayRetry, context, 'No leader has accepted the request')
+        const outcome = await this.#attempt(leader, operation, context).catch(toSetback)
+        if (typeof outcome === 'object') return outcome.value
+        if (outcome === 'unanswered') earlier = 'unknown'
+        const resendDelayMs = outcome === 'lost' ? this.#parts.rpc.resendDelayMs(resends++) : 0
+        await this.#pauseBeforeRetry(leader, resendDelayMs, context)
       }
     } catch (error) {
-      // A refusal promises that the operation had no effect.
-      if (!mayHaveRun || !(error instanceof RefusedError)) throw error
-      throw new OutcomeUnknownError(
-        `An earlier leader did not respond, and a retry failed: ${withoutFix(error)}`,
-      )
+      throw errorAfter(earlier, error)
     }
+  }
+
+  /** Waits for a tick, and also for `resendDelayMs` unless `leader` is replaced. */
+  #pauseBeforeRetry(leader: NodeId, resendDelayMs: number, context: RequestContext): Promise<void> {
+    const { config, core } = this.#parts
+    const start = config.clock.now()
+    const hasWaited = (ms: number): boolean => config.clock.now() >= start + ms
+    const mayRetry = (): boolean =>
+      hasWaited(config.tickMs) && (hasWaited(resendDelayMs) || core.leader !== leader)
+    return waitOrRefuse(this.#parts, mayRetry, context, 'No leader has accepted the request')
   }
 
   /** Returns `unanswered` if the leader was replaced before it responded to an idempotent operation. */
