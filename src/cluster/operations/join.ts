@@ -10,13 +10,7 @@
  */
 
 import { OptionsError } from '../../base/errors.ts'
-import {
-  JoinError,
-  type PeerRefusalReason,
-  type RefusalReason,
-  RefusedError,
-  withoutFix,
-} from '../../common/api/errors.ts'
+import { JoinError, refusalReason, withoutFix } from '../../common/api/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { highestOf } from '../api/cluster-version.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
@@ -27,6 +21,12 @@ import type { NodeParts } from './node-parts.ts'
 interface Applicant {
   readonly name: string
   readonly address: string
+}
+
+/** Why an attempt to join may not have led to the admission, and what the next attempt needs. */
+interface Setback {
+  readonly problem: string
+  readonly remedy: 'retry' | 'new-id'
 }
 
 /**
@@ -69,24 +69,21 @@ export async function joinCluster(parts: NodeParts, timeoutMs: number, rejoin?: 
 
   const deadline = clock.now() + timeoutMs
   const isAdmitted = (): boolean => identity.cluster !== null
+  const takeNewId = (reason: string): Promise<unknown> => tasks.spawn(formation.takeNewId(reason))
   let hasIdBeenRefused = false
   while (!isAdmitted()) {
     const { responses, problems, isReachable } = await findCluster(parts, seeds, rejoin)
     const [response] = responses
     // A node cannot send a request to its own id, so the leader has no way to refuse this conflict.
-    if (response?.leader === identity.id)
-      await tasks.spawn(formation.takeNewId(`id ${identity.id} is that of the leader`))
+    if (response?.leader === identity.id) await takeNewId(`id ${identity.id} is that of the leader`)
 
-    // Each step that is reached has a better explanation for a missing admission than the step before it.
-    let problem = problems
-    try {
-      if (response !== undefined) problem = await askLeader(parts, response, { name, address })
-    } catch (error) {
-      problem = withoutFix(error)
-      if (needsNewId(error, hasIdBeenRefused)) {
-        hasIdBeenRefused = true
-        await tasks.spawn(formation.takeNewId(problem))
-      } else throwIfPermanent(error)
+    const { problem, remedy }: Setback =
+      response === undefined
+        ? { problem: problems, remedy: 'retry' }
+        : await askLeader(parts, response, { name, address }, hasIdBeenRefused)
+    if (remedy === 'new-id') {
+      hasIdBeenRefused = true
+      await takeNewId(problem)
     }
     if (isAdmitted()) break
 
@@ -99,24 +96,6 @@ export async function joinCluster(parts: NodeParts, timeoutMs: number, rejoin?: 
   }
 
   log('info', 'joined the cluster as a learner', { id: identity.id })
-}
-
-/** Returns whether a failed request to join may succeed under another id. */
-function needsNewId(error: unknown, hasIdBeenRefused: boolean): boolean {
-  if (!(error instanceof RefusedError)) return false
-  // The id was stored by an earlier start, and has been removed since.
-  if (error.reason === 'removed') return true
-  // A copy of this storage may use the id at another address. If a new id is refused too, the cause is not
-  // the id.
-  return error.reason === 'invalid-conf-change' && !hasIdBeenRefused
-}
-
-/** @throws JoinError if repeating a failed request to join cannot succeed */
-function throwIfPermanent(error: unknown): void {
-  const reason = error instanceof RefusedError ? (error.reason as RefusalReason | PeerRefusalReason) : null
-  if (reason === 'name-in-use') throw new JoinError(reason, withoutFix(error), error)
-  if (reason === 'invalid-conf-change' || reason === 'join-rejected')
-    throw new JoinError('rejected', withoutFix(error), error)
 }
 
 /**
@@ -148,15 +127,15 @@ async function findCluster(
 }
 
 /**
- * Sends one request to join, and waits a while for the admission. The caller checks whether the node has
- * been admitted. The result is the explanation to give if it has not.
- * @throws RefusedError if the leader refuses the request
+ * Sends one request to join, and waits a while for the admission. The result applies if that has not arrived.
+ * @throws JoinError if repeating the request cannot succeed
  */
 async function askLeader(
   parts: NodeParts,
   { leader, cluster, members }: Description,
   { name, address }: Applicant,
-): Promise<string> {
+  hasIdBeenRefused: boolean,
+): Promise<Setback> {
   const { config, tasks, identity, peers } = parts
   const { clock, electionTimeoutMs } = config
   // If the leader was wiped and is now this node, its followers go on naming its old id as the leader until
@@ -164,23 +143,42 @@ async function askLeader(
   const isFormerSelf = members.some(
     (one) => one.id === leader && one.name === name && one.address === address,
   )
-  if (leader === null || isFormerSelf) return 'the cluster has no leader'
-  // The transport needs the addresses of the voters, except the one that this node replaces. The leader is
-  // included even if it has this node's name, so that it can refuse. The learners are not needed for joining.
-  peers.introduce(members.filter((one) => one.id === leader || (one.role === 'voter' && one.name !== name)))
-  // The id must be durable before the leader adds it, so that the node resumes an interrupted join under that
-  // id.
-  await identity.written
+  if (leader === null || isFormerSelf) return { problem: 'the cluster has no leader', remedy: 'retry' }
 
-  // `joinTimeoutMs` does not shorten the request. The leader needs two election timeouts to replace a member,
-  // and a discovery that waits for a silent address could leave less than that at every start of this node.
-  await requestJoin(parts, leader, cluster, { name, address }, 10 * electionTimeoutMs)
+  try {
+    // The transport needs the addresses of the voters, except the one that this node replaces. The leader is
+    // included even if it has this node's name, so that it can refuse. The learners are not needed.
+    peers.introduce(members.filter((one) => one.id === leader || (one.role === 'voter' && one.name !== name)))
+    // The id must be durable before the leader adds it, so that an interrupted join resumes under that id.
+    await identity.written
 
-  // The request is repeated if the admission does not follow, because the leader may have evicted this node
-  // as silent.
-  const retryAt = clock.now() + 5 * electionTimeoutMs
-  await tasks.waitUntil(() => identity.cluster !== null || clock.now() >= retryAt)
-  return `the leader has not reached this node at ${address}. The node remains a learner until it joins again or is removed`
+    // `joinTimeoutMs` does not shorten the request. The leader needs two election timeouts to replace a
+    // member, and a discovery that waits for a silent address could leave less than that at every start.
+    await requestJoin(parts, leader, cluster, { name, address }, 10 * electionTimeoutMs)
+
+    // The leader may have evicted this node as silent, so the wait for the admission has a limit.
+    const retryAt = clock.now() + 5 * electionTimeoutMs
+    await tasks.waitUntil(() => identity.cluster !== null || clock.now() >= retryAt)
+  } catch (error) {
+    return diagnose(error, hasIdBeenRefused)
+  }
+  const problem = `the leader has not reached this node at ${address}. The node remains a learner until it joins again or is removed`
+  return { problem, remedy: 'retry' }
+}
+
+/** @throws JoinError if repeating the failed request to join cannot succeed, even under another id */
+function diagnose(error: unknown, hasIdBeenRefused: boolean): Setback {
+  const problem = withoutFix(error)
+  const reason = refusalReason(error)
+  // The id was stored by an earlier start, and has been removed since.
+  if (reason === 'removed') return { problem, remedy: 'new-id' }
+  // A copy of this storage may use the id at another address. If a new id is refused too, the cause is not
+  // the id.
+  if (reason === 'invalid-conf-change' && !hasIdBeenRefused) return { problem, remedy: 'new-id' }
+  if (reason === 'invalid-conf-change' || reason === 'join-rejected')
+    throw new JoinError('rejected', problem, error)
+  if (reason === 'name-in-use') throw new JoinError(reason, problem, error)
+  return { problem, remedy: 'retry' }
 }
 
 /**
@@ -204,7 +202,7 @@ export async function rejoinIfEvicted(parts: NodeParts, { responses }: Discovery
     await requestJoin(parts, response.leader as NodeId, cluster, { name, address }, 5 * electionTimeoutMs)
     log('info', 'rejoined the cluster as a learner')
   } catch (error) {
-    if (error instanceof RefusedError && error.reason === 'removed') lifecycle.markRemoved()
+    if (refusalReason(error) === 'removed') lifecycle.markRemoved()
     else if (lifecycle.isServing) log('warn', `cannot rejoin the cluster yet; retrying: ${withoutFix(error)}`)
   }
 }
