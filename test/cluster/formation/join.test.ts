@@ -385,11 +385,19 @@ clusterTest(
   'a node starts if it is admitted and then removed between two requests to join',
   async (cluster) => {
     const leader = await bootstrapNamed(cluster)
-    // The leader adds the node, which learns nothing of that from the response.
-    cluster.intercept = async ({ type }, send) => {
+    // The leader adds the node, but the node gets the refusal of a follower, as around an election.
+    cluster.intercept = ({ type }, send) => {
       if (type !== 'join') return send()
-      send().catch(() => {})
-      throw new Error('The response is lost')
+      const { transport } = cluster.host(4)
+      const request = transport.request.bind(transport)
+      vi.spyOn(transport, 'request').mockImplementationOnce((to, bytes, signal) => {
+        cluster
+          .sleep(100)
+          .then(() => request(to, bytes))
+          .catch(() => {})
+        return request(cluster.node(2).id, bytes, signal)
+      })
+      return send()
     }
     const starting = start(cluster, 4, { join: ['host-1'], electionTimeoutMs: 4000 })
     await cluster.until(() => leader.members().length === 4)
@@ -397,5 +405,6 @@ clusterTest(
     await leader.changeMembership({ remove: 'n4' })
 
     expect((await starting).health()).toBe('removed')
+    expect(cluster.host(4).warnings.join()).toContain('cannot join the cluster yet')
   },
 )
