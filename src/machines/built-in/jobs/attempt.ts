@@ -3,7 +3,7 @@
  * outcome. The first event that has an outcome decides. Each event aborts the function's signal.
  *
  * ```text
- * Event                               Outcome                                 `runAttempt` resolves
+ * Event                               Outcome                                 `Attempt.run` resolves
  * ----------------------------------  --------------------------------------  -------------------------
  * The function returns                completed                               at once
  * It throws, or may have given up     failed; interrupted if the lease ended  at once
@@ -47,7 +47,7 @@ export interface JobRun extends Fence {
   readonly signal: AbortSignal
 }
 
-interface Attempt {
+interface AttemptOptions {
   readonly name: string
   readonly grant: Grant
   readonly run: (run: JobRun) => unknown
@@ -57,6 +57,8 @@ interface Attempt {
    * with that run.
    */
   readonly graceMs: number
+  /** The signal of the attempt's `Renewal`. */
+  readonly leaseEnded: AbortSignal
 }
 
 /** The arguments of the command `finish`. */
@@ -65,79 +67,104 @@ export interface AttemptResult {
   readonly error: string
 }
 
-/**
- * Resolves once the function has settled, `timeoutMs` and `graceMs` have passed, or the node has stopped.
- * @param leaseEnded - the signal of the attempt's `Renewal`
- * @param stopDeadline - aborted when a graceful stop can wait no longer
- */
-export async function runAttempt(
-  context: ClientContext,
-  { name, grant, run, timeoutMs, graceMs }: Attempt,
-  leaseEnded: AbortSignal,
-  stopDeadline: AbortSignal,
-): Promise<AttemptResult> {
-  const fields = { job: name, slot: grant.slot, attempt: grant.attempt }
+export class Attempt {
+  readonly #context: ClientContext
+  readonly #options: AttemptOptions
   /** Its signal is the one that the function receives. */
-  const runController = new AbortController()
+  readonly #runController = new AbortController()
   /** Aborted when there is nothing left to wait for: the function has settled, or the node has stopped. */
-  const finished = new AbortController()
-  /** Is set once, by the first of the events in the table above that has an outcome. */
-  let result: AttemptResult | undefined
+  readonly #finished = new AbortController()
+  /** Is decided once, by the first of the events in the table above that has an outcome. */
+  #result: AttemptResult | 'undecided' = 'undecided'
+  /** While the function blocks the process, the lease can expire without the loss being noticed. */
+  #hasNoticedLoss = false
 
-  const fail = (outcome: 'failed' | 'interrupted', err: unknown): void => {
-    if (result !== undefined) return
-    const cause = describeCause(err)
-    result = { outcome, error: cause.slice(0, maxErrorLength) }
-    context.log('warn', `an attempt of the job ${name} has failed: ${cause}`, { ...fields, err })
-    runController.abort(err)
+  constructor(context: ClientContext, options: AttemptOptions) {
+    this.#context = context
+    this.#options = options
   }
 
-  // While the function blocks the process, the lease can expire without anyone noticing. `checkLease`
-  // compares the lease with the clock, and returns whether it has ended. An expiry that it discovers calls
-  // `onLeaseEnded`.
-  const checkLease = (): boolean => leaseEnded.aborted
-  let hasNoticedLoss = false
-  const onLeaseEnded = (): void => {
-    hasNoticedLoss = true
-    if (result === undefined)
-      context.log('warn', `the job ${name} has lost its lease, so another attempt may start`, fields)
-    runController.abort(leaseEnded.reason)
+  /**
+   * Resolves once the function has settled, `timeoutMs` and `graceMs` have passed, or the node has stopped.
+   * @param stopDeadline - aborted when a graceful stop can wait no longer
+   */
+  async run(stopDeadline: AbortSignal): Promise<AttemptResult> {
+    const { clock } = this.#context
+    const { timeoutMs, graceMs } = this.#options
+    const subscriptions = [this.#abortAtLossOfLease(), this.#interruptAtStop(stopDeadline)]
+
+    // The timeout starts before the call, so that it includes the function's synchronous part.
+    const finishedOrTimedOut = sleep(clock, timeoutMs, this.#finished.signal)
+    void this.#callFunction()
+    await finishedOrTimedOut
+    if (this.#result === 'undecided') {
+      const problem = `The run has exceeded its \`timeoutMs\` of ${timeoutMs}`
+      this.#fail('failed', new DOMException(problem, 'TimeoutError'))
+      await sleep(clock, graceMs, this.#finished.signal)
+    }
+
+    for (const unsubscribe of subscriptions) unsubscribe()
+    this.#runController.abort()
+    return this.#result as AttemptResult
   }
-  leaseEnded.addEventListener('abort', onLeaseEnded)
-  checkOnRead(runController.signal, checkLease)
 
-  const interrupt = (): void =>
-    fail('interrupted', new RefusedError('stopped', 'The node stopped before the run had finished'))
-  stopDeadline.addEventListener('abort', interrupt)
-  const unsubscribe = context.onStop(() => {
-    interrupt()
-    finished.abort()
-  })
+  /** Aborts the function's signal when the lease ends. Returns a function that removes the listener. */
+  #abortAtLossOfLease(): () => void {
+    const { name, leaseEnded } = this.#options
+    const onLeaseEnded = (): void => {
+      this.#hasNoticedLoss = true
+      if (this.#result === 'undecided')
+        this.#warn(`the job ${name} has lost its lease, so another attempt may start`)
+      this.#runController.abort(leaseEnded.reason)
+    }
+    leaseEnded.addEventListener('abort', onLeaseEnded)
+    checkOnRead(this.#runController.signal, () => this.#noticeLoss())
+    return () => leaseEnded.removeEventListener('abort', onLeaseEnded)
+  }
 
-  const callFunction = async (): Promise<void> => {
+  /** Interrupts the attempt when a stop can wait no longer. Returns a function that removes the listener. */
+  #interruptAtStop(stopDeadline: AbortSignal): () => void {
+    const interrupt = (): void =>
+      this.#fail('interrupted', new RefusedError('stopped', 'The node stopped before the run had finished'))
+    stopDeadline.addEventListener('abort', interrupt)
+    return this.#context.onStop(() => {
+      interrupt()
+      this.#finished.abort()
+    })
+  }
+
+  async #callFunction(): Promise<void> {
+    const { run, grant } = this.#options
     try {
       // The function cannot have given up because of a loss that nobody has noticed.
-      checkJobResult(await runCallback(run, grant, runController.signal, () => hasNoticedLoss))
+      checkJobResult(await runCallback(run, grant, this.#runController.signal, () => this.#hasNoticedLoss))
       // An unnoticed loss is still logged.
-      checkLease()
-      result ??= { outcome: 'completed', error: '' }
+      this.#noticeLoss()
+      if (this.#result === 'undecided') this.#result = { outcome: 'completed', error: '' }
     } catch (error) {
-      fail(checkLease() ? 'interrupted' : 'failed', error)
+      this.#fail(this.#noticeLoss() ? 'interrupted' : 'failed', error)
     }
-    finished.abort()
+    this.#finished.abort()
   }
 
-  // The timeout starts before the call, so that it includes the function's synchronous part.
-  const finishedOrTimedOut = sleep(context.clock, timeoutMs, finished.signal)
-  void callFunction()
-  await finishedOrTimedOut
-  if (result === undefined) {
-    fail('failed', new DOMException(`The run has exceeded its \`timeoutMs\` of ${timeoutMs}`, 'TimeoutError'))
-    await sleep(context.clock, graceMs, finished.signal)
+  /**
+   * Returns whether the lease has ended. Reading `aborted` compares the lease with the clock, and calls the
+   * signal's listeners if the lease has expired unnoticed (`checkOnRead`).
+   */
+  #noticeLoss(): boolean {
+    return this.#options.leaseEnded.aborted
   }
 
-  unsubscribe()
-  leaseEnded.removeEventListener('abort', onLeaseEnded)
-  runController.abort()
-  return result as AttemptResult
+  #fail(outcome: 'failed' | 'interrupted', err: unknown): void {
+    if (this.#result !== 'undecided') return
+    const cause = describeCause(err)
+    this.#result = { outcome, error: cause.slice(0, maxErrorLength) }
+    this.#warn(`an attempt of the job ${this.#options.name} has failed: ${cause}`, { err })
+    this.#runController.abort(err)
+  }
+
+  #warn(message: string, fields?: object): void {
+    const { name, grant } = this.#options
+    this.#context.log('warn', message, { job: name, slot: grant.slot, attempt: grant.attempt, ...fields })
+  }
 }

@@ -17,7 +17,7 @@ import type { ClientContext } from '../../api/client.ts'
 import { makeFence } from '../../api/fence.ts'
 import { defaultLeaseMs, Renewal } from '../shared/renewal.ts'
 import { retry, retryMs } from '../shared/waiting.ts'
-import { type AttemptResult, type JobRun, runAttempt } from './attempt.ts'
+import { Attempt, type AttemptResult, type JobRun } from './attempt.ts'
 import { JobLog } from './log.ts'
 import { Planner, type SlotOptions } from './plan.ts'
 import { type Grant, isAhead, type Job } from './row.ts'
@@ -292,10 +292,10 @@ export class JobRunner {
       this.#machine.with({ signal, priority: 'high' }).renew(name, grant.token),
     )
     const fence = makeFence({ ...grant }, this.#machine, name, grant.token)
-    const attempt = { name, grant: fence, run, timeoutMs, graceMs: ttlMs }
+    const attempt = { name, grant: fence, run, timeoutMs, graceMs: ttlMs, leaseEnded: renewal.signal }
 
     const task = context.runTask(async (stopDeadline) => {
-      const result = await runAttempt(context, attempt, renewal.signal, stopDeadline)
+      const result = await new Attempt(context, attempt).run(stopDeadline)
       // On a leader that is near its `maxPendingBytes`, further renewals could starve the command `finish`.
       renewal.end()
       await finish(result)
