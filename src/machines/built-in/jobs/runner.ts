@@ -6,7 +6,7 @@
  * {@link Planner} computes the next step. One slot takes this course:
  *
  * 1. A poll finds that an attempt is due, and waits for a random **claim delay** (see {@link claimDelayMs}).
- * 2. If the next poll finds that no other runner has been faster, `#attempt` sends a claim.
+ * 2. If the next poll finds that no other runner has been faster, `#claimAndRun` sends a claim.
  * 3. If the claim is granted, `#runUnderLease` has attempt.ts call the function, and reports the outcome.
  * 4. The runner polls at once. If another slot is due by now, it continues at 2.
  */
@@ -67,6 +67,13 @@ export const maxTimeoutMs: number = 24 * 86_400_000
 /** Up to about this many runners, {@link claimDelayMs} keeps the claims per attempt constant. */
 const maxRunners = 256
 
+/**
+ * - `registering`: the schedule is not stored yet, so the runner does not poll.
+ * - `idle`: the runner polls, and may claim an attempt.
+ * - `attempting`: a claim or an attempt is in progress. The runner still polls, but claims no other attempt.
+ */
+type Phase = 'registering' | 'idle' | 'attempting'
+
 /** Calls `action` once no earlier registration or removal of the job is in flight in this process. */
 type InTurn = <T>(action: () => Promise<T>) => Promise<T>
 
@@ -90,10 +97,9 @@ export class JobRunner {
   readonly #cancelled = new AbortController()
   /** Ends the sleep between two polls, even if that sleep has not begun yet. */
   #wake = new AbortController()
-  /** Whether a claim or an attempt of this runner is in progress. */
-  #isBusy = false
-  /** Whether the next poll may claim without a delay, as in 2 and 4 above. Each poll resets it. */
-  #mayClaimAtOnce = false
+  #phase: Phase = 'registering'
+  /** After a claim delay or an attempt, as in 2 and 4 above, the next poll claims `at-once`. */
+  #nextClaim: 'delayed' | 'at-once' = 'delayed'
   /** The monotonic time before which the runner does not repeat `contest`. */
   #nextContestAt = -Infinity
 
@@ -127,15 +133,16 @@ export class JobRunner {
     return this.#cancelled.signal.aborted
   }
 
+  /** Registers the schedule, and then polls until the runner is cancelled. A failed step is repeated. */
   async #loop(): Promise<void> {
     const context = this.#context
     const calledAt = context.clock.now()
-    for (let isRegistered = false; !this.#isCancelled();) {
+    while (!this.#isCancelled()) {
       if (this.#wake.signal.aborted) this.#wake = new AbortController()
       let sleepMs = pollMs
       try {
-        isRegistered ||= await this.#register(calledAt)
-        if (isRegistered) sleepMs = Math.min(pollMs, await this.#poll())
+        if (this.#phase === 'registering' && (await this.#register(calledAt))) this.#phase = 'idle'
+        if (this.#phase !== 'registering') sleepMs = Math.min(pollMs, await this.#poll())
       } catch (err) {
         if (this.#isCancelled()) return
         this.#log.error(err)
@@ -191,8 +198,9 @@ export class JobRunner {
     const job = await this.#retry(signal, () => machine.get(name))
     const time = context.time()
     const now = time.timestamp
-    const mayClaimAtOnce = this.#mayClaimAtOnce
-    this.#mayClaimAtOnce = false
+    // The permission to claim at once lasts for one poll, whether or not that poll finds an attempt.
+    const needsClaimDelay = this.#nextClaim === 'delayed'
+    this.#nextClaim = 'delayed'
     this.#log.changes(job, now)
     if (job === undefined) return pollMs
 
@@ -206,12 +214,12 @@ export class JobRunner {
       return retryMs
     }
 
-    const canRun = !this.#isBusy && !context.isStopping()
+    const canRun = this.#phase === 'idle' && !context.isStopping()
     const { step, startsAttempt } = this.#planner.plan(job, time, canRun)
     if (isAhead(job, now)) this.#log.goesBack(job, now)
 
-    if (startsAttempt && !mayClaimAtOnce) {
-      this.#mayClaimAtOnce = true
+    if (startsAttempt && needsClaimDelay) {
+      this.#nextClaim = 'at-once'
       return claimDelayMs(step, context.random())
     }
     if (startsAttempt) this.#startAttempt(step, now)
@@ -227,17 +235,17 @@ export class JobRunner {
   #startAttempt(step: Step, now: number): void {
     const context = this.#context
     const stopped = new AbortController()
-    const attempt = this.#attempt(step, now, stopped.signal).catch((error: unknown) => {
+    const attempt = this.#claimAndRun(step, now, stopped.signal).catch((error: unknown) => {
       if (stopped.signal.aborted) return undefined
       this.#log.error(error)
       return sleep(context.clock, pollMs, stopped.signal)
     })
     // A stop also waits for a claim that is in flight, so that its grant is returned instead of expiring.
     const subscriptions = [context.onStop((error) => stopped.abort(error)), context.beforeStop(() => attempt)]
-    this.#isBusy = true
+    this.#phase = 'attempting'
     void attempt.finally(() => {
       for (const unsubscribe of subscriptions) unsubscribe()
-      this.#isBusy = false
+      this.#phase = 'idle'
       this.wake()
     })
   }
@@ -246,7 +254,7 @@ export class JobRunner {
    * Claims an attempt. If it is granted, runs it or returns the grant.
    * @param stopped - aborted when the node no longer serves requests. A cancellation does not end an attempt
    */
-  async #attempt(step: Step, now: number, stopped: AbortSignal): Promise<void> {
+  async #claimAndRun(step: Step, now: number, stopped: AbortSignal): Promise<void> {
     const context = this.#context
     const { clock, random } = context
     const { name, options } = this.#definition
@@ -268,16 +276,24 @@ export class JobRunner {
     const finish: Finish = ({ outcome, error }) =>
       this.#retry(stopped, () => machine.finish(name, grant, outcome, error))
 
+    if (this.#mustReturnGrant(firstSentAt, sentAt, ttlMs))
+      return finish({ outcome: 'not-started', error: '' })
+    await this.#runUnderLease(grant, sentAt, finish)
+    this.#nextClaim = 'at-once'
+  }
+
+  /**
+   * Returns whether a grant that has just arrived must be returned without a run.
+   * @param firstSentAt - when the claim was first sent. `sentAt` is the time of its latest retry
+   */
+  #mustReturnGrant(firstSentAt: number, sentAt: number, ttlMs: number): boolean {
+    const { clock } = this.#context
     // A grant that took long to arrive leaves too little time for the first renewal.
     const isLate = clock.now() >= sentAt + ttlMs / 2
     if (isLate) this.#log.lateGrant(ttlMs)
     // If the claim has waited through an outage, the job may be paused or the slot missed by now.
     const isOutdated = clock.now() - firstSentAt > maxClaimAgeMs
-    const isEnding = this.#isCancelled() || context.isStopping()
-    if (isLate || isOutdated || isEnding) return finish({ outcome: 'not-started', error: '' })
-
-    await this.#runUnderLease(grant, sentAt, finish)
-    this.#mayClaimAtOnce = true
+    return isLate || isOutdated || this.#isCancelled() || this.#context.isStopping()
   }
 
   /**
