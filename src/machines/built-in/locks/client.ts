@@ -21,7 +21,7 @@ import {
 } from '../shared/schemas.ts'
 import { guardWrite, refuseOptions, secondArgumentFix } from '../shared/writes.ts'
 import { AbortedRequests } from './aborted-requests.ts'
-import { createElection, type Election } from './election.ts'
+import { Candidacy, type Election } from './election.ts'
 import { LockEvents } from './events.ts'
 import type { HeldLock, Lock } from './lease.ts'
 import { LongWaits } from './long-waits.ts'
@@ -303,10 +303,12 @@ export function createLocksClient(machine: LockMachine, context: ClientContext):
     checkOptions(options, { ttlMs: leaseTime, signal: abortSignal, value: anyValue })
     const { ttlMs, signal: ended } = options
     const candidate = toCandidate(options.value)
+    const candidacy = new Candidacy(context, name, async (signal, lead) =>
+      hold(await acquireWithoutWarning(name, { ttlMs, signal }, candidate), lead),
+    )
     return {
-      ...createElection(context, name, ended, async (signal, lead) =>
-        hold(await acquireWithoutWarning(name, { ttlMs, signal }, candidate), lead),
-      ),
+      run: (...runArgs) => candidacy.run(ended, runArgs),
+      isLeader: () => candidacy.isLeader(),
       observe: (observeOptions) => observe(machine, context, { name, signal: ended }, observeOptions),
     }
   }

@@ -136,103 +136,136 @@ type RequestLock = (signal: AbortSignal, hold: (lock: Lock) => Promise<void>) =>
 /** Without a delay, a callback that always throws would flood the cluster with requests. */
 const retryDelayMs = 1000
 
-export function createElection(
-  context: ClientContext,
-  name: string,
-  callerSignal: AbortSignal | undefined,
-  requestLock: RequestLock,
-): Omit<Election, 'observe'> {
-  const subject = `the election ${JSON.stringify(name)}`
-  /** Aborted when this process leaves the election: by `callerSignal`, or because the process stops. */
-  const ended = new AbortController()
+/**
+ * The part of one process in an election. Three signals end three nested lifetimes:
+ *
+ * ```text
+ * Signal         Lifetime                           Aborted by
+ * -------------  ---------------------------------  ------------------------------------------
+ * `#ended`       the candidacy, which `run` awaits  the caller's signal, or a stop
+ * `lock.signal`  one grant of the lock              the loss or release of the lock, or a stop
+ * `#leadership`  the callback's work in that grant  either of the other two
+ * ```
+ */
+export class Candidacy {
+  readonly #context: ClientContext
+  readonly #name: string
+  readonly #requestLock: RequestLock
+  readonly #ended = new AbortController()
+  #hasRun = false
+  /** The removal or the fatal error that has ended the candidacy, which `run` throws. */
+  #failure: Error | null = null
   /** The signal of the present or latest leadership of this process. */
-  let leadership: AbortSignal | null = null
-  let hasRun = false
-  let loggedLoss: LockLostError | null = null
+  #leadership: AbortSignal | null = null
+  #loggedLoss: LockLostError | null = null
 
-  async function run(...args: Parameters<Election['run']>): Promise<void> {
+  constructor(context: ClientContext, name: string, requestLock: RequestLock) {
+    this.#context = context
+    this.#name = name
+    this.#requestLock = requestLock
+  }
+
+  get #subject(): string {
+    return `the election ${JSON.stringify(this.#name)}`
+  }
+
+  isLeader(): boolean {
+    return this.#leadership?.aborted === false
+  }
+
+  /** Implements `Election.run`, whose arguments are `args`. */
+  async run(callerSignal: AbortSignal | undefined, args: Parameters<Election['run']>): Promise<void> {
     refuseOptions(['run', 1, 'Pass the options to election()'], args)
     const [callback = () => {}] = args
-    checkCallback(`run ${subject}`, callback)
-    if (hasRun) throw argumentError(`Cannot run ${subject} twice`, 'Call `election` again', name)
-    hasRun = true
+    checkCallback(`run ${this.#subject}`, callback)
+    if (this.#hasRun)
+      throw argumentError(`Cannot run ${this.#subject} twice`, 'Call `election` again', this.#name)
+    this.#hasRun = true
 
-    /** Set if the election ends because of a removal or a fatal error, which `run` then throws. */
-    let failure = null as Error | null
     const subscriptions = [
-      forwardAbort(callerSignal, ended),
-      context.beforeStop(() => ended.abort()),
-      context.onStop((error) => {
-        if (!isOrdinaryStop(error) && !ended.signal.aborted) failure = error
-        ended.abort(error)
-      }),
+      forwardAbort(callerSignal, this.#ended),
+      this.#context.beforeStop(() => this.#ended.abort()),
+      this.#context.onStop((error) => this.#endAtStop(error)),
     ]
-
     try {
-      while (!ended.signal.aborted) await waitAndLead(callback)
+      while (!this.#ended.signal.aborted) await this.#waitAndLead(callback)
     } finally {
       for (const unsubscribe of subscriptions) unsubscribe()
     }
-    if (failure !== null) throw failure
+    if (this.#failure !== null) throw this.#failure
+  }
+
+  #endAtStop(error: Error): void {
+    if (!isOrdinaryStop(error) && !this.#ended.signal.aborted) this.#failure = error
+    this.#ended.abort(error)
   }
 
   /** Waits for the lock, and leads until the leadership ends. */
-  async function waitAndLead(callback: Callback): Promise<void> {
+  async #waitAndLead(callback: Callback): Promise<void> {
+    const { signal } = this.#ended
     try {
-      await requestLock(ended.signal, (lock) => lead(lock, callback))
+      await this.#requestLock(signal, (lock) => this.#lead(lock, callback))
     } catch (error) {
-      if (ended.signal.aborted) return
+      if (signal.aborted) return
       // The request itself waits through outages, so a retry would not help with any other error.
       if (!(error instanceof LockLostError)) throw error
-      logLoss(error)
+      this.#logLoss(error)
     }
-    await sleep(context.clock, retryDelayMs, ended.signal)
-  }
-
-  /**
-   * Logs the loss of the lock once, although both the lock's signal and `requestLock` report it. A release
-   * and a stop also abort the lock's signal, but are not losses.
-   */
-  function logLoss(reason: unknown): void {
-    const isStop = ended.signal.aborted && context.isStopping()
-    if (!(reason instanceof LockLostError) || reason === loggedLoss || isStop) return
-    loggedLoss = reason
-    context.log('warn', reason.message, { err: reason })
+    await sleep(this.#context.clock, retryDelayMs, signal)
   }
 
   /** Calls `callback`, and resolves when the leadership has ended. The caller then releases the lock. */
-  async function lead(lock: Lock, callback: Callback): Promise<void> {
+  async #lead(lock: Lock, callback: Callback): Promise<void> {
     // A stop first waits for running jobs, and only then ends the election. A lock that is granted during
     // that wait passes on unused.
-    if (context.isStopping()) return
+    if (this.#context.isStopping()) return
 
     // `requestLock` reports a loss only after the callback has finished, which a hung callback never does.
-    lock.signal.addEventListener('abort', () => logLoss(lock.signal.reason))
-
+    lock.signal.addEventListener('abort', () => this.#logLoss(lock.signal.reason))
     const controller = new AbortController()
     const { signal } = controller
     const aborted = new Promise((resolve) => signal.addEventListener('abort', resolve))
-    // The release aborts the lock's signal, so the leadership also ends if the callback throws.
-    forwardAbort(lock.signal, controller)
-    const unsubscribe = forwardAbort(ended.signal, controller)
-    // Reading `lock.signal.aborted` compares the lease with the clock.
-    checkOnRead(signal, () => lock.signal.aborted)
-    leadership = signal
+    const unsubscribe = this.#beginLeadership(controller, lock)
 
     try {
       signal.throwIfAborted()
       refuseGenerator(await callback(copyFence({ token: lock.token, signal }, lock)))
       // The callback may have started work that continues until the signal is aborted.
       await aborted
-    } catch (error) {
-      if (!isCausedByAbort(error, signal))
-        context.log('error', `the callback of ${subject} has failed: ${describeCause(error)}`, { err: error })
+    } catch (err) {
+      if (isCausedByAbort(err, signal)) return
+      this.#context.log('error', `the callback of ${this.#subject} has failed: ${describeCause(err)}`, {
+        err,
+      })
     } finally {
       unsubscribe()
     }
   }
 
-  return { run, isLeader: () => leadership?.aborted === false }
+  /**
+   * Makes this process the leader until the lock or the candidacy ends, either of which aborts `controller`.
+   * Returns a function that removes the listener for the candidacy.
+   */
+  #beginLeadership(controller: AbortController, lock: Lock): () => void {
+    // The release aborts the lock's signal, so the leadership also ends if the callback throws.
+    forwardAbort(lock.signal, controller)
+    const unsubscribe = forwardAbort(this.#ended.signal, controller)
+    // Reading `lock.signal.aborted` compares the lease with the clock.
+    checkOnRead(controller.signal, () => lock.signal.aborted)
+    this.#leadership = controller.signal
+    return unsubscribe
+  }
+
+  /**
+   * Logs the loss of the lock once, although both the lock's signal and `requestLock` report it. A release
+   * and a stop also abort the lock's signal, but are not losses.
+   */
+  #logLoss(reason: unknown): void {
+    const isStop = this.#ended.signal.aborted && this.#context.isStopping()
+    if (!(reason instanceof LockLostError) || reason === this.#loggedLoss || isStop) return
+    this.#loggedLoss = reason
+    this.#context.log('warn', reason.message, { err: reason })
+  }
 }
 
 /** A fatal error has the same `reason` as a call of `stop()`, and differs only in having a `cause`. */
