@@ -22,14 +22,24 @@
 import { detached } from '../../../common/time/async-context.ts'
 import { type Deferred, deferred, nextTurn, onAbort } from '../../../common/time/async.ts'
 import { onStopping, pause } from '../shared/waiting.ts'
+import { Blockers, type Kind } from './blockers.ts'
 import type { HeldLock } from './lease.ts'
 import { acquire, type Parts, type RequestOptions, requeueReason } from './request.ts'
 import { maxRequestsPerLock, tooManyWaitersError } from './table.ts'
 
-/** A call that has been neither granted nor given up. A call with `ifAvailable` has `wait: false`. */
+/**
+ * A call that has been neither granted nor given up. A call with `ifAvailable` has `wait: false`.
+ *
+ * ```text
+ * State       `request`  In `#unsent`  Waits for
+ * ----------  ---------  ------------  -------------------------------------------------------------
+ * unsent      null       yes           the blockers (blockers.ts)
+ * sent        set        no            the outcome of its request
+ * giving way  null       no            the earlier calls with `ifAvailable` that it has overtaken
+ * ```
+ */
 interface Call extends RequestOptions {
   readonly outcome: Deferred<HeldLock | null>
-  /** `null` while the call waits to send a request. */
   request: SentRequest | null
 }
 
@@ -51,10 +61,7 @@ export class RequestOrder {
   readonly #parts: Parts
   readonly #name: string
   readonly #onEmpty: () => void
-  /** The number of **blockers**: promises that must settle before the next request is sent. */
-  #blockerCount = 0
-  /** Set if all blockers are answers to requests of this kind. Further such requests may be sent at once. */
-  #exemptKind: Kind | undefined
+  readonly #blockers = new Blockers()
   #isStopping = false
   /**
    * The highest token that an exchange (rule 1) has passed to an earlier call. A grant with a lower token is
@@ -113,8 +120,7 @@ export class RequestOrder {
   #sendUnblocked(): void {
     for (const call of this.#unsent) {
       const kind = kindOf(call)
-      const isHeldBack = this.#blockerCount > 0 && kind !== this.#exemptKind
-      if (isHeldBack && !this.#isStopping) return
+      if (this.#blockers.holdBack(kind) && !this.#isStopping) return
       this.#unsent.delete(call)
       this.#holdBackUntil(this.#send(call), kind)
     }
@@ -132,14 +138,7 @@ export class RequestOrder {
 
   /** Adds a blocker. If it is the answer to a request, `kind` is the kind of that request. */
   #holdBackUntil(blocker: Promise<unknown>, kind?: Kind): void {
-    if (this.#blockerCount === 0) this.#exemptKind = kind
-    else if (this.#exemptKind !== kind) this.#exemptKind = undefined
-    this.#blockerCount++
-    const onSettled = (): void => {
-      this.#blockerCount--
-      this.#sendUnblocked()
-    }
-    blocker.then(onSettled, onSettled)
+    this.#blockers.add(blocker, kind, () => this.#sendUnblocked())
   }
 
   /** Sends a request for `call`, and returns its first `answer`. */
@@ -183,7 +182,8 @@ export class RequestOrder {
 
     const { call } = request
     const overtaken = this.#overtakenBy(call)
-    if (overtaken.length === 0 && lock.token >= this.#minToken) return this.#remove(call).resolve(lock)
+    const isInOrder = overtaken.length === 0 && lock.token >= this.#minToken
+    if (isInOrder) return this.#remove(call).resolve(lock)
 
     // Rule 2.
     const released = lock.release().catch(() => {})
@@ -194,16 +194,14 @@ export class RequestOrder {
   /** Exchanges a granted request for that of the earliest call with the same options, if there is one. */
   #exchangeWithEarliestCall(granted: SentRequest, token: number): void {
     const later = granted.call
-    for (const call of this.#calls) {
-      if (call === later) return
-      if (call.request === null || !isInterchangeable(call, later)) continue
+    const earlier = this.#callsBefore(later)
+    const earliest = earlier.find((call) => call.request !== null && isInterchangeable(call, later))
+    if (earliest === undefined) return
 
-      assign(later, call.request)
-      assign(call, granted)
-      // The tokens of requests that hold the lock together have no order.
-      if (call.limit === undefined) this.#minToken = Math.max(this.#minToken, token)
-      return
-    }
+    assign(later, earliest.request as SentRequest)
+    assign(earliest, granted)
+    // The tokens of requests that hold the lock together have no order.
+    if (earliest.limit === undefined) this.#minToken = Math.max(this.#minToken, token)
   }
 
   /** Withdraws the requests of `first` and all later waiting calls, and has those calls send new ones. */
@@ -237,12 +235,16 @@ export class RequestOrder {
 
   /** Returns the earlier calls that must be granted before `later`. */
   #overtakenBy(later: Call): Call[] {
-    const overtaken: Call[] = []
+    return this.#callsBefore(later).filter((call) => mustKeepOrder(call, later))
+  }
+
+  #callsBefore(later: Call): Call[] {
+    const earlier: Call[] = []
     for (const call of this.#calls) {
       if (call === later) break
-      if (mustKeepOrder(call, later)) overtaken.push(call)
+      earlier.push(call)
     }
-    return overtaken
+    return earlier
   }
 
   /** Removes a call from the order, and returns its outcome for the caller to settle. */
@@ -253,9 +255,6 @@ export class RequestOrder {
     return call.outcome
   }
 }
-
-/** Is only compared with `===`. */
-type Kind = string | object
 
 /**
  * The requests of one kind may reach the log in any order, because they are shared or interchangeable. The
