@@ -105,6 +105,10 @@ function incompatibility(checks: readonly [Cause, problem: string | undefined][]
     : { state: 'incompatible', causes: found.map(([cause]) => cause), problem }
 }
 
+export function lacksInitialValues({ state }: Assessment): boolean {
+  return state === 'new' || state === 'uninitialized'
+}
+
 /** Returns whether the data is incompatible for any of these causes. */
 export function hasCause(assessment: Assessment, ...causes: Cause[]): boolean {
   return assessment.state === 'incompatible' && assessment.causes.some((cause) => causes.includes(cause))

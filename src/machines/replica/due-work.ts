@@ -8,7 +8,7 @@
 import type { ApplyContext } from '../../common/api/state-machine.ts'
 import type { VersionedMigration } from '../api/migration.ts'
 import type { MachineRows, Store, Write } from '../data/store.ts'
-import { hasCause } from '../releases/assess.ts'
+import { hasCause, lacksInitialValues } from '../releases/assess.ts'
 import { failureOf, hasData, nextMigration, progressOf, storedVersion } from '../releases/migrations.ts'
 import type { Instance } from './instance.ts'
 
@@ -33,8 +33,7 @@ export function nextUpgradeStep(
 ): UpgradeStep | null {
   // A release that is behind stores its initial values later, together with its migration. Otherwise they
   // would outlive a rollback, and take precedence over the initial values of the corrected release.
-  const { state } = instance.assess(store)
-  const lacksValues = state === 'new' || state === 'uninitialized'
+  const lacksValues = !instance.isServable && lacksInitialValues(instance.assess(store))
   if (lacksValues && !instance.failures.areInitialValuesTooLarge) return { type: 'initialize' }
 
   // A migration is abandoned if it is no longer due, or if another leader has begun it. That leader may have
@@ -52,6 +51,7 @@ export function nextUpgradeStep(
 /** Returns whether this release may fire the timers of the rows now. */
 export function firesTimers(instance: Instance, rows: Rows, activeVersion: number): boolean {
   if (instance.machine.onTimer === undefined || isMigrating(instance, rows, activeVersion)) return false
+  if (instance.isServable) return true
   const { state } = instance.assess(rows.store)
   return state === 'servable' || state === 'uninitialized'
 }
@@ -64,7 +64,8 @@ export function isMigrating(instance: Instance, rows: Rows, activeVersion: numbe
 /** Returns the migration, up to the `active` version, that this process would run now as the leader. */
 export function dueMigration(instance: Instance, store: Store, active: number): VersionedMigration | null {
   const next = nextMigration(instance.machine, store, active)
-  if (next === null || hasCause(instance.assess(store), 'conflict', 'early-field')) return null
+  if (next === null) return null
+  if (!instance.isServable && hasCause(instance.assess(store), 'conflict', 'early-field')) return null
   const [version] = next
   // This process does not repeat its own failed attempt, unless the record of the failure did not commit.
   if (instance.failures.hasMigrationFailed(version) && failureOf(store) !== undefined) return null

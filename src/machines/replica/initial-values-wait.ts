@@ -12,7 +12,7 @@ import { RefusedError } from '../../common/api/errors.ts'
 import { nextTurn } from '../../common/time/async.ts'
 import type { Term } from '../../core/types.ts'
 import { type MachineHandle, upgradeStep } from '../api/call.ts'
-import { hasCause } from '../releases/assess.ts'
+import { hasCause, lacksInitialValues } from '../releases/assess.ts'
 import type { Instance } from './instance.ts'
 
 export class InitialValuesWait {
@@ -34,10 +34,10 @@ export class InitialValuesWait {
    * @throws RefusedError (`migrating`) if the query must wait. The node runs it again after the response
    */
   admitQuery(instance: Instance): void {
+    if (instance.isServable) return
     const assessment = instance.assess(instance.store)
-    const lacksValues = assessment.state === 'new' || assessment.state === 'uninitialized'
     // A `start-problem` concerns only a new machine, but this member may just have yet to apply the data.
-    if (!lacksValues && !hasCause(assessment, 'start-problem')) return
+    if (!lacksInitialValues(assessment) && !hasCause(assessment, 'start-problem')) return
 
     const { name } = instance
     const { term } = this.#environment.applier

@@ -21,6 +21,8 @@ export function findRefusal(
   activeVersion: number,
   callerMinVersion = 1,
 ): RefusedError | null {
+  if (instance.isServable && callerMinVersion <= instance.machine.minVersion) return null
+
   const assessment = instance.assess(rows.store, callerMinVersion)
   switch (assessment.state) {
     case 'servable':
