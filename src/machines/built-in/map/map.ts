@@ -102,7 +102,7 @@ export function map<Value>(options: MapOptions = {}): Machine<MapClient<Value>> 
         return !isRefused && applyUpdates(context, updates)
       },
       increment: (context, key: string, by?: number) => increment(context, key, by ?? 1),
-      // A leader of 1.0.0-rc.2 would ignore an option of `increment`.
+      // A client sends this command in place of `increment` if the call has a `ttlMs`.
       incrementWithTtl: (context, key: string, by?: number, { ttlMs }: SetOptions = {}) =>
         increment(context, key, by ?? 1, ttlMs),
       // Only shared-lease.ts sends the remaining commands. `LeaseCalls` describes them.

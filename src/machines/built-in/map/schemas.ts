@@ -14,10 +14,9 @@ export function mapSchemas(): ReadonlyMap<string, readonly StandardSchema[]> {
   const setOptions = schema<SetOptions>('options', checkSetOptions)
   // Other writes take `{ ttlMs }` as their last argument, which `update` must not ignore silently.
   const noOptions = schema('no options; set `ttlMs` in each update', (value) => typeof value !== 'object')
-  // A client of 1.0.0-rc.2 passes on the options that shared/writes.ts refuses, or that have a command
-  // of their own.
+  // The map's own client never sends these options, but a caller with another definition of the map can.
   const noCondition = schema('no options; for a condition, call update()', (value) => !isOptions(value))
-  const noTtl = schema('no options; `ttlMs` needs a client of 1.0.0-rc.3', (value) => !isOptions(value))
+  const noTtl = schema('no options; for `ttlMs`, call incrementWithTtl()', (value) => !isOptions(value))
   const updates = { '~standard': { validate: validateUpdates } }
   const amount = optional(schema<number>('a finite number', Number.isFinite))
   const leaseName = schema<string>('the name of a lease', isLeaseName)

@@ -1,6 +1,6 @@
 /**
  * Keeps the writes of the built-in machines from ignoring options, such as the condition of a deletion. The
- * caller's process checks them, because a member of an earlier release would not.
+ * caller's process checks them, because most methods do not pass extra arguments on to the cluster.
  */
 
 import { argumentError } from '../../../base/errors.ts'

@@ -119,7 +119,7 @@ clusterTest('a member that lacks `ttlMs` refuses only the increments that have i
   expect(await values.get('hits')).toBe(3)
 })
 
-clusterTest('a member refuses the options that a client of 1.0.0-rc.2 passes on', async (cluster) => {
+clusterTest('a member refuses options that its commands would ignore, from any caller', async (cluster) => {
   const on = await startMembers(cluster, machines)
   const send = (_context: unknown, ..._args: unknown[]): void => {}
   const earlier = defineMachine({ state: () => ({}), commands: { delete: send, increment: send } })
