@@ -65,7 +65,7 @@ export class LimitGuard {
    * at once when this process leads again.
    */
   retryIfSlow(failures: LeaderFailures, work: Work, run: () => Candidate): Candidate {
-    for (let attempt = 1; attempt <= 2 && !failures.wasTooSlow(work); attempt++) {
+    for (let attempt = 1; attempt <= 2 && failures.slowWork !== work; attempt++) {
       try {
         this.startDeadline()
         return run()
@@ -73,7 +73,7 @@ export class LimitGuard {
         if (!this.isLate()) throw error
       }
     }
-    failures.recordTooSlow(work)
+    failures.slowWork = work
     throw this.tooSlow('It')
   }
 

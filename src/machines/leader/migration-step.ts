@@ -55,7 +55,7 @@ export function migrate(input: StepInput): Candidate {
   try {
     return draft.guard.retryIfSlow(instance.failures, 'migration', () => attemptStep(input, attempt))
   } catch (error) {
-    if (!instance.failures.wasTooSlow('migration'))
+    if (instance.failures.slowWork !== 'migration')
       return fail(instance, { ...attempt, leavesEdit: false }, { error })
     instance.failures.scheduleMigrationRetry(draft.limits.clock)
     const fix =
@@ -151,7 +151,7 @@ function fail(instance: Instance, attempt: Attempt, { error, problem, fix }: Cau
     `Deploy a corrected migration with the same version and the name ${JSON.stringify(attempt.name)}. It must store the same shape; another shape needs a further migration`
   const rollback =
     'You can also roll back, unless another migration of the release has completed, or the activation has raised the format level above what the earlier release reads'
-  instance.failures.recordFailedMigration(attempt.version)
+  instance.failures.failedVersion = attempt.version
   instance.logError(`${message}. The data is unchanged. ${advice}. ${rollback}`, error)
   return toCandidate(toOutcome('failed'), [instance.name, 'discard', failureWrites(attempt, message), []])
 }

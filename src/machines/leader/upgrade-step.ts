@@ -40,7 +40,7 @@ function initialize(draft: DraftState, instance: Instance, entry: ApplyContext):
   if (draft.guard.fits(candidate.effect)) return draft.apply(instance, candidate)
 
   const error = draft.guard.tooLarge(`The function state() of ${instance.name}`, candidate.effect)
-  instance.failures.recordInitialValuesTooLarge()
+  instance.failures.areInitialValuesTooLarge = true
   instance.logError(error.message, error)
   return runUpgradeStep(draft, instance, entry)
 }

@@ -68,7 +68,7 @@ export function dueMigration(instance: Instance, store: Store, active: number): 
   if (!instance.isServable && hasCause(instance.assess(store), 'conflict', 'early-field')) return null
   const [version] = next
   // This process does not repeat its own failed attempt, unless the record of the failure did not commit.
-  if (instance.failures.hasMigrationFailed(version) && failureOf(store) !== undefined) return null
+  if (instance.failures.failedVersion === version && failureOf(store) !== undefined) return null
   // The migrations of all machines run one at a time, in the order of their versions.
   const first = instance.upgrade.firstPending()
   return first?.instance === instance && first.version === version ? next : null

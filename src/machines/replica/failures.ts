@@ -14,43 +14,19 @@ const firstRetryDelayMs = 5000
 
 export class LeaderFailures {
   readonly timerRetries: RetryLimiter = new RetryLimiter()
-  readonly #onMigrationRetry: () => void
-  #areInitialValuesTooLarge = false
+  /** Whether the initial values have not fitted into an effect. */
+  areInitialValuesTooLarge = false
   /** The version of the migration that last failed, or 0. */
-  #failedVersion = 0
+  failedVersion = 0
   /** The latest work that was too slow. */
-  #slowWork: Work | null = null
+  slowWork: Work | null = null
+  readonly #onMigrationRetry: () => void
   #retryDelayMs = firstRetryDelayMs
   #cancelRetry: (() => void) | null = null
 
   /** @param onMigrationRetry - called when a migration that was too slow may run again */
   constructor(onMigrationRetry: () => void) {
     this.#onMigrationRetry = onMigrationRetry
-  }
-
-  /** Whether the initial values have not fitted into an effect. */
-  get areInitialValuesTooLarge(): boolean {
-    return this.#areInitialValuesTooLarge
-  }
-
-  recordInitialValuesTooLarge(): void {
-    this.#areInitialValuesTooLarge = true
-  }
-
-  hasMigrationFailed(version: number): boolean {
-    return this.#failedVersion === version
-  }
-
-  recordFailedMigration(version: number): void {
-    this.#failedVersion = version
-  }
-
-  wasTooSlow(work: Work): boolean {
-    return this.#slowWork === work
-  }
-
-  recordTooSlow(work: Work): void {
-    this.#slowWork = work
   }
 
   /**
@@ -61,8 +37,8 @@ export class LeaderFailures {
     this.#cancelRetry ??= clock.setTimer(this.#retryDelayMs, () => {
       this.#cancelRetry = null
       this.#retryDelayMs *= 2
-      this.#failedVersion = 0
-      if (this.#slowWork === 'migration') this.#slowWork = null
+      this.failedVersion = 0
+      if (this.slowWork === 'migration') this.slowWork = null
       this.#onMigrationRetry()
     })
   }
