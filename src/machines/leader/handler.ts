@@ -75,10 +75,8 @@ export function runHandler(
     const writes = transaction.writes()
     // The time of a new timer includes the downtime, which must therefore be recorded with it. Other writes
     // record it too, so that a step back of the clocks is noticed even if it precedes the first timer.
-    const recordsDowntime = clockWrites.length > 0 && writes.length > 0
-    const preceding = recordsDowntime ? [...initialWrites, ...clockWrites] : initialWrites
-    const allWrites = preceding.length > 0 ? [...preceding, ...writes] : writes
-    return toCandidate(outcome, [name, 'write', allWrites, events])
+    const downtimeWrites = writes.length > 0 ? clockWrites : []
+    return toCandidate(outcome, [name, 'write', [...initialWrites, ...downtimeWrites, ...writes], events])
   } finally {
     isRunning = false
     transaction.close()

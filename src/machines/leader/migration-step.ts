@@ -48,6 +48,7 @@ export function migrate(input: StepInput): Candidate {
   const failure = failureOf(draft.rowsOf(instance).store)
   if (failure?.version === version && failure.name !== name) {
     const problem = `it was started as ${JSON.stringify(failure.name)}, which the leader's release lacks`
+    // The record keeps the original attempt, but no longer promises a retry.
     return fail(instance, { ...failure, isLate: undefined }, { problem })
   }
 
@@ -55,6 +56,7 @@ export function migrate(input: StepInput): Candidate {
   try {
     return draft.guard.retryIfSlow(instance.failures, 'migration', () => attemptStep(input, attempt))
   } catch (error) {
+    // A step that is too slow is tried again later. Any other failure needs a corrected release.
     if (instance.failures.slowWork !== 'migration')
       return fail(instance, { ...attempt, leavesEdit: false }, { error })
     instance.failures.scheduleMigrationRetry(draft.limits.clock)
@@ -98,6 +100,7 @@ function attemptStep(input: StepInput, attempt: Attempt): Candidate {
       guard.assertInTime()
       return fail(instance, { ...attempt, leavesEdit: true }, { error: new Error(edit) })
     }
+    // The declaration of this release replaces the record of the used fields.
     declaration = declarationWrites(initial, result, version)
   }
 
