@@ -112,6 +112,7 @@ export class RemoteWatcher extends BaseWatcher<Watched<unknown>> {
     return this.#position
   }
 
+  /** Yields the first queued event, or waits for one. A failed conversion ends the stream before its event. */
   async next(): Promise<IteratorResult<Watched<unknown>>> {
     while (!this.ended.aborted) {
       const item = this.#queue.shift()
