@@ -144,14 +144,18 @@ export interface MapClient<Value> extends MapMethods<Value> {
   follow(options?: FollowOptions): AsyncIterableIterator<Followed<Value>>
 }
 
-/** @param machine - has a method for each command and query of the map */
+/**
+ * Builds the client in three layers: `packed` is the machine itself, whose values are packed. `calls` has
+ * plain values, and serves `follow` and `register`. The result hides the calls for leases.
+ * @param machine - has a method for each command and query of the map
+ */
 export function createMapClient<Value>(machine: object, context: ClientContext): MapClient<Value> {
   // The compiler cannot resolve the types of the methods for a generic value.
   const packed = machine as PackedCalls<Value> & CommonCalls<PackedCalls<Value>, Value>
   const keys: RegisteredKeys = new Map()
   const calls: AllCalls<Value> & CommonCalls<AllCalls<Value>, Value> = {
-    ...withPacking(packed, machine, context, keys),
-    with: (callOptions) => withPacking(packed.with(callOptions), machine, context, keys, hasKey(callOptions)),
+    ...wrapCalls(packed, machine, context, keys),
+    with: (options) => wrapCalls(packed.with(options), machine, context, keys, options),
     watch: packed.watch,
   }
   return {
@@ -159,11 +163,7 @@ export function createMapClient<Value>(machine: object, context: ClientContext):
     with: (callOptions) => ({ ...withoutLeaseCalls(calls.with(callOptions)), ...refusedAfterWith }),
     watch: calls.watch,
     follow: (followOptions) => follow(calls, context, followOptions),
-    register: guardWrite(
-      machine,
-      ['register', 3, 'Pass `ttlMs` in the third argument'],
-      createRegister(calls, context, keys),
-    ),
+    register: guardWrite(machine, ['register', 3, registerFix], createRegister(calls, context, keys)),
   }
 }
 
@@ -194,15 +194,20 @@ const optionsFix =
   'Pass `ttlMs` directly after the value or the amount, a condition to update(), and the options of a request to with()'
 const deleteFix =
   'For a condition, call update([{ key, delete: true, expectedRevision }]). Pass the options of a request to with()'
+const registerFix = 'Pass `ttlMs` in the third argument'
 const updateFix = 'Set `ttlMs` or a condition in each update. Pass the options of a request to with()'
 
-/** Wraps the writes, and the queries whose results have values. See values.ts. */
-function withPacking<Value>(
+/**
+ * Makes the calls take and return plain values instead of packed ones (values.ts). A write also checks its
+ * arguments, and is reported to the registrations of its keys (registration.ts).
+ * @param callOptions - the argument of `with`, if the calls are its result
+ */
+function wrapCalls<Value>(
   { incrementWithTtl, ...calls }: PackedCalls<Value>,
   machine: object,
   context: ClientContext,
   keys: RegisteredKeys,
-  mayBeRetry = false,
+  callOptions?: MachineCallOptions,
 ): AllCalls<Value> {
   const packer = (): CallPacker => new CallPacker(context.maxCallBytes())
   /** Sends a call that may take registered keys of this process. */
@@ -211,7 +216,8 @@ function withPacking<Value>(
       if (isDeleted !== true && ttlMs === undefined) keys.get(key)?.refusePermanentWrite()
     const result = send()
     // The retry of an idempotency key returns an earlier result, and takes no key.
-    if (!mayBeRetry) for (const { key } of changes) keys.get(key)?.observeWrite(result)
+    if (callOptions?.idempotencyKey === undefined)
+      for (const { key } of changes) keys.get(key)?.observeWrite(result)
     return result
   }
   return {
@@ -253,10 +259,6 @@ function withPacking<Value>(
       calls.register(key, packer().pack(value), ...rest),
     ),
   }
-}
-
-function hasKey(options: MachineCallOptions | undefined): boolean {
-  return options?.idempotencyKey !== undefined
 }
 
 function withoutLeaseCalls<Value>(calls: AllCalls<Value>): MapMethods<Value> {

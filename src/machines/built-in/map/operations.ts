@@ -156,6 +156,7 @@ async function* watch(
   for (;;) {
     yield { position }
     const stream = client.watch({ [selects]: text, after: position, signal, failIfStale: true })
+    // A stream yields nothing for other keys, so it is ended at intervals, and replaced from its position.
     let isInterrupted = false as boolean
     const cancel = clock.setTimer(positionIntervalMs, () => {
       isInterrupted = true

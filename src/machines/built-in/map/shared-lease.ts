@@ -57,7 +57,7 @@ interface ClaimListener {
   onEnd(reason: unknown): void
 }
 
-/** A claim that has not ended. */
+/** The record of a claim that has not ended. {@link Claim} is the caller's handle for it. */
 interface Entry extends ClaimListener {
   readonly id: number
   /** Resolves once no command `register` of the claim is in flight. A release must not overtake one. */
@@ -187,7 +187,7 @@ export class SharedLease {
    */
   async #reconcile(signal: AbortSignal): Promise<void> {
     const calls = this.#calls.with({ signal })
-    /** The entries that the cluster has not listed as held so far. */
+    // Every claim counts as lost until a page lists it as holding its key.
     const lost = new Map(this.#entries)
     // A claim that is in flight would seem to have expired.
     await Promise.all(Array.from(lost.values(), ({ sent }) => sent))

@@ -48,7 +48,10 @@ export function pack<Value>(value: Value): Value {
 export class CallPacker {
   readonly #maxBytes: number
   #bytes = 0
-  /** Packing is optional except for bytes, so it ends when a value has failed, at a cost that is unknown. */
+  /**
+   * Whether a value could not be encoded. The work spent on such a value is not counted in `#bytes`, so later
+   * values are left unpacked, except for byte arrays, which the member would take for encodings.
+   */
   #hasFailed = false
 
   constructor(maxBytes: number) {
