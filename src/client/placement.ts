@@ -72,6 +72,7 @@ export class Placement {
   review({ leaderAddress, clients, clusterId }: MemberStatus, canMove: boolean): void {
     const { transport, clock, random } = this.#options
     const now = clock.now()
+    // Two statuses arrive per second, so the score falls by 1 per second.
     this.#score = Math.max(this.#score - 0.5, 0)
     if (this.#move !== null && now >= this.#move.startedAt + moveTimeoutMs) this.#endMove()
 
@@ -86,6 +87,7 @@ export class Placement {
     const move = { probe, isReturn: !isWriter, startedAt: now, isConfirmed: false }
     this.#move = move
     this.#pausedUntil = now + pauseMs
+    // Once the probe has opened, its status shows whether the destination is suitable.
     const confirm = (): void => {
       const status = probe.status as MemberStatus
       const hasRoom = !isWriter || status.clients <= clients + maxExtraClients

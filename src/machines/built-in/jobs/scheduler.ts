@@ -144,12 +144,12 @@ export function scheduler(): Machine<SchedulerClient> {
        */
       const turns = new Map<string, Promise<void>>()
 
-      /** Calls `action` after the turns so far. Later actions do not wait for it. */
+      /** Calls `action` once the job's pending registrations and removals have ended. */
       function afterTurns<T>(name: string, action: () => Promise<T>): Promise<T> {
         return turns.get(name)?.then(action) ?? action()
       }
 
-      /** Like `afterTurns`, but later actions wait for this one. */
+      /** Like `afterTurns`, for a registration or a removal, for which later actions wait in turn. */
       function inTurn<T>(name: string, action: () => Promise<T>): Promise<T> {
         const result = afterTurns(name, action)
         const end = (): void => {

@@ -56,6 +56,7 @@ export class LongWaits {
     let seen = { tokens: '', since: 0, hasWarned: false }
 
     await sleep(context.clock, firstPollMs, signal)
+    // The sleep is in the loop's header, so that it also follows a `continue`.
     for (; !signal.aborted; await sleep(context.clock, pollMs, signal)) {
       // The holders are at the start of the queue. A failure is ignored, because the requests report outages.
       const firstPage = this.#machine.with({ signal }).list(name)

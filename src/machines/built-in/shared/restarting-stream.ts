@@ -17,7 +17,12 @@ interface StreamOptions {
 
 /**
  * Streams the items of `read`, and calls `read` again after an error that reading the state again can
- * overcome.
+ * overcome. The stream ends in one of three ways:
+ *
+ * - The caller aborts a signal or calls `return`. The stream ends without an error.
+ * - `read` throws any other error. The stream throws it.
+ * - The member stops serving requests. The stream ends as `watch` does: with an error after a removal or a
+ *   failure, and without one after `stop()`.
  * @param read - its signal is aborted by the caller's signals, by the stream's `return`, or when the member
  * stops serving requests
  */
@@ -51,9 +56,8 @@ export function restartingStream<Item>(
       for (const unsubscribe of subscriptions) unsubscribe()
     }
 
-    // If the caller has not ended the stream, the member no longer serves requests. The stream must then end
-    // in the same way as `watch`, so it opens a watcher. That throws if the cause is an error, such as a
-    // removal, and otherwise ends without an item.
+    // The member no longer serves requests, unless the caller has ended the stream. A new watcher then ends
+    // at once, and throws the member's error if there is one.
     if (!isEndedByCaller()) await machine.watch().next()
   }
 

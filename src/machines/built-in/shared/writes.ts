@@ -14,7 +14,10 @@ type Signature = readonly [method: string, parameters: number, fix: string]
 
 export const secondArgumentFix = 'Pass all options in the second argument'
 
-/** Other extra arguments are allowed, such as the index and the array that `forEach` passes to a callback. */
+/**
+ * Returns whether an extra argument looks like options. Other extra arguments are allowed, such as the index
+ * and the array that `forEach` passes to a callback.
+ */
 export function isOptions(argument: unknown): boolean {
   return isObject(argument) && isPlainObject(argument) && Object.keys(argument).length > 0
 }
