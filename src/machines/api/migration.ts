@@ -133,10 +133,7 @@ export type RowConverters = Readonly<Record<string, RowFunction>>
 export type AnyMigration = Pick<Migration<unknown, unknown>, 'events'> &
   (
     | { readonly name: string; readonly rows: RowConverters }
-    | {
-        readonly name: string
-        readonly step: (context: StepContext, cursor?: string) => unknown
-      }
+    | { readonly name: string; readonly step: (context: StepContext, cursor?: string) => unknown }
   )
 
 export type VersionedMigration = readonly [version: number, migration: AnyMigration]

@@ -85,11 +85,9 @@ export function assess(
 }
 
 function assessNew({ startProblem }: Release, droppedMachine: string | undefined): Assessment {
+  const cannotStart = startProblem === null ? undefined : `it cannot be initialized. ${startProblem.message}`
   const mismatch = incompatibility([
-    [
-      'start-problem',
-      startProblem === null ? undefined : `it cannot be initialized. ${startProblem.message}`,
-    ],
+    ['start-problem', cannotStart],
     // The machine may be the dropped one under a new name.
     ['edit', droppedMachine === undefined ? undefined : describeRenamedMachine(droppedMachine)],
   ])

@@ -12,20 +12,16 @@ const logIntervalMs = 10_000
 
 /** All times are in the cluster's `elapsed` time. */
 export class RetryLimiter {
-  #resumesAt = 0
+  /** No timer is retried before this time. Only `pause` changes it. */
+  resumesAt = 0
   #nextLogAt = 0
-
-  /** No timer is retried before this time. */
-  get resumesAt(): number {
-    return this.#resumesAt
-  }
 
   /**
    * Starts a pause after a batch of timers in which a handler has failed. A pause is never extended, so
    * retries cannot starve.
    */
   pause(now: number, batchMs: number): void {
-    if (now >= this.#resumesAt) this.#resumesAt = now + Math.max(minPauseMs, pauseFactor * batchMs)
+    if (now >= this.resumesAt) this.resumesAt = now + Math.max(minPauseMs, pauseFactor * batchMs)
   }
 
   /** Calls `write`, unless another failure was logged recently. */
