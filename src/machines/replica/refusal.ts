@@ -89,10 +89,7 @@ function describeObstacle(instance: Instance, neededVersion: number, activeVersi
  * @throws RefusedError if this release no longer handles the caller's version
  */
 export function assertCaller({ name, machine }: Instance, { version }: VersionRange): void {
-  if (version < machine.minVersion) {
-    throw new RefusedError(
-      'outdated-client',
-      `The client has version ${version} of the machine ${name}, but the cluster's release needs at least version ${machine.minVersion}`,
-    )
-  }
+  if (version >= machine.minVersion) return
+  const problem = `The client has version ${version} of the machine ${name}, but the cluster's release needs at least version ${machine.minVersion}`
+  throw new RefusedError('outdated-client', problem)
 }

@@ -56,11 +56,11 @@ function callConversion(convert: (event: never) => unknown, event: unknown, vers
 export function assertKnownEvent(machine: EventVersions, watcherVersion: number, eventVersion: number): void {
   if (eventVersion <= watcherVersion) return
   const problem = `Cannot deliver an event of version ${eventVersion} to a watcher of version ${watcherVersion}`
-  if (eventVersion > machine.version)
-    throw new RefusedError(
-      'incompatible-data',
-      `${problem}, because the member's release lacks that migration`,
-    )
+  if (eventVersion > machine.version) {
+    const cause = "the member's release lacks that migration"
+    throw new RefusedError('incompatible-data', `${problem}, because ${cause}`)
+  }
+
   for (const [version, { events }] of machine.migrations) {
     if (version <= watcherVersion || version > eventVersion || events === 'unchanged') continue
     const cause = `migration ${version} does not declare \`events: 'unchanged'\``

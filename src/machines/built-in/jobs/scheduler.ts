@@ -192,11 +192,9 @@ export function scheduler(): Machine<SchedulerClient> {
           const [name, options, run] = args
           checkArguments(name, options, run)
           if (runners.has(name)) {
-            throw argumentError(
-              `Cannot schedule the job ${JSON.stringify(name)} twice on one member`,
-              'Choose another name, or call the function that the first `schedule` returned',
-              name,
-            )
+            const summary = `Cannot schedule the job ${JSON.stringify(name)} twice on one member`
+            const advice = 'Choose another name, or call the function that the first `schedule` returned'
+            throw argumentError(summary, advice, name)
           }
           const definition = { name, options: { ...options }, run }
           const runner = new JobRunner(machine, context, definition, (action) => inTurn(name, action))

@@ -77,12 +77,10 @@ export class CallPacker {
   /** Packs `value` and `expected` of each update. Malformed updates are left for the schema to report. */
   packUpdates<Updates>(updates: Updates): Updates {
     if (!Array.isArray(updates)) return updates
-    if (updates.length > maxUpdates)
-      throw argumentError(
-        `Expected at most ${maxUpdates} updates, got ${updates.length}`,
-        'Split the call',
-        undefined,
-      )
+    if (updates.length > maxUpdates) {
+      const summary = `Expected at most ${maxUpdates} updates, got ${updates.length}`
+      throw argumentError(summary, 'Split the call', undefined)
+    }
     return updates.map((one: unknown) =>
       this.#packProperty(this.#packProperty(one, 'value'), 'expected'),
     ) as Updates

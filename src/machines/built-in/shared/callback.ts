@@ -14,12 +14,10 @@ import { copyFence, type Fence } from '../../api/fence.ts'
  * @throws UsageError unless `callback` is a function with at most one parameter, and no generator
  */
 export function checkCallback(operation: string, callback: unknown): void {
-  if (typeof callback !== 'function')
-    throw argumentError(
-      `Cannot ${operation} with a callback that is not a function`,
-      callbackAdvice,
-      callback,
-    )
+  if (typeof callback !== 'function') {
+    const summary = `Cannot ${operation} with a callback that is not a function`
+    throw argumentError(summary, callbackAdvice, callback)
+  }
   assertNoGenerator(operation, callback)
   // The result of `util.promisify` supplies `done` itself, but has the `length` of the original function.
   const isPromisified = Reflect.get(callback, Symbol.for('nodejs.util.promisify.custom')) === callback
