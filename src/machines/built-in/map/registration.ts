@@ -84,6 +84,15 @@ export function createRegister(
  * A key usually has one claim. After a change with an unknown outcome, or after concurrent changes, any of
  * several claims may hold the key. They all belong to the present registration, and are all renewed, until
  * `#check` has found the holder.
+ *
+ * ```text
+ * State        `#present`  `#pendingCalls`  Next state
+ * -----------  ----------  ---------------  -----------------------------------------------------------
+ * registering  null        above 0          changing if a call succeeds, ended if all fail
+ * changing     set         above 0          registered once all calls settle; registering at a takeover
+ * registered   set         0                changing at a call; ended by `unregister`, a takeover or a stop
+ * ended        null        0                none: the key has left `#keys`
+ * ```
  */
 class RegisteredKey {
   readonly #key: string
@@ -96,9 +105,10 @@ class RegisteredKey {
    * The claims of settled calls that may hold the key, newest first. The array is replaced at each change.
    */
   #claims: readonly Claim[] = []
+  /** The number of calls of `register` so far. */
   #callCount = 0
   #pendingCalls = 0
-  /** Whether a check has begun, or was put off, and has not found the holder. */
+  /** Set from the time that `#check` is called until a check has found the claim that holds the key. */
   #isCheckDue = false
 
   constructor(key: string, reads: Reads, context: ClientContext, keys: RegisteredKeys) {
@@ -125,21 +135,38 @@ class RegisteredKey {
     try {
       // The claim is declined only if the revocation at a stop has passed it.
       if (!(await claim.send({ ifMissing: false }))) throw stoppingError(this.#context)
-      const earlier = this.#present
-      this.#present = controller.signal.aborted ? null : controller
-      void this.#keepOnly([claim, ...without(this.#claims, replaced)])
-      // A listener may compare handles, so the caller must have the new one first. The reason is not
-      // `taken-over`, because a listener that answers a takeover by registering again would never stop.
-      if (earlier !== null) abortLater(this.#context, earlier)
+      this.#makePresent(controller, claim, replaced)
     } catch (error) {
-      const mayBeNeeded = this.#present !== null || this.#pendingCalls > 1
-      if (error instanceof OutcomeUnknownError && mayBeNeeded) this.#claims = [claim, ...this.#claims]
-      else claim.forget()
+      this.#keepIfInDoubt(claim, error)
       throw error
     } finally {
       if (--this.#pendingCalls === 0) this.#afterCalls()
     }
 
+    return this.#createHandle(controller, ttlMs)
+  }
+
+  /**
+   * Makes the registration of a successful call the present one, unless it has already ended.
+   * @param replaced - the claims from before the call. Those of concurrent calls may still hold the key
+   */
+  #makePresent(controller: AbortController, claim: Claim, replaced: readonly Claim[]): void {
+    const earlier = this.#present
+    this.#present = controller.signal.aborted ? null : controller
+    void this.#keepOnly([claim, ...without(this.#claims, replaced)])
+    // A listener may compare handles, so the caller must have the new one first. The reason is not
+    // `taken-over`, because a listener that answers a takeover by registering again would never stop.
+    if (earlier !== null) abortLater(this.#context, earlier)
+  }
+
+  /** Keeps the claim of a failed call if it may hold the key, and another call's registration may need it. */
+  #keepIfInDoubt(claim: Claim, error: unknown): void {
+    const mayBeNeeded = this.#present !== null || this.#pendingCalls > 1
+    if (error instanceof OutcomeUnknownError && mayBeNeeded) this.#claims = [claim, ...this.#claims]
+    else claim.forget()
+  }
+
+  #createHandle(controller: AbortController, ttlMs: number): Registration {
     let ended: Promise<unknown> = Promise.resolve()
     const unregister = async (): Promise<void> => {
       if (this.#present === controller) ended = this.#end()
@@ -153,11 +180,8 @@ class RegisteredKey {
     if (this.#present === null && this.#pendingCalls === 0) return
     const summary =
       'Cannot write a key that this process has registered, because it would outlive the process'
-    throw argumentError(
-      summary,
-      'To change its value, call register() again. Otherwise, first unregister() it',
-      undefined,
-    )
+    const fix = 'To change its value, call register() again. Otherwise, first unregister() it'
+    throw argumentError(summary, fix, undefined)
   }
 
   /**
@@ -177,6 +201,7 @@ class RegisteredKey {
     return this.#pendingCalls > 0 || this.#claims !== claims
   }
 
+  /** Once no call is pending, ends the key if all have failed, or finds the holder if that is in doubt. */
   #afterCalls(): void {
     if (this.#present === null) return void this.#end()
     if (this.#claims.length === 1 && !this.#isCheckDue) return
