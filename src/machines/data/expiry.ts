@@ -12,7 +12,7 @@ export type TimeInTerm = ClusterTime & { readonly term: number }
 /** The clock of a machine's `context.elapsed`, and of the timers that it sets with `afterMs`. */
 export type TimerClock = 'elapsed' | 'elapsed-with-downtime'
 
-/** Release 1.0.0-rc.2 ignores the {@link Steps}, and drops them when it writes the row. */
+/** The record `downtime` of the table `meta`. Any of its {@link Steps} that it lacks counts as 0. */
 export type Row = readonly [term: number, offsetMs: number, totalMs: number, ...steps: Steps]
 /**
  * - `steppedMs` is the sum of the offset's changes that were no downtime. While it is negative, the clocks
@@ -88,7 +88,7 @@ export class ExpiryClock {
    * @param setsTimer - whether the write may accompany a new timer
    */
   read(store: Store, now: TimeInTerm, setsTimer = false): Reading {
-    // In 1.0.0-rc.2, an application's machine could record downtime too. Its timers still include that.
+    // Stored data may have a record of downtime even with this clock, and its timers then include that time.
     if (this.#clock === 'elapsed') return { elapsed: now.elapsed + recordedDowntime(store), writes: [] }
 
     const { term } = now
