@@ -5,6 +5,7 @@ import type { StoreQuery } from '../trace/store.ts'
 import { fromBase64 } from '../trace/text.ts'
 import { isOverview } from './validate-line.ts'
 
+const probeTimeoutMs = 2000
 const readTimeoutMs = 5000
 /** A process that hangs never responds, so the page has a timeout of its own. */
 const writeTimeoutMs = 10_000
@@ -41,6 +42,14 @@ export class LiveApi {
 
   constructor(host: string) {
     this.#origin = `http://${host}`
+  }
+
+  /** Returns whether the node's process responds in time, with any status. */
+  responds(): Promise<boolean> {
+    return fetch(`${this.#origin}/health`, { signal: AbortSignal.timeout(probeTimeoutMs) }).then(
+      () => true,
+      () => false,
+    )
   }
 
   /** Returns a page of the node's store and the members that it knows, or `null` if it cannot tell now. */

@@ -9,6 +9,8 @@ import { StoreReader } from './live-store.ts'
 
 /** Reconnection backoff. */
 const [minRetryMs, maxRetryMs] = [400, 2000]
+/** A node whose feed has had no line for this long is asked whether it still runs. */
+const idleMs = 1000
 
 const noMembers = { applied: 0, members: [] }
 
@@ -26,7 +28,7 @@ export interface Feed {
   faults: Faults | null | undefined
   socket: WebSocket | null
   node: LiveNode | null
-  /** `null` while connected. */
+  /** `null` while the node is connected and responds. */
   disconnectedAt: number | null
   lastLineAt: number
   retryMs: number
@@ -165,6 +167,7 @@ export class LiveFeeds {
     }
     this.#feeds = [...this.#feeds, feed]
     this.#connect(feed)
+    void this.#watch(feed)
     this.#owner.onAdded(feed)
   }
 
@@ -197,14 +200,33 @@ export class LiveFeeds {
     }
     feed.socket = socket
     socket.addEventListener('message', ({ data }) => {
-      this.#owner.onLine(feed, typeof data === 'string' ? data : '')
+      if (feed.socket === socket) this.#owner.onLine(feed, typeof data === 'string' ? data : '')
     })
     socket.addEventListener('close', () => {
-      this.#handleClose(feed)
+      if (feed.socket === socket) this.#disconnect(feed)
     })
   }
 
-  #handleClose(feed: Feed): void {
+  /**
+   * Disconnects from the node whenever it stops responding. A process that hangs keeps its connection open.
+   * Silence alone proves nothing, because a sole or paused node has no events.
+   */
+  async #watch(feed: Feed): Promise<void> {
+    while (this.#feeds.includes(feed)) {
+      const { lastLineAt } = feed
+      const isIdle = (): boolean =>
+        this.#feeds.includes(feed) && feed.disconnectedAt === null && feed.lastLineAt === lastLineAt
+      await new Promise((resolve) => setTimeout(resolve, idleMs))
+      if (!isIdle() || (await feed.api.responds())) continue
+      // A line may have arrived during the request.
+      if (isIdle()) this.#disconnect(feed)
+    }
+  }
+
+  /** Shows the node as down, and reconnects later. The socket's `close` event would wait for the node. */
+  #disconnect(feed: Feed): void {
+    feed.socket?.close()
+    feed.socket = null
     if (!this.#feeds.includes(feed)) return
     if (feed.disconnectedAt === null) {
       feed.disconnectedAt = this.#owner.now()

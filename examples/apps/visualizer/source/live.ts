@@ -22,8 +22,6 @@ import { isValidLine } from './validate-line.ts'
 
 /** The older half of the trace is discarded at this size, to bound memory. */
 const maxRecords = 150_000
-/** A healthy node reports heartbeats or vote requests much more often than this. */
-const silenceTimeout = 3_000_000
 /** Another page or program may change the faults too. */
 const faultPollMs = 1000
 
@@ -186,7 +184,9 @@ export class LiveSource implements Source {
     if (id === undefined) return 'there is no leader'
     const feed = this.#feeds.of(id)
     if (feed === undefined) return `this page has no connection to ${nodeName(id)}`
-    return feed.disconnectedAt === null ? { id, feed } : `${nodeName(id)} is not connected; start its process`
+    return feed.disconnectedAt === null
+      ? { id, feed }
+      : `${nodeName(id)} is not connected; start or resume its process`
   }
 
   get endTime(): number {
@@ -199,10 +199,9 @@ export class LiveSource implements Source {
 
   badge(): Badge {
     const feeds = this.#feeds.all.filter((feed) => this.#feeds.isExpected(feed))
-    const silent = feeds.flatMap((feed) => {
-      const at = this.#silentSince(feed)
-      return at === null ? [] : [{ ...feed, at }]
-    })
+    const silent = feeds.flatMap(({ node, host, disconnectedAt: at }) =>
+      at === null ? [] : { node, host, at },
+    )
     const silentSeconds = Math.round((this.endTime - Math.max(...silent.map(({ at }) => at))) / 1_000_000)
     if (silent.length > 0 && silent.length === feeds.length)
       return { text: `stale for ${silentSeconds} s, reconnecting`, state: 'warning' }
@@ -214,7 +213,7 @@ export class LiveSource implements Source {
       return { text: `no quorum, ${formatCounts(side)}`, state: 'warning' }
 
     const nodes = formatCount(feeds.length, 'node')
-    const responsive = feeds.filter((feed) => this.#silentSince(feed) === null)
+    const responsive = feeds.filter(({ disconnectedAt }) => disconnectedAt === null)
     const reachable = responsive.filter(({ faults }) => !faults?.failed && !faults?.paused).length
     const problems: string[] = []
     if (reachable < responsive.length) problems.push(`${reachable} of ${nodes} reachable`)
@@ -227,17 +226,6 @@ export class LiveSource implements Source {
     const summary = hasLeader ? 'live' : 'no leader'
     if (problems.length > 0) return { text: [summary, ...problems].join(', '), state: 'warning' }
     return { text: `${summary}, ${nodes}`, state: hasLeader ? 'live' : 'warning' }
-  }
-
-  /**
-   * Returns when a feed went silent, or `null` if it is healthy. A hung process keeps its connection open,
-   * so a connected feed also counts as silent if it is idle while another feed is active.
-   */
-  #silentSince({ disconnectedAt, lastLineAt, faults }: Feed): number | null {
-    if (disconnectedAt !== null) return disconnectedAt
-    if (faults?.failed || faults?.paused) return null
-    const allIdle = this.#feeds.all.every((other) => this.endTime - other.lastLineAt > silenceTimeout / 3)
-    return !allIdle && this.endTime - lastLineAt > silenceTimeout ? lastLineAt : null
   }
 
   close(): void {
@@ -258,7 +246,7 @@ export class LiveSource implements Source {
 
   #receiverState(id: number): Receiver {
     const feed = this.#feeds.of(id)
-    if (feed === undefined || this.#silentSince(feed) !== null) return 'unknown'
+    if (feed === undefined || feed.disconnectedAt !== null) return 'unknown'
     if (feed.faults?.failed) return 'failed'
     return feed.faults?.paused ? 'paused' : 'observed'
   }
@@ -292,8 +280,6 @@ export class LiveSource implements Source {
     try {
       const faults = await feed.api.faults(changes)
       if (feed.disconnectedAt !== null || JSON.stringify(faults) === JSON.stringify(feed.faults)) return
-      // A failed or paused node is silent.
-      if (feed.faults?.failed || feed.faults?.paused) feed.lastLineAt = this.endTime
       feed.faults = faults
       feed.node?.setFaults(faults)
     } catch (error) {

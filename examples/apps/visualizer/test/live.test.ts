@@ -204,6 +204,46 @@ test.each([
   expect(source.badge().text).toMatch(text)
 })
 
+test('disconnects from an idle node only while it does not respond', async () => {
+  vi.useFakeTimers()
+  const sockets: EventTarget[] = []
+  vi.stubGlobal('WebSocket', function () {
+    sockets.push(Object.assign(new EventTarget(), { close() {} }))
+    return sockets.at(-1)
+  })
+  vi.stubGlobal('fetch', () => new Promise(() => {}))
+  const responds = vi.spyOn(LiveApi.prototype, 'responds').mockResolvedValue(true)
+  const source = new LiveSource(['node'], () => {})
+  onTestFinished(() => {
+    source.close()
+    responds.mockRestore()
+    vi.unstubAllGlobals()
+    vi.useRealTimers()
+  })
+  const elect = (socket: EventTarget): void => {
+    const line = { v: 1, node: 1, sequence: 1, at: 1, type: 'roleChanged', from: 'candidate', to: 'leader' }
+    socket.dispatchEvent(new MessageEvent('message', { data: JSON.stringify({ ...line, term: 3 }) }))
+  }
+
+  elect(sockets[0]!)
+  await vi.advanceTimersByTimeAsync(60_000)
+  expect(source.badge().state).toBe('live')
+
+  // A request can fail while the feed works, as when the browser has too many connections to the node.
+  responds.mockImplementation(() => Promise.resolve(elect(sockets[0]!)).then(() => false))
+  await vi.advanceTimersByTimeAsync(60_000)
+  expect([source.badge().state, sockets.length]).toEqual(['live', 1])
+
+  responds.mockResolvedValue(false)
+  await vi.advanceTimersByTimeAsync(5000)
+  expect(source.badge().text).toMatch(/^stale/)
+
+  // The old connection closes only when the node runs again.
+  elect(sockets[1]!)
+  sockets[0]!.dispatchEvent(new Event('close'))
+  expect(source.badge().state).toBe('live')
+})
+
 test('discards old records without losing the picture or the connection', () => {
   const socket = Object.assign(new EventTarget(), { close: vi.fn() })
   vi.stubGlobal('WebSocket', function () {

@@ -30,7 +30,7 @@ function withoutUnknownNodes(view: ClusterView): ClusterView {
 function applyRecord(view: ClusterView, record: TraceRecord): ClusterView {
   switch (record.type) {
     case 'started':
-      return withNewestState(onStarted(view, record), record.node)
+      return withNewestState(onStarted({ ...view, isLive: record.isLive === true }, record), record.node)
     case 'stopped':
       return withNode(view, record.node, (node) => ({ ...node, isUp: false, inbox: [] }))
     case 'traced':

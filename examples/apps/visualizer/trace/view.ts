@@ -66,6 +66,8 @@ interface Violation {
 }
 
 export interface ClusterView {
+  /** Whether the nodes are real processes. */
+  readonly isLive: boolean
   /** Sorted by ID. */
   readonly nodes: readonly NodeView[]
   readonly flights: readonly FlightView[]
@@ -94,6 +96,7 @@ const noConfig: ConfState = {
 }
 
 export const emptyView: ClusterView = {
+  isLive: false,
   nodes: [],
   flights: [],
   losses: [],
@@ -144,11 +147,14 @@ export function ballotOf({ id, isUp, status, votes, log, commit }: NodeView): st
   return `${votes.length} ${role === 'pre-candidate' ? 'pre-vote' : 'vote'}${votes.length === 1 ? '' : 's'}`
 }
 
-/** Returns the running leader with the highest term. */
+/**
+ * Returns the running leader with the highest term. A live node that is paused refuses all requests, so it
+ * does not count, as in `kv status`. A simulated one queues them.
+ */
 export function leaderOf(view: ClusterView): NodeView | null {
   let leader: NodeView | null = null
   for (const node of view.nodes) {
-    if (!node.isUp || node.status?.role !== 'leader') continue
+    if (!node.isUp || (view.isLive && node.isPaused) || node.status?.role !== 'leader') continue
     if (leader === null || node.status.term > (leader.status?.term ?? 0)) leader = node
   }
   return leader
