@@ -88,7 +88,7 @@ function linkDialog(url: string): void {
   dialog('Share this run', h('p', {}, text), h('div', { class: 'copy' }, input, copy))
 }
 
-/** Opens a dialog. Escape or a click beside it closes it, unless it has the attribute `data-unsaved`. */
+/** Opens a dialog. Escape or a click beside it closes it. */
 export function dialog(title: string, ...content: HTMLElement[]): HTMLDialogElement {
   const element = h('dialog', { 'aria-label': title }) as HTMLDialogElement
   const close = h('button', { class: 'plain', 'aria-label': 'Close', onclick: () => element.close() }, '✕')
@@ -101,19 +101,9 @@ export function dialog(title: string, ...content: HTMLElement[]): HTMLDialogElem
   })
   element.addEventListener('click', ({ target }) => {
     const isLink = target instanceof Element && target.closest('a') !== null
-    const isDismissed = target === element && isOnBackdrop && !element.hasAttribute('data-unsaved')
-    if (isLink || isDismissed) element.close()
+    if (isLink || (target === element && isOnBackdrop)) element.close()
   })
-  // A browser lets a page prevent only the first `cancel` event of a series, so this prevents the key
-  // instead. The listener is on the window, because a click on a button leaves the focus outside the dialog.
-  const protectEdit = (event: KeyboardEvent): void => {
-    if (event.key === 'Escape' && element.hasAttribute('data-unsaved')) event.preventDefault()
-  }
-  addEventListener('keydown', protectEdit)
-  element.addEventListener('close', () => {
-    removeEventListener('keydown', protectEdit)
-    element.remove()
-  })
+  element.addEventListener('close', () => element.remove())
   document.body.append(element)
   element.showModal()
   return element

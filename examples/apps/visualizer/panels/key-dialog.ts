@@ -7,18 +7,22 @@ import { decodeText, formatBytes, formatCount, formatKey, shorten } from '../tra
 import { dialog } from './dialogs.ts'
 import { h, setText } from './dom.ts'
 import { showNotice } from './notice.ts'
+import { askBeforeDiscarding } from './unsaved.ts'
 
-type State = 'idle' | 'confirming' | 'saving' | 'deleting'
+type State = 'idle' | 'confirming' | 'saving' | 'deleting' | 'stored'
 
 const statusTexts: Readonly<Record<State, string>> = {
   idle: '',
   confirming: 'Delete this key? This cannot be undone.',
   saving: 'Saving…',
   deleting: 'Deleting…',
+  stored: 'Already stored',
 }
 
 /** The width to which a key is shortened in a notice. */
 const maxKeyWidth = 60
+/** The pause before a value that was not available is read again. */
+const retryMs = 1000
 
 export class KeyDialog {
   readonly #source: LiveSource
@@ -67,14 +71,19 @@ export class KeyDialog {
       h('footer', {}, this.#remove, this.#save, this.#cancel, this.#confirm),
     )
     this.#element.id = 'key'
+    askBeforeDiscarding(this.#element, () => this.#isEdited)
     this.#show('idle')
   }
 
-  /** Shows the value that `node` has now. Changes go through the leader. */
+  /** Shows the value that `node` has, as soon as the node can tell. Changes go through the leader. */
   async load(node: number): Promise<void> {
     const name = nodeName(node)
     const value = (await this.#source.read(node, this.#key)) ?? `${name} no longer has this key`
-    if (typeof value === 'string') return setText(this.#note, `not available: ${value}`)
+    if (typeof value === 'string') {
+      setText(this.#note, `not available: ${value}`)
+      if (this.#element.open) setTimeout(() => void this.load(node), retryMs)
+      return
+    }
 
     const { text, note, isEditable } = present(value, ` on ${name}`)
     setText(this.#note, note)
@@ -107,8 +116,16 @@ export class KeyDialog {
     const result = this.#source.write(this.#key, value, this.#loaded.version)
     const failure =
       typeof result === 'string' ? { text: `Refused: ${result}`, isConflict: false } : await result
-    if (failure === null) return this.#element.close()
-    if (failure.isConflict && this.#element.open) await this.#showCurrent(this.#loaded.isEditable)
+    if (failure === null) return this.#finish()
+    if (failure.isConflict) {
+      // The other write may be the user's own, whose outcome was unknown.
+      const current = await this.#source.read('leader', this.#key)
+      if (current === null && value === null) return this.#finish()
+      const hasValue = current !== null && typeof current !== 'string'
+      if (hasValue && value !== null && decodeText(current.bytes, false) === value)
+        return this.#showStored(current)
+      this.#showCurrent(current, this.#loaded.isEditable)
+    }
     if (!this.#element.open)
       return showNotice(`Key ${shorten(formatKey(this.#key), maxKeyWidth)}: ${failure.text}`)
 
@@ -117,9 +134,24 @@ export class KeyDialog {
     this.#field.focus()
   }
 
+  #finish(): void {
+    this.#isEdited = false
+    this.#element.close()
+  }
+
+  /** Shows that the leader has the user's text. */
+  #showStored(value: VersionedValue): void {
+    this.#loaded = { version: value.version, isEditable: true }
+    this.#isEdited = false
+    this.#current.hidden = true
+    setText(this.#note, present(value, '').note)
+    setText(this.#save, 'Save')
+    this.#show('stored')
+    this.#field.focus()
+  }
+
   /** Shows the leader's value below the user's text. The next write replaces that value. */
-  async #showCurrent(isEditable: boolean): Promise<void> {
-    const value = await this.#source.read('leader', this.#key)
+  #showCurrent(value: VersionedValue | null | string, isEditable: boolean): void {
     const shown = value === null || typeof value === 'string' ? null : present(value, '')
     this.#current.hidden = false
     this.#currentField.hidden = shown === null
@@ -134,8 +166,7 @@ export class KeyDialog {
   #show(state: State): void {
     const isPending = state === 'saving' || state === 'deleting'
     setText(this.#status, statusTexts[state])
-    this.#element.toggleAttribute('data-unsaved', this.#isEdited || isPending)
-    this.#field.readOnly = state !== 'idle' || this.#loaded?.isEditable !== true
+    this.#field.readOnly = isPending || state === 'confirming' || this.#loaded?.isEditable !== true
     this.#remove.disabled = isPending || this.#loaded === null || this.#loaded.version === null
     this.#save.disabled = isPending || !this.#isEdited
     for (const control of [this.#remove, this.#save]) control.hidden = state === 'confirming'

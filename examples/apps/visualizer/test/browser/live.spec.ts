@@ -28,8 +28,14 @@ const shortenWriteTimeouts = `{
   AbortSignal.timeout = (ms) => timeout.call(AbortSignal, ms === 10_000 ? 100 : ms)
 }`
 
+/** A script that extends the 2 seconds in which an idle node must respond. A busy machine can exceed them. */
+const extendProbeTimeouts = `{
+  const { timeout } = AbortSignal
+  AbortSignal.timeout = (ms) => timeout.call(AbortSignal, ms === 2000 ? 60_000 : ms)
+}`
+
 /** A live page never pauses, so it must not outlive its test. */
-async function openLive(hosts: string): Promise<Page> {
+async function openLive(hosts: string, { detectsHangs = false } = {}): Promise<Page> {
   const page = await site.open(`#live=${hosts}`, {
     reducedMotion: 'reduce',
     viewport: { width: 1000, height: 640 },
@@ -38,9 +44,22 @@ async function openLive(hosts: string): Promise<Page> {
   // Headless Chromium paints in software. At the full frame rate, it takes the CPU time that the cluster
   // needs.
   const throttle = 'requestAnimationFrame = (draw) => setTimeout(() => draw(performance.now()), 100)'
-  await page.addInitScript(throttle)
-  await page.evaluate(throttle)
+  for (const script of detectsHangs ? [throttle] : [throttle, extendProbeTimeouts]) {
+    await page.addInitScript(script)
+    await page.evaluate(script)
+  }
   return page
+}
+
+/** Runs `action`, answers the question that the browser then shows, and returns the type of that question. */
+async function answer(
+  page: Page,
+  reply: 'accept' | 'dismiss',
+  action: () => Promise<unknown>,
+): Promise<string> {
+  const type = page.waitForEvent('dialog').then((question) => question[reply]().then(() => question.type()))
+  await action()
+  return type
 }
 
 /** Returns the element of the node with this name. */
@@ -200,7 +219,7 @@ async function injectFaults(page: Page, port: number): Promise<void> {
   await expect.poll(() => page.locator('.node[data-state="paused"]').count(), pollOptions).toBe(3)
   await textOf(page, '.source').toBe('no quorum, 0 of 3 voters')
   await button(page, 'Submit').click()
-  await textOf(page, '#refusal').toBe('Rejected: This node is paused by fault injection')
+  await textOf(page, '#refusal').toBe('Refused: there is no leader')
   // A paused node still reports its store.
   await page.getByRole('searchbox').fill('y')
   await textOf(page, '#store div').toBe('No key has this prefix.')
@@ -230,7 +249,7 @@ async function interruptWrite(page: Page, port: number): Promise<void> {
   await expect.poll(async () => (await readLogs(page)).join(), pollOptions).toContain('x=4')
   await leader.faults({ failed: true })
   await textOf(page, '#key [role="alert"]').toContain('The write may still take effect')
-  await button(page, 'Close').click()
+  await answer(page, 'accept', () => button(page, 'Close').click())
 
   await leader.faults({ failed: false })
   await badgeOf(page).toEqual(['warning', 'no leader, 3 nodes'])
@@ -283,6 +302,40 @@ test('opens at the last address of `kv up`, injects faults, outlives a node and 
   expect((await readLogs(page)).join()).not.toContain('x=3')
 })
 
+test('shows neither a live cluster nor a leader while a majority hangs, fails or is paused', async () => {
+  const ids = [1, 2, 3]
+  const cluster = await TestCluster.create(3)
+  await cluster.startAll('--faults')
+  const page = await openLive(cluster.endpoints, { detectsHangs: true })
+  await page.getByRole('tab', { name: 'Dashboard' }).click()
+  const expectNoLeader = async (badge: string | RegExp): Promise<void> => {
+    await badgeOf(page).toEqual(['warning', expect.stringMatching(badge)])
+    await expect.poll(() => readHeader(page), pollOptions).toMatchObject({ leader: '–' })
+    await textOf(page, '.tile:has-text("Leader") b').toBe('none')
+  }
+  const expectLive = () => badgeOf(page).toEqual(['live', 'live, 3 nodes'])
+
+  // A suspended process leaves its connections open, and its last event still shows its role.
+  await expectLive()
+  for (const id of ids) cluster.process(id).pause()
+  await expectNoLeader(/^stale for \d+ s/)
+  for (const id of ids) cluster.process(id).resume()
+  await expectLive()
+
+  const leader = await cluster.leader(1)
+  const majority = [leader, (leader % 3) + 1]
+  for (const id of majority) cluster.process(id).pause()
+  await expectNoLeader('no quorum, 1 of 3 voters')
+  for (const id of majority) cluster.process(id).resume()
+  await expectLive()
+
+  // The leader is paused first, because it would otherwise step down by itself.
+  const paused = await cluster.leader(1)
+  await new LiveApi(cluster.httpAddress(paused)).faults({ paused: true })
+  for (const id of ids) if (id !== paused) await new LiveApi(cluster.httpAddress(id)).faults({ failed: true })
+  await expectNoLeader('no quorum, 0 of 3 voters')
+}, 180_000)
+
 /** Writes, opens, changes and deletes keys, and compares the store with what the user has asked for. */
 async function editKeys(page: Page, cluster: TestCluster): Promise<void> {
   const path = (key: string): string => `/kv/${encodeURIComponent(key)}`
@@ -333,7 +386,7 @@ async function editKeys(page: Page, cluster: TestCluster): Promise<void> {
 test('follows the members, edits keys, explains rejected writes, and offers no faults without --faults', async () => {
   const cluster = await TestCluster.start(3, 1)
   // The page finds the other nodes, and recognizes this one at the address that it has announced.
-  const page = await openLive(`localhost:${cluster.httpPort(1)}`)
+  const page = await openLive(`localhost:${cluster.httpPort(1)}`, { detectsHangs: true })
   expect(await waitForLeader(page)).toBe(`n${await cluster.leader(1)}`)
   await textOf(page, '.source').toBe('live, 3 nodes')
   await expect.poll(() => page.locator('.faults-hint').isVisible(), pollOptions).toBe(true)
@@ -396,7 +449,7 @@ describe('with one node', () => {
   const cleanups: (() => Promise<void>)[] = []
   beforeAll(async () => {
     cluster = await TestCluster.create(1, 0, (cleanup) => cleanups.push(cleanup))
-    await cluster.startAll()
+    await cluster.startAll('--faults')
   })
   afterAll(() => Promise.all(cleanups.map((cleanup) => cleanup())))
 
@@ -457,7 +510,7 @@ describe('with one node', () => {
     await cluster.request(1, 'DELETE', '/kv/shared')
     const release = await holdWrites(page)
     await button(page, 'Overwrite').click()
-    await button(page, 'Close').click()
+    await answer(page, 'accept', () => button(page, 'Close').click())
     release()
     await textOf(page, '#notice span').toBe(`Key shared: ${rejection}`)
     expect(await get('shared')).toContain('ERR_NOT_FOUND')
@@ -493,12 +546,103 @@ describe('with one node', () => {
     ])
   })
 
-  test('keeps an edit after Escape or a click beside the dialog, and asks before it deletes a key', async () => {
+  test('reports a text as already stored if an earlier write of it has taken effect', async () => {
+    await put('retried', 'old')
+    const page = await openLive(cluster.endpoints)
+    await edit(page, 'retried', 'new')
+    await page.route('**/kv/*', (route) => put('retried', 'new').then(() => route.abort()), { times: 1 })
+    await button(page, 'Save').click()
+    await textOf(page, '#key [role="alert"]').toContain('The write may still take effect')
+
+    await button(page, 'Save').click()
+    await textOf(page, '#key [role="status"]').toBe('Already stored')
+    expect(await page.locator('#key [role="alert"]').textContent()).toBe('')
+    expect(await page.getByRole('textbox', { name: 'Now in the store' }).isVisible()).toBe(false)
+
+    await valueField(page).fill('newer')
+    await button(page, 'Save').click()
+    await page.locator('dialog').waitFor({ state: 'detached' })
+    expect(await get('retried')).toBe('newer')
+  })
+
+  test('shows the value once a paused node resumes', async () => {
+    await put('waiting', 'here')
+    const page = await openLive(cluster.endpoints)
+    await page.getByRole('searchbox').fill('waiting')
+    const node = new LiveApi(cluster.httpAddress(1))
+    onTestFinished(async () => void (await node.faults({ paused: false })))
+    await node.faults({ paused: true })
+    await button(page, 'waiting').click()
+    await textOf(page, '#key > h3 small').toBe('not available: n1 is paused')
+
+    await node.faults({ paused: false })
+    await expect.poll(() => valueField(page).inputValue(), pollOptions).toBe('here')
+  })
+
+  test('shows a long word without the font features that make wrapping it slow', async () => {
+    const word = 'f'.repeat(10_000)
+    await put('word', word)
+    const page = await openLive(cluster.endpoints)
+    await page.getByRole('searchbox').fill('word')
+    await button(page, 'word').click()
+    await expect.poll(() => valueField(page).inputValue(), pollOptions).toBe(word)
+    const features = await valueField(page).evaluate((field) => {
+      const { fontKerning, fontVariantLigatures } = getComputedStyle(field)
+      return [fontKerning, fontVariantLigatures]
+    })
+    expect(features).toEqual(['none', 'none'])
+  })
+
+  test('asks once on every way out before it discards an edit', async () => {
+    await put('kept', 'old')
+    const page = await openLive('')
+    await page.evaluate((hosts) => (location.hash = `#live=${hosts}`), cluster.endpoints)
+    const address = page.url()
+    await edit(page, 'kept', 'new')
+    const questions: string[] = []
+    page.on('dialog', (question) => questions.push(question.type()))
+
+    const close = () => button(page, 'Close').click()
+    const escape = () => page.keyboard.press('Escape')
+    const back = () =>
+      valueField(page)
+        .click()
+        .then(() => page.evaluate('history.back()'))
+    const waysOut = [
+      close,
+      // A page cannot cancel a repeated Escape.
+      escape,
+      escape,
+      escape,
+      () => page.mouse.click(4, 4),
+      () => page.evaluate('document.querySelector("dialog").requestClose()'),
+      back,
+      () => page.evaluate('location.reload()'),
+    ]
+    for (const leave of waysOut) {
+      await answer(page, 'dismiss', leave)
+      expect([await valueField(page).inputValue(), page.url()]).toEqual(['new', address])
+    }
+    await answer(page, 'accept', close)
+    await page.locator('dialog').waitFor({ state: 'detached' })
+
+    // Without an edit, there is no question.
+    await button(page, 'kept').click()
+    await close()
+    await page.locator('dialog').waitFor({ state: 'detached' })
+
+    await edit(page, 'kept', 'new')
+    await answer(page, 'accept', back)
+    await page.locator('dialog').waitFor({ state: 'detached' })
+    await page.reload()
+    expect(questions).toEqual([...Array<string>(7).fill('confirm'), 'beforeunload', 'confirm', 'confirm'])
+    expect(await get('kept')).toBe('old')
+  })
+
+  test('asks before it deletes a key', async () => {
     await put('draft', 'old')
     const page = await openLive(cluster.endpoints)
     await edit(page, 'draft', 'new')
-    await page.mouse.click(4, 4)
-    for (let press = 0; press < 3; press++) await page.keyboard.press('Escape')
     await button(page, 'Delete key').click()
     await textOf(page, '#key [role="status"]').toContain('Delete this key?')
     expect(await violations(page, 'dialog')).toEqual([])
