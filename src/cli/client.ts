@@ -1,7 +1,6 @@
 /** Connects to the members of a running cluster. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { hidePassword } from '../base/errors.ts'
 import { timeoutHint } from '../common/api/errors.ts'
 import {
   type AdminRequest,
@@ -12,19 +11,21 @@ import {
   type MemberView,
 } from '../node/admin/protocol.ts'
 import { isChange } from '../node/admin/service.ts'
-import { addressesOf, isAddress, parseAddress } from '../transport/tcp/address.ts'
+import { addressesOf, parseAddress } from '../transport/tcp/address.ts'
 import { requestAdmin } from '../transport/tcp/admin-stream.ts'
 import { TransportContext } from '../transport/tcp/context.ts'
 import { connectionError } from '../transport/tcp/errors.ts'
 import { resolveTcpOptions } from '../transport/tcp/options.ts'
-import { readTls } from '../transport/tcp/tls.ts'
-import type { ConnectionOptionName, Values } from './command.ts'
-import { CommandError, exitCodes, fromFailure, toCommandError, toReadError, usageError } from './errors.ts'
-import { readCredential } from './read-credential.ts'
+import type { Values } from './command.ts'
+import { parseEndpoints, parseTimeoutMs, readCredentials, settingsOf } from './connection-settings.ts'
+import { CommandError, exitCodes, fromFailure, toCommandError, toReadError } from './errors.ts'
 import type { Terminal } from './terminal.ts'
 
 /** A member's view, with the address at which the command has reached it. */
 export type Reached = MemberView & { readonly endpoint: string }
+
+/** The view of the member at an address, or the reason why there is none. */
+type Answer = Reached | CommandError
 
 interface Failure {
   readonly endpoint: string
@@ -47,7 +48,7 @@ const confirmTimeoutMs = 10_000
 
 export class Client {
   /** The addresses that the operator has given. */
-  readonly endpoints: readonly string[]
+  readonly endpoints: readonly [string, ...string[]]
   readonly #context: TransportContext
   readonly #signal: AbortSignal
   readonly #timeoutMs: number | undefined
@@ -58,44 +59,15 @@ export class Client {
 
   /** @throws CommandError or OptionsError if an option is invalid, or a file cannot be read */
   constructor(options: Values, { io: { env }, signal }: Terminal) {
-    const setting = (name: ConnectionOptionName): string | undefined =>
-      options[name] ?? (env[`QUORATE_${name.toUpperCase().replace('-', '_')}`] || undefined)
-    const read = (name: ConnectionOptionName): string | undefined => {
-      const path = setting(name)
-      return path === undefined ? path : readCredential(name, path)
-    }
-    this.endpoints = (setting('endpoints') ?? '127.0.0.1:7100').split(',').map((endpoint) => endpoint.trim())
-    // The password of a URL may contain commas, so none of the parts is shown.
-    const withUser = this.endpoints.findIndex((endpoint) => endpoint.includes('@'))
-    if (withUser !== -1)
-      throw usageError(
-        `Expected host:port in --endpoints, but entry ${withUser + 1} has a user or a password`,
-      )
-    const invalid = this.endpoints.find((endpoint) => !isAddress(parseAddress(endpoint), false))
-    if (invalid !== undefined)
-      throw usageError(`Expected host:port in --endpoints, got "${hidePassword(invalid)}"`)
-    const timeout = setting('timeout')
-    this.#timeoutMs = timeout === undefined ? undefined : Math.ceil(1000 * Number(timeout))
-    // The negation also rejects NaN. The upper bound is the longest delay of `setTimeout`.
-    if (!((this.#timeoutMs ?? 1) > 0 && (this.#timeoutMs ?? 1) < 2 ** 31))
-      throw usageError(`Expected a number of seconds in --timeout, got "${timeout}"`)
-
-    const [ca, cert, key] = [read('ca'), read('cert'), read('key')]
-    const paths = { ca: setting('ca'), cert: setting('cert'), key: setting('key') }
-    const tls =
-      ca === undefined || cert === undefined || key === undefined
-        ? undefined
-        : readTls({ ca, cert, key }, paths)
-    if (tls === undefined && (ca ?? cert ?? key) !== undefined)
-      throw usageError('Pass all of --ca, --cert and --key')
-    const secret = read('secret-file') ?? (env['QUORATE_SECRET'] || undefined)
+    const setting = settingsOf(options, env)
+    this.endpoints = parseEndpoints(setting('endpoints'))
+    this.#timeoutMs = parseTimeoutMs(setting('timeout'))
     this.#context = new TransportContext(
       resolveTcpOptions({
         cluster: setting('cluster') ?? 'quorate',
         listen: { port: 0 },
         connectTimeoutMs: this.#timeoutMs ?? statusTimeoutMs,
-        // Without credentials there is nothing to disclose, and a member that requires them says so.
-        ...(tls === undefined ? { secret, insecure: true } : { tls }),
+        ...readCredentials(setting, env),
       }),
     )
     this.#signal = signal
@@ -141,8 +113,8 @@ export class Client {
     return step.value
   }
 
-  /** Returns the view of the member at an address, or the reason why there is none. */
-  async ask(endpoint: string, limitMs?: number): Promise<Reached | CommandError> {
+  /** Requests the status at one address. Rejects only if the command is interrupted. */
+  async ask(endpoint: string, limitMs?: number): Promise<Answer> {
     const limit = new AbortController()
     const expire = (): void =>
       limit.abort(connectionError(`${endpoint} has not responded within ${limitMs} ms, ${timeoutHint}`, ''))
@@ -165,53 +137,44 @@ export class Client {
    * @throws CommandError if no member responds
    */
   async survey(): Promise<Survey> {
-    const views = new Map<string, Reached>()
-    const errors = new Map<string, CommandError>()
-    const asked = new Set<string>()
+    // A host name may have several addresses.
     const addressLists = await Promise.all(this.endpoints.map(addressesOf))
     this.#endpointAddresses = addressLists.flat()
-
-    const visit = async (endpoints: readonly string[]): Promise<void> => {
-      const unasked = [...new Set(endpoints)].filter((endpoint) => !asked.has(endpoint))
-      for (const endpoint of unasked) asked.add(endpoint)
-      await Promise.all(
-        unasked.map(async (endpoint) => {
-          // `--timeout` may be minutes, for the sake of a backup. A member that is down must not delay every
-          // command that long.
-          const view = await this.ask(endpoint, maxSurveyMs)
-          if (view instanceof CommandError) return void errors.set(endpoint, view)
-          // A member may respond at several addresses, and a copy of it at another.
-          const key = `${view.clusterId} ${view.name} ${view.health === 'shut-out'}`
-          views.getOrInsert(key, view)
-          if (view.hasOwnTransport === true) return
-          await visit(
-            view.members.flatMap(({ name, address }) => (name === view.name ? [] : (address ?? []))),
-          )
-        }),
-      )
-    }
-
-    await visit([...this.#endpointAddresses, ...this.#memberAddresses])
+    const answers = await this.#askAll([...this.#endpointAddresses, ...this.#memberAddresses])
     const failures = this.endpoints.flatMap((endpoint, i) => {
-      const found = (addressLists[i] as readonly string[]).map((address) => errors.get(address))
-      // A member need not listen at every address of its name. Typically, `localhost` also has an IPv6
-      // address.
-      const isAllDown = found.every((error) => error !== undefined && isDown(error))
-      const relevant = isAllDown ? found.slice(0, 1) : found.filter((error) => error && !isDown(error))
-      return (relevant as CommandError[]).map((error) => ({ endpoint, error }))
+      const ownAnswers = (addressLists[i] as readonly string[]).map((address) => answers.get(address))
+      return errorsToReport(ownAnswers).map((error) => ({ endpoint, error }))
     })
 
-    const [best, ...others] = [...views.values()].sort(byReliability)
+    const [best, ...others] = distinctViews(answers.values()).sort(byReliability)
     if (best === undefined) {
       // A member that has rejected the credentials says more than one that is down.
-      const rank = ({ error }: Failure): number => Number(isDown(error))
-      const [{ error }] = failures.toSorted((a, b) => rank(a) - rank(b)) as [Failure]
+      const { error } = (failures.find((failure) => !isDown(failure.error)) ?? failures[0]) as Failure
       throw new CommandError(error.code, error.message, exitCodes.cannotRun)
     }
 
     if (best.hasOwnTransport !== true)
       this.#memberAddresses = best.members.flatMap(({ address }) => address ?? [])
     return { views: [best, ...others], failures }
+  }
+
+  /** Asks each address once, and also the addresses in the answers. Returns the answers as they arrived. */
+  async #askAll(addresses: readonly string[]): Promise<ReadonlyMap<string, Answer>> {
+    const asked = new Set<string>()
+    const answers = new Map<string, Answer>()
+    const visit = async (endpoint: string): Promise<void> => {
+      if (asked.has(endpoint)) return
+      asked.add(endpoint)
+      // `--timeout` may be minutes, for the sake of a backup. A member that is down must not delay every
+      // command that long.
+      const answer = await this.ask(endpoint, maxSurveyMs)
+      answers.set(endpoint, answer)
+      if (answer instanceof CommandError || answer.hasOwnTransport === true) return
+      const peers = answer.members.filter(({ name }) => name !== answer.name)
+      await Promise.all(peers.flatMap(({ address }) => address ?? []).map(visit))
+    }
+    await Promise.all(addresses.map(visit))
+    return answers
   }
 
   /**
@@ -248,22 +211,39 @@ export class Client {
     for (;;) {
       const elapsedMs = performance.now() - start
       const survey = await this.survey()
-      const { views } = survey
-      // A silence of at least `elapsedMs` means that no member has heard from this one since `start`.
-      const unconfirmed = views[0].members
-        .filter(
-          (member) =>
-            member.isAlive &&
-            member.silenceMs >= elapsedMs &&
-            !views.some(({ name }) => name === member.name) &&
-            views[0].health !== 'shut-out',
-        )
-        .map(({ name }) => name)
+      const unconfirmed = membersSilentFor(elapsedMs, survey)
       if (unconfirmed.length === 0 || elapsedMs >= Math.min(confirmTimeoutMs, this.#timeoutMs ?? Infinity))
         return { ...survey, unconfirmed }
       await sleep(500, null, { signal: this.#signal })
     }
   }
+}
+
+/** Returns the members that count as alive, but that have been silent for `ms`, also toward this command. */
+function membersSilentFor(ms: number, { views }: Survey): string[] {
+  if (views[0].health === 'shut-out') return []
+  const silent = views[0].members.filter(({ isAlive, silenceMs }) => isAlive && silenceMs >= ms)
+  return silent.map(({ name }) => name).filter((name) => !views.some((view) => view.name === name))
+}
+
+/** Keeps the first view of a member that responds at several addresses. A shut-out copy counts separately. */
+function distinctViews(answers: Iterable<Answer>): Reached[] {
+  const views = new Map<string, Reached>()
+  for (const answer of answers) {
+    if (answer instanceof CommandError) continue
+    views.getOrInsert(`${answer.clusterId} ${answer.name} ${answer.health === 'shut-out'}`, answer)
+  }
+  return [...views.values()]
+}
+
+/**
+ * Selects the errors among the answers of one endpoint's addresses. The endpoint is down only if all of them
+ * are, because a member need not listen at every address of its name, such as the IPv6 one of `localhost`.
+ */
+function errorsToReport(answers: readonly (Answer | undefined)[]): CommandError[] {
+  const errors = answers.filter((answer) => answer instanceof CommandError)
+  const isAllDown = errors.filter(isDown).length === answers.length
+  return isAllDown ? errors.slice(0, 1) : errors.filter((error) => !isDown(error))
 }
 
 /** Returns whether nothing answered, as opposed to a process that rejected the connection or the request. */

@@ -48,7 +48,3 @@ export function findMember({ members }: Reached, name: string): MemberStatus {
     `No member is named ${name}. The members are ${names || 'not known yet'}`,
   )
 }
-
-export function firstEndpoint(client: Client): string {
-  return client.endpoints[0] as string
-}
