@@ -4,7 +4,8 @@ import type { MemberStatus } from '../cluster/operations/cluster-status.ts'
 import { Client, type Reached, type Survey } from './client.ts'
 import type { Invocation } from './command.ts'
 import { diagnoseMixedClusters } from './diagnosis.ts'
-import { CommandError, exitCodes } from './errors.ts'
+import { CommandError, usageError } from './errors.ts'
+import { listNames } from './terminal.ts'
 
 type Views = Survey['views']
 
@@ -19,14 +20,8 @@ export async function connect({ values, terminal }: Invocation): Promise<{ clien
   // cluster. Only the members at the operator's endpoints therefore select the cluster.
   const isMemberAtEndpoint = (view: Reached): boolean => view.clusterId !== null && client.isGiven(view)
   const [target = views[0], ...othersAtEndpoints] = views.filter(isMemberAtEndpoint)
-  const [conflict] = diagnoseMixedClusters([target, ...othersAtEndpoints])
-  if (conflict !== undefined) {
-    throw new CommandError(
-      'ERR_INVALID_ARGUMENT',
-      `${conflict.problem} Check --endpoints`,
-      exitCodes.cannotRun,
-    )
-  }
+  const conflict = diagnoseMixedClusters([target, ...othersAtEndpoints])
+  if (conflict !== null) throw usageError(`${conflict.problem} Check --endpoints`)
   // A shut-out process runs on a copy of a member's data, so it has the id and the addresses of the original
   // cluster. A command for such a copy, as in a test of a restore, must not reach the original members, and a
   // command for the original members must not reach a copy.
@@ -42,9 +37,6 @@ export async function connect({ values, terminal }: Invocation): Promise<{ clien
 export function findMember({ members }: Reached, name: string): MemberStatus {
   const member = members.find((candidate) => candidate.name === name)
   if (member !== undefined) return member
-  const names = members.map((candidate) => candidate.name).join(', ')
-  throw new CommandError(
-    'ERR_REFUSED',
-    `No member is named ${name}. The members are ${names || 'not known yet'}`,
-  )
+  const names = listNames(members) || 'not known yet'
+  throw new CommandError('ERR_REFUSED', `No member is named ${name}. The members are ${names}`)
 }

@@ -8,6 +8,7 @@ import {
   formatBytes,
   formatDuration,
   formatTime,
+  listNames,
   plural,
   style,
   table,
@@ -72,14 +73,12 @@ export function formatStatus(
   if (views.some((view) => view.leader !== leader || view.clusterId !== clusterId) || leader === null) {
     lines.push('', style('bold', 'What each member that responded believes'))
     for (const view of views) {
-      const heard = view.members
-        .filter(({ name, isAlive }) => isAlive && name !== view.name)
-        .map(({ name }) => name)
+      const heard = view.members.filter(({ name, isAlive }) => isAlive && name !== view.name)
       const belief = view.leader === null ? 'no leader' : `${view.leader} leads`
       const text =
         view.clusterId === null
           ? 'not part of a cluster'
-          : `${belief} in term ${view.term}; hears from ${heard.join(', ') || 'nobody'}`
+          : `${belief} in term ${view.term}; hears from ${listNames(heard) || 'nobody'}`
       lines.push(...wrap(`${view.name} at ${view.endpoint}: ${text}`, '- '))
     }
   }
