@@ -65,6 +65,8 @@ export interface Invocation {
   readonly args: readonly [string, string]
   readonly values: Values
   readonly terminal: Terminal
+  /** Like {@link Terminal.confirm}, and does not ask with `--yes`. */
+  readonly confirm: (consequences: string) => Promise<void>
 }
 
 export interface Outcome {

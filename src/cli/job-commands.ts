@@ -2,7 +2,7 @@
 
 import { escapeControls } from '../common/diagnostics/text.ts'
 import { type JobInfo, listAllJobs } from '../machines/built-in/jobs/info.ts'
-import type { Command, Commands, Invocation } from './command.ts'
+import type { Command, Commands } from './command.ts'
 import { CommandError } from './errors.ts'
 import { findMachine, findMachines, machineOptions, type RemoteMachine } from './remote-machine.ts'
 import { formatTime, printable, style, table, wrapQuoting } from './terminal.ts'
@@ -99,12 +99,11 @@ function change(
     args: ['NAME'],
     options: warning === undefined ? machineOptions : ['yes', ...machineOptions],
     example: `job ${method} report`,
-    async run(invocation: Invocation) {
+    async run(invocation) {
       const [name] = invocation.args
       const machine = await findMachine(invocation, 'scheduler')
       const job = `The job ${printable(name)}`
-      if (warning !== undefined)
-        await invocation.terminal.confirm(`${job} ${warning}.`, invocation.values.yes === true)
+      if (warning !== undefined) await invocation.confirm(`${job} ${warning}.`)
       await machine.command(method, name)
       return { json: { [participle]: name }, lines: [`${job} has been ${participle}.`] }
     },

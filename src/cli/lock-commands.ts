@@ -65,7 +65,7 @@ export const lockCommands: Commands = {
       'The next request gets the lock with a higher token. A former holder may still be running until its signal is aborted, so only the token protects a resource from it. A request that is granted while you confirm keeps the lock. If nobody holds the lock and --token is omitted, the first waiting request is removed instead, because its process may have died.',
     example: 'lock release import --token 42',
     async run(invocation) {
-      const { args, values, terminal } = invocation
+      const { args, values, confirm } = invocation
       const [name] = args
       if (values.token !== undefined && !/^[1-9]\d*$/.test(values.token))
         throw usageError(`Expected a positive integer in --token, got "${values.token}"`)
@@ -86,11 +86,10 @@ export const lockCommands: Commands = {
 
       const members = [...new Set(targets.map(({ member }) => printable(member)))].join(', ')
       const isWaiter = targets[0]?.token === null
-      await terminal.confirm(
+      await confirm(
         isWaiter
           ? `Nobody holds ${lock}. The first waiting request, of ${members}, will lose its place.`
           : `${plural(targets.length, 'holder')} on ${members} will lose ${lock}, and may still be running when the next one starts.`,
-        values.yes === true,
       )
 
       const released: LockInfo[] = []

@@ -21,6 +21,7 @@ async function open(options: object = {}) {
     args: ['', ''],
     values: { endpoints: member.address, timeout: '30', ...values },
     terminal: new Terminal({ ...process, env: {} }, new AbortController().signal),
+    confirm: () => Promise.resolve(),
   })
   return { member, instance, invoke }
 }

@@ -1,7 +1,6 @@
 /** Announces, makes and reports the changes of the commands that write to a map. */
 
 import type { ScannedKey, WriteResult } from '../../machines/built-in/map/operations.ts'
-import type { Invocation } from '../command.ts'
 import { CommandError, interruptedError, toCommandError } from '../errors.ts'
 import { plural, printable, type Terminal, wrapQuoting } from '../terminal.ts'
 import type { PendingChange, RemoteMap } from './remote-map.ts'
@@ -10,10 +9,6 @@ const maxShownKeys = 10
 
 export function describeTakeover(count: number): string {
   return `This takes over ${plural(count, 'registered key')}. The process that has registered a key will neither delete nor restore it.`
-}
-
-export function confirmTakeover(count: number, { values, terminal }: Invocation): Promise<void> {
-  return terminal.confirm(describeTakeover(count), values.yes === true)
 }
 
 export type Target = Pick<ScannedKey, 'key' | 'isRegistered'>

@@ -80,7 +80,7 @@ async function importFile(map: RemoteMap, file: ImportFile, invocation: Invocati
   for (const key of deleted) terminal.note(`delete ${printable(key)}`)
   const deletion = `${plural(deleted.length, 'key')} of ${printable(map.name)} will be deleted.`
   const consequences = deleted.length === 0 ? risks : [deletion, ...risks]
-  if (consequences.length > 0) await terminal.confirm(consequences.join(' '), values.yes === true)
+  if (consequences.length > 0) await invocation.confirm(consequences.join(' '))
 
   const changes = Array.from(file.changes.values(), (change) =>
     takenOver.has(change.key) ? { ...change, takesOver: true } : change,

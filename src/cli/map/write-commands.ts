@@ -3,7 +3,7 @@
 import { type Commands, connectionOptions, type Invocation } from '../command.ts'
 import { CommandError, usageError } from '../errors.ts'
 import { formatDuration, plural, printable, type Terminal } from '../terminal.ts'
-import { confirmTakeover, describeKept, describeTakeover, type Target, toDeletion, write } from './changes.ts'
+import { describeKept, describeTakeover, type Target, toDeletion, write } from './changes.ts'
 import { decodeFile, describeFile, reading, readInput } from './input.ts'
 import { integerOption, valueTypeOption } from './options.ts'
 import { parseJson } from './parse-json.ts'
@@ -98,7 +98,7 @@ interface SetRequest {
  */
 async function trySet(map: RemoteMap, request: SetRequest, invocation: Invocation): Promise<boolean> {
   const { value, newTtlMs, expectedRevision } = request
-  const { args, values, terminal } = invocation
+  const { args, values } = invocation
   const [name, key] = args
   const keepsTtl = values['keep-ttl'] === true
   const isConfirmed = values.yes === true
@@ -113,10 +113,9 @@ async function trySet(map: RemoteMap, request: SetRequest, invocation: Invocatio
   )
   if (expectedRevision !== undefined && expectedRevision !== revision)
     throw mismatchError(key, expectedRevision)
-  if (isRegistered) await confirmTakeover(1, invocation)
+  if (isRegistered) await invocation.confirm(describeTakeover(1))
   const hasTtlOption = ttlOptionNames.some((option) => values[option] !== undefined)
-  if (expiresInMs !== null && !hasTtlOption)
-    await terminal.confirm(describeTtlLoss(key, expiresInMs), isConfirmed)
+  if (expiresInMs !== null && !hasTtlOption) await invocation.confirm(describeTtlLoss(key, expiresInMs))
 
   const dependsOnRead = keepsTtl || (!hasTtlOption && !isConfirmed)
   const condition = dependsOnRead ? revision : expectedRevision
@@ -175,15 +174,15 @@ function describeTtlLoss(key: string, expiresInMs: number): string {
 async function confirmKey(map: RemoteMap, key: string, invocation: Invocation): Promise<Target[]> {
   const entry = await map.describe(key)
   if (entry === undefined) throw missingKeyError(map.name, key)
-  if (entry.isRegistered) await confirmTakeover(1, invocation)
+  if (entry.isRegistered) await invocation.confirm(describeTakeover(1))
   return [{ key, isRegistered: entry.isRegistered }]
 }
 
-async function confirmPrefix(map: RemoteMap, { values, terminal }: Invocation): Promise<Target[]> {
+async function confirmPrefix(map: RemoteMap, { values, confirm }: Invocation): Promise<Target[]> {
   const keys = await map.keys(values.prefix ?? '', 'keys')
   const registered = keys.filter(({ isRegistered }) => isRegistered).length
   const deletion = `${plural(keys.length, 'key')} of ${printable(map.name)} will be deleted.`
   const consequences = registered === 0 ? deletion : `${deletion} ${describeTakeover(registered)}`
-  if (keys.length > 0) await terminal.confirm(consequences, values.yes === true)
+  if (keys.length > 0) await confirm(consequences)
   return keys
 }
