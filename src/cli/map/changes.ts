@@ -17,24 +17,26 @@ export function toDeletion({ key, isRegistered }: Target): PendingChange {
   return { key, takesOver: isRegistered, bytes: Buffer.byteLength(key) }
 }
 
-interface WriteOptions {
+/** What all the writes of one command have in common. */
+export interface Writer {
+  readonly map: RemoteMap
+  readonly terminal: Terminal
   /** What the operator has asked for. An import may also delete keys. */
   readonly task: 'deletion' | 'import'
   /** Whether a key that exists with another value is changed. */
   readonly mayReplace: boolean
-  /** Whether the command has made other changes before these. */
-  readonly hasBegun?: boolean
-  /** Whether a refusal by the quota only ends the work, and leaves the other changes `remaining`. */
-  readonly stopsAtQuota?: boolean
 }
 
-/** Makes the changes in batches, each of which is atomic. */
+/**
+ * Makes the changes in batches, each of which is atomic.
+ * @param options.hasBegun - whether the command has made other changes, so that any failure leaves it partial
+ * @param options.stopsAtQuota - whether a refusal by the quota is no error, and leaves changes `remaining`
+ */
 export function write(
-  map: RemoteMap,
+  { map, terminal, task, mayReplace }: Writer,
   operation: 'delete' | 'import',
   changes: readonly PendingChange[],
-  { task, mayReplace, hasBegun = false, stopsAtQuota = false }: WriteOptions,
-  terminal: Terminal,
+  { hasBegun = false, stopsAtQuota = false }: { hasBegun?: boolean; stopsAtQuota?: boolean } = {},
 ): Promise<WriteResult & { readonly remaining: readonly PendingChange[] }> {
   const bytesOf = (some: readonly PendingChange[]): number => some.reduce((sum, one) => sum + one.bytes, 0)
   const advice = `The ${task} is partial, and repeating the command completes it`
@@ -47,11 +49,11 @@ export function write(
         // Even the first batch may have been applied, because an interruption does not recall it.
         if (terminal.signal.aborted && task === 'import') throw interruptedError(advice)
         const { code, message, reason } = toCommandError(error)
-        if (stopsAtQuota && reason === 'quota-exceeded') return null
+        if (stopsAtQuota && reason === 'quota-exceeded') return reason
         if (doneCount === 0 && !hasBegun) throw error
         throw new CommandError(code, `${message}. ${advice}`)
       })
-      if (result === null) break
+      if (result === 'quota-exceeded') break
       doneCount += batch.length
       total.changed += result.changed
       total.unchanged += result.unchanged

@@ -6,7 +6,7 @@ import type { KeyDescription } from '../../machines/built-in/map/types.ts'
 import { type Commands, connectionOptions, type Invocation, type Outcome } from '../command.ts'
 import { usageError } from '../errors.ts'
 import { plural, printable } from '../terminal.ts'
-import { describeKept, describeTakeover, type Target, toDeletion, write } from './changes.ts'
+import { describeKept, describeTakeover, type Target, toDeletion, write, type Writer } from './changes.ts'
 import type { Omissions } from './dump-formats.ts'
 import { type ImportFile, readImportFile } from './import-file.ts'
 import { RemoteMap } from './remote-map.ts'
@@ -31,12 +31,14 @@ export const mapImportCommand: Commands = {
 
 /** What an import does besides writing the file's keys. The operator must agree to all of it. */
 interface Plan {
+  /** The keys that `--prune` deletes. A key that is added after the planning stays. */
   readonly deleted: readonly string[]
   /**
    * The deletions normally come last, so that readers find a renamed key under one of its names. But an
    * import that filled the quota would have the application's writes refused too.
    */
   readonly deletesFirst: boolean
+  /** The registered keys that the file overwrites. */
   readonly takenOver: ReadonlySet<string>
   readonly risks: readonly string[]
 }
@@ -65,55 +67,58 @@ function makePlan(map: RemoteMap, file: ImportFile, replaceable: readonly Target
   return { deleted, deletesFirst, takenOver, risks }
 }
 
-/**
- * Lists the keys to prune on standard error, and later deletes only those. Before its first write, it asks if
- * it would delete a key, take over a registered key, or overwrite the map with the export of another one.
- */
+/** Plans the import, has the operator agree to the plan, and carries it out. */
 async function importFile(map: RemoteMap, file: ImportFile, invocation: Invocation): Promise<Outcome> {
-  const { values, terminal } = invocation
   const { prunedPrefix, omissions } = file
-  const mayReplace = values.overwrite === true
+  const mayReplace = invocation.values.overwrite === true
   const selection = prunedPrefix === undefined ? 'registered-keys' : 'keys'
-  const existing = mayReplace ? await map.keys(prunedPrefix ?? '', selection) : []
-  const { deleted, deletesFirst, takenOver, risks } = makePlan(map, file, existing)
+  const plan = makePlan(map, file, mayReplace ? await map.keys(prunedPrefix ?? '', selection) : [])
+  await confirmPlan(map, plan, invocation)
 
-  for (const key of deleted) terminal.note(`delete ${printable(key)}`)
-  const deletion = `${plural(deleted.length, 'key')} of ${printable(map.name)} will be deleted.`
-  const consequences = deleted.length === 0 ? risks : [deletion, ...risks]
-  if (consequences.length > 0) await invocation.confirm(consequences.join(' '))
-
-  const changes = Array.from(file.changes.values(), (change) =>
-    takenOver.has(change.key) ? { ...change, takesOver: true } : change,
-  )
-  const deletions = deleted.map((key) => toDeletion({ key, isRegistered: false }))
-  const options = { task: 'import', mayReplace } as const
-  // The plan misses values that grow, and the writes of others. After a refusal, the deletions make room.
-  const stopsAtQuota = deletions.length > 0
-  const first = await write(
-    map,
-    'import',
-    deletesFirst ? [] : changes,
-    { ...options, stopsAtQuota },
-    terminal,
-  )
-  if (first.remaining.length > 0)
-    terminal.note('The quota is reached, so the deletions precede the rest of the import.')
-  const pruned = await write(map, 'delete', deletions, { ...options, hasBegun: first.changed > 0 }, terminal)
-  const remaining = deletesFirst ? changes : first.remaining
-  const rest = await write(map, 'import', remaining, { ...options, hasBegun: true }, terminal)
-  const changed = first.changed + rest.changed
-  const unchanged = first.unchanged + rest.unchanged
-  const kept = [...first.kept, ...rest.kept, ...pruned.kept]
+  const writer = { map, terminal: invocation.terminal, task: 'import', mayReplace } as const
+  const { changed, unchanged, deleted, kept } = await carryOut(writer, file, plan)
   const reason = mayReplace ? 'that became registered meanwhile' : 'with another value (see --overwrite)'
   return {
-    json: { imported: changed, unchanged, deleted: pruned.changed, kept, ...omissions },
+    json: { imported: changed, unchanged, deleted, kept, ...omissions },
     lines: [
       `Imported ${plural(changed, 'key')}. ${plural(unchanged, 'key')} already had the same value.`,
-      ...(prunedPrefix === undefined ? [] : [`Deleted ${plural(pruned.changed, 'key')}.`]),
+      ...(prunedPrefix === undefined ? [] : [`Deleted ${plural(deleted, 'key')}.`]),
       ...describeOmissions(omissions),
       ...describeKept(kept, reason),
     ],
     isFailure: kept.length > 0,
+  }
+}
+
+/** Lists the keys to delete on standard error, and asks if the plan deletes a key or has a risk. */
+async function confirmPlan(map: RemoteMap, { deleted, risks }: Plan, invocation: Invocation): Promise<void> {
+  for (const key of deleted) invocation.terminal.note(`delete ${printable(key)}`)
+  const deletion = `${plural(deleted.length, 'key')} of ${printable(map.name)} will be deleted.`
+  const consequences = deleted.length === 0 ? risks : [deletion, ...risks]
+  if (consequences.length > 0) await invocation.confirm(consequences.join(' '))
+}
+
+/** Writes in three phases, each of which may be empty: the file's keys, the deletions, and any rest. */
+async function carryOut(writer: Writer, file: ImportFile, plan: Plan) {
+  const changes = Array.from(file.changes.values(), (change) =>
+    plan.takenOver.has(change.key) ? { ...change, takesOver: true } : change,
+  )
+  const deletions = plan.deleted.map((key) => toDeletion({ key, isRegistered: false }))
+
+  // The plan misses values that grow, and the writes of others. After a refusal, the deletions make room.
+  const stopsAtQuota = deletions.length > 0
+  const early = await write(writer, 'import', plan.deletesFirst ? [] : changes, { stopsAtQuota })
+  if (early.remaining.length > 0)
+    writer.terminal.note('The quota is reached, so the deletions precede the rest of the import.')
+  const pruned = await write(writer, 'delete', deletions, { hasBegun: early.changed > 0 })
+  const postponed = plan.deletesFirst ? changes : early.remaining
+  const late = await write(writer, 'import', postponed, { hasBegun: true })
+
+  return {
+    changed: early.changed + late.changed,
+    unchanged: early.unchanged + late.unchanged,
+    deleted: pruned.changed,
+    kept: [...early.kept, ...late.kept, ...pruned.kept],
   }
 }
 

@@ -72,8 +72,8 @@ export const mapWriteCommands: Commands = {
         ? confirmPrefix(map, invocation)
         : confirmKey(map, key, invocation))
       const changes = keys.map(toDeletion)
-      const options = { task: 'deletion', mayReplace: true } as const
-      const { changed, kept } = await write(map, 'delete', changes, options, invocation.terminal)
+      const writer = { map, terminal: invocation.terminal, task: 'deletion', mayReplace: true } as const
+      const { changed, kept } = await write(writer, 'delete', changes)
       return {
         json: { deleted: changed, kept },
         lines: [
