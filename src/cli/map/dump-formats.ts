@@ -32,7 +32,7 @@ export function isDump(bytes: Buffer): boolean {
 interface DumpOptions {
   /** Names the file in errors. */
   readonly name: string
-  /** It is required at the first value, when the file is known to be a dump. */
+  /** The option `--as`. Its absence is reported only at the first value, once the file is surely a dump. */
   readonly type: ValueType | undefined
   readonly add: AddEntry
   /** Is called before the first entry, if the dump has keys and none has a value. */
@@ -41,40 +41,41 @@ interface DumpOptions {
 
 /** @throws CommandError that names the line and the entry */
 export function readDump(bytes: Buffer, { name, type, add, onEmptyValues }: DumpOptions): Omissions {
-  const subject = (): string => `The dump in ${name}`
+  const subject = `The dump in ${name}`
   if (bytes.length > constants.MAX_STRING_LENGTH)
-    throw usageError(`${subject()} exceeds ${formatBytes(constants.MAX_STRING_LENGTH)}. Dump it by prefix`)
+    throw usageError(`${subject} exceeds ${formatBytes(constants.MAX_STRING_LENGTH)}. Dump it by prefix`)
   const text = reading(subject, () => decodeFile(bytes))
   const dump = reading(subject, () => parseDump(text))
   const isConsul = Array.isArray(dump)
-  const entries: unknown[] = isConsul
-    ? dump
+  const entries = isConsul
+    ? reading(`The array in ${name}`, () => consulEntries(dump))
     : reading(subject, () => etcdEntries(dump as Record<string, unknown>))
-  if (isConsul)
-    reading(
-      () => `The array in ${name}`,
-      () => checkConsulEntries(entries.filter(isRecord)),
-    )
   if (entries.length > 0 && entries.every(isKeyWithoutValue))
     onEmptyValues(`All values in ${name} are empty${isConsul ? '' : ', as after `etcdctl get --keys-only`'}`)
 
   const omissions = { leased: 0, folders: 0, droppedFlags: 0 }
+  const addEntry = (key: string, { value, flags }: Record<string, unknown>): void => {
+    const content = toBytes(value ?? '', 'value')
+    const isFolder = isConsul && type === 'json' && key.endsWith('/') && content.length === 0
+    if (isFolder) omissions.folders++
+    else add({ key, value: toValue(content, type) })
+    if (!isFolder && Number(flags ?? 0) !== 0) omissions.droppedFlags++
+  }
   for (const [i, entry] of entries.entries()) {
-    let key: string | undefined
-    const describeEntry = (): string =>
+    const describe = (key?: string): string =>
       `Entry ${i + 1}${key === undefined ? '' : ` (${printable(key)})`} on line ${lineOfEntry(text, i)} of ${name}`
-    reading(describeEntry, () => {
-      if (!isRecord(entry) || typeof entry['key'] !== 'string') throw new InputError('has no string as `key`')
-      if (Number(entry['lease'] ?? 0) !== 0) return void omissions.leased++
-      key = isConsul ? entry['key'] : toText(toBytes(entry['key'], 'key'), 'key')
-      const value = toBytes(entry['value'] ?? '', 'value')
-      if (isConsul && type === 'json' && key.endsWith('/') && value.length === 0)
-        return void omissions.folders++
-      if (Number(entry['flags'] ?? 0) !== 0) omissions.droppedFlags++
-      return add({ key, value: toValue(value, type) })
-    })
+    const key = reading(describe, () => keyOf(entry, isConsul))
+    if (key === null) omissions.leased++
+    else reading(describe.bind(null, key), () => addEntry(key, entry as Record<string, unknown>))
   }
   return omissions
+}
+
+/** Returns the key of an entry, or `null` if the key has a lease. Only etcd encodes its keys. */
+function keyOf(entry: unknown, isConsul: boolean): string | null {
+  if (!isRecord(entry) || typeof entry['key'] !== 'string') throw new InputError('has no string as `key`')
+  if (Number(entry['lease'] ?? 0) !== 0) return null
+  return isConsul ? entry['key'] : toText(toBytes(entry['key'], 'key'), 'key')
 }
 
 /** `parseJson` would refuse the 64-bit ids of etcd, which need not be exact here. */
@@ -93,7 +94,9 @@ function parseDump(text: string): unknown {
   }
 }
 
-function checkConsulEntries(entries: readonly Record<string, unknown>[]): void {
+/** Returns the array, unless it is not Consul's, or its keys do not fit into one map. */
+function consulEntries(array: unknown[]): unknown[] {
+  const entries = array.filter(isRecord)
   if (entries.some((entry) => 'isRegistered' in entry))
     throw new InputError('is the output of `map list`, which cannot be imported. Use `map export`')
   if (entries.some((entry) => Object.keys(entry).some((property) => !consulProperties.has(property)))) {
@@ -107,6 +110,7 @@ function checkConsulEntries(entries: readonly Record<string, unknown>[]): void {
       `has several ${scope}s, whose keys a map would mix. Export each one with \`consul kv export -${scope}=NAME\``,
     )
   }
+  return array
 }
 
 function isKeyWithoutValue(entry: unknown): boolean {
@@ -145,6 +149,7 @@ function toValue(bytes: Uint8Array, type: ValueType | undefined): unknown {
   return parseJson(text.replace(/^\uFEFF/, ''), '. To keep the values as strings, pass --as text')
 }
 
+/** `JSON.parse` keeps no positions, so this function finds an entry by counting the properties `key`. */
 function lineOfEntry(text: string, index: number): number {
   return lineAt(text, [...text.matchAll(/"key"\s*:/g)][index]?.index ?? text.trimEnd().length)
 }

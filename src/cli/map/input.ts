@@ -10,13 +10,14 @@ export class InputError extends Error {}
 
 /**
  * Calls `read`, and gives its `InputError` a subject.
- * @param subject - is called only after an error
+ * @param subject - may be a function, which is called only after an error
  */
-export function reading<Result>(subject: () => string, read: () => Result): Result {
+export function reading<Result>(subject: string | (() => string), read: () => Result): Result {
   try {
     return read()
   } catch (error) {
-    throw error instanceof InputError ? usageError(`${subject()} ${error.message}`) : error
+    if (!(error instanceof InputError)) throw error
+    throw usageError(`${typeof subject === 'string' ? subject : subject()} ${error.message}`)
   }
 }
 

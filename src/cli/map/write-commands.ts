@@ -107,10 +107,7 @@ async function trySet(map: RemoteMap, request: SetRequest, invocation: Invocatio
   const { expiresInMs = null, isRegistered = false, revision = 0 } = current ?? {}
   // A key whose time has just ended is still part of the state, and a time to live must be positive.
   const ttlMs = keepsTtl && expiresInMs !== null ? Math.max(1, expiresInMs) : newTtlMs
-  const change = reading(
-    () => 'The value',
-    () => map.prepare({ key, value, ttlMs }),
-  )
+  const change = reading('The value', () => map.prepare({ key, value, ttlMs }))
   if (expectedRevision !== undefined && expectedRevision !== revision)
     throw mismatchError(key, expectedRevision)
   if (isRegistered) await invocation.confirm(describeTakeover(1))
@@ -142,19 +139,15 @@ async function readValue({ args, values, terminal }: Invocation): Promise<unknow
     throw usageError('The value is not UTF-8, or has the character U+FFFD. Pass it with --file')
   const input = argument ?? (await readValueFile(values.file as string, terminal))
   if (type === 'bytes') return new Uint8Array(Buffer.from(input))
-  return reading(
-    () => 'The value',
-    () => {
-      const text =
-        typeof input === 'string' ? input : decodeFile(input, 'Save it as UTF-8, or pass --as bytes')
-      if (type === 'text') return text
-      // A value that starts like JSON has a mistake, which the advice would store as a text.
-      const fix = /^\s*["[{]/.test(text)
-        ? ''
-        : `. Write a text in double quotes, as in '"dark"', or pass --as text`
-      return fromTaggedJson(parseJson(text, fix))
-    },
-  )
+  return reading('The value', () => {
+    const text = typeof input === 'string' ? input : decodeFile(input, 'Save it as UTF-8, or pass --as bytes')
+    if (type === 'text') return text
+    // A value that starts like JSON has a mistake, which the advice would store as a text.
+    const fix = /^\s*["[{]/.test(text)
+      ? ''
+      : `. Write a text in double quotes, as in '"dark"', or pass --as text`
+    return fromTaggedJson(parseJson(text, fix))
+  })
 }
 
 /** A program that fails usually prints nothing, and a pipeline does not pass its failure on. */
