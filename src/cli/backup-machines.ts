@@ -26,11 +26,8 @@ export async function readMachines(file: string, terminal: Terminal): Promise<Ba
     const { info, data } = await decodeBackup(backup)
     const reader = new ChunkReader(data)
     // The membership is not needed, so a placeholder serves as the configuration.
-    const { elapsed } = await readHeader(
-      { ...info, confState: initialMembership([]).confState },
-      reader,
-      false,
-    )
+    const { confState } = initialMembership([])
+    const { elapsed } = await readHeader({ ...info, confState }, reader, false)
     const { machines } = await readSnapshot(reader.rest(), new TimeSlice()).catch((error: unknown) => {
       if (isRaftError(error) || terminal.signal.aborted) throw error
       throw new CommandError(
