@@ -26,7 +26,7 @@ export function formatStatus(
   { views, failures }: Survey,
   { verdict, members, findings, warnings }: Diagnosis,
 ): string[] {
-  const [{ clusterId, createdAt, leader, version, formatLevel, machines, maxDataBytes }] = views
+  const [{ clusterId, leader, machines, maxDataBytes }] = views
   const tolerance = describeTolerance(views[0], members)
   const summary = {
     healthy: tolerance,
@@ -37,28 +37,7 @@ export function formatStatus(
   const label = `${verdict.toUpperCase()}:`
   const lines = wrap(`${label} ${summary}`).map((line) => line.replace(label, style(colors[verdict], label)))
 
-  if (members.length > 0) {
-    const facts = [
-      `Cluster ${clusterId}`,
-      `created ${formatTime(createdAt ?? 0)}`,
-      `application version ${version}`,
-      ...(formatLevel > 1 ? [`format level ${formatLevel}`] : []),
-    ]
-    const hasZones = members.some(({ zone }) => zone !== null)
-    const rows = members.map((member) => [
-      ...formatMember(member, leader),
-      ...(hasZones ? [member.zone ?? '-'] : []),
-    ])
-    lines.push(
-      ...wrap(facts.join(', ')).map((line) => style('dim', line)),
-      '',
-      ...table([
-        ['NAME', 'ROLE', 'VERSION', 'HEALTH', 'LAG', 'DISK', ...(hasZones ? ['ZONE'] : [])],
-        ...rows,
-      ]),
-    )
-  }
-
+  if (members.length > 0) lines.push(...describeMembers(views[0], members))
   if (machines.length > 0) {
     const sizes = machines.map(({ name, dataBytes }) => `${name} ${formatBytes(dataBytes)}`)
     const quota = maxDataBytes === null ? 'no quota' : `quota ${formatBytes(maxDataBytes)}`
@@ -70,24 +49,16 @@ export function formatStatus(
   }
   lines.push(...describePackages(views[0], members))
 
-  if (views.some((view) => view.leader !== leader || view.clusterId !== clusterId) || leader === null) {
-    lines.push('', style('bold', 'What each member that responded believes'))
-    for (const view of views) {
-      const heard = view.members.filter(({ name, isAlive }) => isAlive && name !== view.name)
-      const belief = view.leader === null ? 'no leader' : `${view.leader} leads`
-      const text =
-        view.clusterId === null
-          ? 'not part of a cluster'
-          : `${belief} in term ${view.term}; hears from ${listNames(heard) || 'nobody'}`
-      lines.push(...wrap(`${view.name} at ${view.endpoint}: ${text}`, '- '))
-    }
-  }
+  const isUnanimous = views.every((view) => view.leader === leader && view.clusterId === clusterId)
+  if (!isUnanimous || leader === null)
+    lines.push('', style('bold', 'What each member that responded believes'), ...views.flatMap(describeView))
 
   for (const { problem, nextStep, isQuoting } of findings)
     lines.push('', ...(isQuoting ? wrapQuoting : wrap)(problem), ...wrap(nextStep, '  Next: '))
   for (const warning of warnings) lines.push('', ...wrap(`${warning}.`, 'Warning: '))
   for (const { endpoint, error } of failures) {
     const member = members.find(({ address }) => address === endpoint)
+    // The table already shows that this member is down.
     if (member?.isAlive === false && isDown(error)) continue
     const advice =
       member === undefined && members.length > 0 && isDown(error) && views[0].hasOwnTransport !== true
@@ -96,6 +67,28 @@ export function formatStatus(
     lines.push('', ...wrap(error.message + advice).map((line) => style('dim', line)))
   }
   return lines
+}
+
+/** Returns the facts of the cluster, and the table of its members. */
+function describeMembers(view: Reached, members: readonly MemberStatus[]): string[] {
+  const facts = [
+    `Cluster ${view.clusterId}`,
+    `created ${formatTime(view.createdAt ?? 0)}`,
+    `application version ${view.version}`,
+    ...(view.formatLevel > 1 ? [`format level ${view.formatLevel}`] : []),
+  ]
+  const hasZones = members.some(({ zone }) => zone !== null)
+  const header = ['NAME', 'ROLE', 'VERSION', 'HEALTH', 'LAG', 'DISK', 'ZONE']
+  const rows = members.map((member) => [...formatMember(member, view.leader), member.zone ?? '-'])
+  const cells = [header, ...rows].map((row) => (hasZones ? row : row.slice(0, -1)))
+  return [...wrap(facts.join(', ')).map((line) => style('dim', line)), '', ...table(cells)]
+}
+
+function describeView({ name, endpoint, clusterId, leader, term, members }: Reached): string[] {
+  if (clusterId === null) return wrap(`${name} at ${endpoint}: not part of a cluster`, '- ')
+  const heard = listNames(members.filter((member) => member.isAlive && member.name !== name)) || 'nobody'
+  const belief = leader === null ? 'no leader' : `${leader} leads`
+  return wrap(`${name} at ${endpoint}: ${belief} in term ${term}; hears from ${heard}`, '- ')
 }
 
 /** Neither different versions of quorate nor a pending format level affect the verdict. */
