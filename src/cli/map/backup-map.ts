@@ -50,7 +50,7 @@ export function restoredMap(
   }
 }
 
-/** A backup stores no `kind`. */
+/** Recognizes a map by the fields of its state, because a backup does not store the `kind` of a machine. */
 function isMap({ store, events }: StoredMachine): boolean {
   if (!isTable(store, 'values')) return false
   const fields = fieldsOf(store).join()

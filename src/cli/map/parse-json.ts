@@ -15,12 +15,14 @@ export function parseJson(text: string, fix = ''): unknown {
       `is not valid JSON${text.includes('\0') ? ', and has zero bytes, as UTF-16 has' : ''}${fix}`,
     )
   }
+  // Once the escape sequences and then the strings are removed, all remaining digits belong to numbers.
   const withoutStrings = text.replaceAll(/\\./g, '').replaceAll(/"[^"]*"/g, '')
   if (withoutStrings.match(/-?\d[\d.e+-]*/gi)?.some(isRounded) === true)
     throw new InputError('has a number that JavaScript cannot represent exactly. Store it as a string')
   return json
 }
 
+/** An integer is accepted if its number prints as it was written, or has exactly its value. */
 function isRounded(digits: string): boolean {
   const number = Number(digits)
   if (!Number.isFinite(number)) return true

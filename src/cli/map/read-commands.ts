@@ -130,18 +130,20 @@ async function watch(invocation: Invocation): Promise<never> {
   const { terminal } = invocation
   const selection = keySelection(invocation)
   const map = await RemoteMap.open(invocation)
-  let after: string | undefined
-  let status = ''
-  const report = (next: string): void => {
-    if (next !== status) terminal.note(next)
-    status = next
+  // The position of the latest item. Until the first item has arrived, every error ends the command.
+  let resumeAfter: string | undefined
+  let lastNote = ''
+  const noteOnce = (note: string): void => {
+    if (note !== lastNote) terminal.note(note)
+    lastNote = note
   }
   for (;;) {
     try {
-      if (after !== undefined && !(await map.reconnect())) break
-      for await (const { position, change } of map.read('watch', ...selection, after)) {
-        report(`Watching ${printable(map.name)}. Press Ctrl-C to quit.`)
-        after = position
+      const isClusterReplaced = resumeAfter !== undefined && !(await map.reconnect())
+      if (isClusterReplaced) break
+      for await (const { position, change } of map.read('watch', ...selection, resumeAfter)) {
+        noteOnce(`Watching ${printable(map.name)}. Press Ctrl-C to quit.`)
+        resumeAfter = position
         if (change !== undefined) printChange(change, invocation)
         await terminal.drained()
       }
@@ -150,8 +152,8 @@ async function watch(invocation: Invocation): Promise<never> {
       const { code, message } = toCommandError(error)
       if (code === 'ERR_WATCH_POSITION')
         throw new CommandError(code, 'The watch has missed changes, which the members no longer retain')
-      if (after === undefined || !transientCodes.has(code)) throw error
-      report(`${message}. Reconnecting.`)
+      if (resumeAfter === undefined || !transientCodes.has(code)) throw error
+      noteOnce(`${message}. Reconnecting.`)
     }
     await sleep(500, null, { signal: terminal.signal })
   }

@@ -114,9 +114,12 @@ async function trySet(map: RemoteMap, request: SetRequest, invocation: Invocatio
   const hasTtlOption = ttlOptionNames.some((option) => values[option] !== undefined)
   if (expiresInMs !== null && !hasTtlOption) await invocation.confirm(describeTtlLoss(key, expiresInMs))
 
+  // The write requires the revision that was read if it keeps that time to live, or if a new time to live
+  // would call for the question above.
   const dependsOnRead = keepsTtl || (!hasTtlOption && !isConfirmed)
-  const condition = dependsOnRead ? revision : expectedRevision
-  if (await map.change('set', [{ ...change, takesOver: isRegistered || isConfirmed }], condition)) return true
+  const requiredRevision = dependsOnRead ? revision : expectedRevision
+  const takesOver = isRegistered || isConfirmed
+  if (await map.change('set', [{ ...change, takesOver }], requiredRevision)) return true
   if (expectedRevision !== undefined) throw mismatchError(key, expectedRevision)
   return false
 }
