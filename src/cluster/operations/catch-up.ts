@@ -27,7 +27,7 @@ export async function catchUp(parts: Parts): Promise<void> {
   const { config, lifecycle, tasks, liveness } = parts
   while (lifecycle.isServing) {
     try {
-      await attempt(parts)
+      await completeStart(parts)
       return awaitVoteAfterDemotions(parts)
     } catch (error) {
       if (error instanceof InvariantError) return lifecycle.fail(error)
@@ -47,7 +47,7 @@ export async function catchUp(parts: Parts): Promise<void> {
  * Waits until the node has caught up, then updates a named node's address and waits for any vote that is due
  * to it.
  */
-async function attempt(parts: Parts): Promise<void> {
+async function completeStart(parts: Parts): Promise<void> {
   const { config, lifecycle, tasks, reads, applier, admin } = parts
   const context = () => tasks.backgroundContext(5 * config.electionTimeoutMs)
   await reads.barrier('linearizable', context())
@@ -98,6 +98,7 @@ function isPromotable({ config, applier }: Parts): boolean {
  */
 function awaitVoteAfterDemotions(parts: Parts): void {
   const { lifecycle, events } = parts
+  // At most one wait for the clearance runs at a time. A demotion during that wait needs no other one.
   let isAsking = false
   const onDenied = (): void => {
     // A denial can still arrive after the wait has failed. Nothing would then end `awaiting-vote`.
@@ -111,6 +112,8 @@ function awaitVoteAfterDemotions(parts: Parts): void {
     isAsking = false
     if (lifecycle.state === 'awaiting-vote') lifecycle.enter('started')
   }
+
+  // The event does not say what has changed, so a demotion shows as a change of `isPromotable`.
   let wasPromotable = isPromotable(parts)
   events.listen('on', 'membershipChanged', () => {
     const isDemoted = isPromotable(parts) && !wasPromotable

@@ -4,7 +4,7 @@
  * waits for the end of the joint configuration. After a removal, it waits for the remaining voters.
  */
 
-import { OutcomeUnknownError, RefusedError } from '../../common/api/errors.ts'
+import { OutcomeUnknownError, refusalReason, RefusedError } from '../../common/api/errors.ts'
 import { type Cancellation, refusalError, type RequestContext } from '../../common/time/waiters.ts'
 import { isJoint, isMember } from '../../core/conf-state.ts'
 import { majoritySize } from '../../core/quorum/majority.ts'
@@ -142,14 +142,14 @@ export async function awaitVoters(
 ): Promise<void> {
   const { id: self, electionTimeoutMs } = config
   const { voters } = confState
+  // The voters that have yet to confirm. Clearing the set after the wait ends each loop of `ask`.
   const pending = new Set(voters.filter((id) => id !== self))
   const ask = async (voter: NodeId): Promise<void> => {
     while (pending.has(voter) && !lifecycle.hasStopped()) {
       const hasApplied = await rpc.request(voter, { type: 'applied', index }, 3 * electionTimeoutMs).then(
         () => true,
         // If the change removes this node, a voter that has applied the change refuses the request.
-        (error: unknown) =>
-          !isMember(confState, self) && error instanceof RefusedError && error.reason === 'removed',
+        (error: unknown) => !isMember(confState, self) && refusalReason(error) === 'removed',
       )
       if (hasApplied) pending.delete(voter)
       else if (pending.has(voter)) await tasks.sleep(electionTimeoutMs / 4)

@@ -31,8 +31,9 @@ export async function awaitClearance(
   onDenied: () => void = () => {},
 ): Promise<void> {
   const { id: self, clock, heartbeatIntervalMs, electionTimeoutMs } = config
+  // `ask` records the responses in these variables, and `askUntilCleared` acts on them.
   let isCleared = false
-  let refusal: RefusedError | null = null
+  let removedError: RefusedError | null = null
   // Each request has its own record, so that a late response does not change when the new leader is asked.
   let latest = { leader: core.leader, retryAt: -Infinity }
 
@@ -48,7 +49,7 @@ export async function awaitClearance(
       if (!isCleared) onDenied()
       request.retryAt = clock.now() + electionTimeoutMs / 2
     } catch (error) {
-      if (error instanceof RefusedError && error.reason === 'removed') refusal = error
+      if (error instanceof RefusedError && error.reason === 'removed') removedError = error
       request.retryAt = clock.now() + heartbeatIntervalMs
     }
     tasks.wake()
@@ -57,7 +58,7 @@ export async function awaitClearance(
   // Runs after each pass. Asks again if the leader has changed or a retry is due.
   const askUntilCleared = (): boolean => {
     if (isCleared) return true
-    if (refusal !== null) throw refusal
+    if (removedError !== null) throw removedError
     lifecycle.assertServing()
     const { leader } = core
     if (leader !== null && (leader !== latest.leader || clock.now() >= latest.retryAt)) void ask(leader)

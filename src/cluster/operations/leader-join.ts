@@ -11,7 +11,7 @@
  *   the recipient was down.
  */
 
-import { RefusedError, withoutFix } from '../../common/api/errors.ts'
+import { refusalReason, withoutFix } from '../../common/api/errors.ts'
 import type { RequestContext } from '../../common/time/waiters.ts'
 import type { NodeId } from '../../core/types.ts'
 import { findMember } from '../state/membership.ts'
@@ -66,6 +66,6 @@ export async function addJoiningNode(
     // configuration, and stop.
     const member = findMember(applier.membership, name)
     const hasJoined = member?.id === id && member.role === 'voter' && member.address === address
-    if (!(hasJoined && error instanceof RefusedError && error.reason === 'invalid-conf-change')) throw error
+    if (!(hasJoined && refusalReason(error) === 'invalid-conf-change')) throw error
   }
 }

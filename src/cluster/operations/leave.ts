@@ -3,7 +3,7 @@
  * asks the leader to evict it.
  */
 
-import { RefusedError, withoutFix } from '../../common/api/errors.ts'
+import { refusalReason, RefusedError, withoutFix } from '../../common/api/errors.ts'
 import type { RequestContext } from '../../common/time/waiters.ts'
 import { awaitClearance, type ClearanceParts } from './clearance.ts'
 
@@ -49,9 +49,7 @@ async function giveUpVote(parts: ClearanceParts, context: RequestContext): Promi
     await awaitClearance(parts, 'leave', context)
   } catch (error) {
     withdraw()
-    throw error instanceof RefusedError && error.reason === 'timeout'
-      ? stillNeeded(parts, context, error)
-      : error
+    throw refusalReason(error) === 'timeout' ? stillNeeded(parts, context, error) : error
   }
 }
 
@@ -59,7 +57,7 @@ async function giveUpVote(parts: ClearanceParts, context: RequestContext): Promi
 function stillNeeded(
   { config, applier, peers }: ClearanceParts,
   { timeoutMs }: RequestContext,
-  cause: RefusedError,
+  cause: unknown,
 ): RefusedError {
   const { voters, votersOutgoing, learners } = applier.membership.confState
   const what = `Node ${peers.nameOf(config.id)} cannot leave`

@@ -8,7 +8,8 @@ import { type Cluster, originOf } from '../peers/identity/cluster-record.ts'
 import { creationTime, type Metadata, writeMetadata } from '../peers/identity/metadata.ts'
 
 /**
- * Writes the metadata of the new cluster to the storage.
+ * Writes the metadata of the new cluster to the storage. The cluster and the storage get new ids. The origin
+ * and the format level carry over, from `earlier.cluster` in a recovery, and from `backup` in a restore.
  * @param earlier - for a recovery, the node's metadata. A restore has only the node's id and name
  * @param backup - for a restore, the id of the cluster in which the data began, and the data's format level
  */

@@ -32,7 +32,7 @@ const dayMs = 86_400_000
  * @throws UsageError if the clock is too far in the future
  */
 export async function skipAhead(from: EntryId, clock: Clock): Promise<EntryId> {
-  const now = await takeTime(clock)
+  const now = await readTimeAndPause(clock)
   const skip = (value: number, perMs: number): number =>
     value < now * perMs ? now * perMs : value + fallbackMs * perMs
   return { index: skip(from.index, indexesPerMs), term: skip(from.term, termsPerMs) }
@@ -55,10 +55,12 @@ export async function skipRestored(
   createdAt: number,
   clock: Clock,
 ): Promise<void> {
-  const now = await takeTime(clock)
-  // A backup from the future has no known age. The remainder grows with the time too, except once a day.
+  const now = await readTimeAndPause(clock)
+  // A backup from the future has no known age. Its substitute is the time since the latest moment with the
+  // backup's time of day, which also grows with the clock, except once a day.
   const ageMs = now >= createdAt ? now - createdAt : dayMs + ((now - createdAt) % dayMs)
   const skip = (value: number, perMs: number): number => {
+    // The number is ahead if it was so when the backup was taken, or is so now.
     const isAhead = value >= Math.min(now, createdAt) * perMs
     return Math.max(now * perMs, isAhead ? value + Math.floor((fallbackMs + ageMs / 16) * perMs) : 0)
   }
@@ -68,7 +70,7 @@ export async function skipRestored(
 }
 
 /** Returns the time from which a position is derived, once that time is in the past. */
-async function takeTime(clock: Clock): Promise<number> {
+async function readTimeAndPause(clock: Clock): Promise<number> {
   const now = Math.floor(clock.wallTime())
   if (now > maxWallTime) {
     throw argumentError(

@@ -93,7 +93,8 @@ function addressesToAsk(
   const hasOtherSeed = config.seeds.some((seed) => !addresses.has(seed))
   const maySplit = identity.isRenewed && (suspension.has('split') || hasOtherSeed)
   // A silent member may have moved together with the leader, so that neither has the other's address.
-  const seeds = isFirst || maySplit || isAlone || isLeaderless || missing.length > 0 ? config.seeds : []
+  const lacksPeers = isAlone || isLeaderless || missing.length > 0
+  const seeds = isFirst || maySplit || lacksPeers ? config.seeds : []
   return [...seeds, ...missing.flatMap(({ address }) => address ?? [])]
 }
 
@@ -113,6 +114,7 @@ function checkBootstrap(
   if (inviter !== undefined) return formation.acceptInvitation(inviter)
 
   // A hello cannot reveal that two `members` options differ, if they give the peer different ids.
+  // `compareOrigins` is given the same initial state for both sides, so it compares only the members.
   const ours = { initialMembers, initialState: null }
   for (const { advertised, initialMembers: theirs } of nonMembers) {
     const peer = initialMembers.find(({ address }) => address === advertised)?.id
