@@ -117,7 +117,7 @@ function describeTolerance(
   { failureTolerance, voterCount, toleratesZoneLoss, refusesCommands }: Reached,
   members: readonly MemberStatus[],
 ): string {
-  if (refusesCommands === true) return 'The cluster refuses all commands, and serves only reads.'
+  if (refusesCommands) return 'The cluster refuses all commands, and serves only reads.'
   const voters = members.filter(({ role }) => role === 'voter')
   const sentences = [
     `The cluster tolerates ${failureTolerance > 0 ? `the failure of ${plural(failureTolerance, 'voter')}` : 'no failure'}.`,

@@ -57,6 +57,7 @@ const leader: Reached = {
   lastWriteAt: 0,
   rolledBack: [],
   withoutDirectory: [],
+  refusesCommands: false,
   failingLinks: [],
   warnings: [],
   clients: 0,
@@ -81,13 +82,12 @@ test('a member with an unknown health is not ready', () => {
   expect(text).toMatch(/DEGRADED.*b has the health disk-full/)
 })
 
-test('accepts the view of an earlier member, which lacks `failingLinks`', () => {
-  const members = [voter, { ...voter, id: 2, name: 'b' }]
-  const { failingLinks: _, ...earlier } = { ...leader, members }
-  expect(format({ views: [earlier], failures: [] })).toMatch(/HEALTHY/)
+test('reports a failing link that only a less reliable view has', () => {
+  const healthy = { ...leader, members: [voter, { ...voter, id: 2, name: 'b' }] }
+  expect(format({ views: [healthy], failures: [] })).toMatch(/HEALTHY/)
 
-  const upgraded = { ...earlier, name: 'b', failingLinks: [{ from: 'b', to: 'a' }] }
-  expect(format({ views: [earlier, upgraded], failures: [] })).toContain('keeps failing from b to a')
+  const follower = { ...healthy, name: 'b', failingLinks: [{ from: 'b', to: 'a' }] }
+  expect(format({ views: [healthy, follower], failures: [] })).toContain('keeps failing from b to a')
 })
 
 test('a member with an unknown role has no vote', () => {

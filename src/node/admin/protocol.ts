@@ -36,8 +36,8 @@ export interface LocalFacts {
   /** The running members whose data directory was deleted or moved. */
   readonly withoutDirectory: readonly string[]
   /** Whether this member finds that commands are refused with `directory-lost`. */
-  readonly refusesCommands?: boolean
-  readonly failingLinks?: readonly FailingLink[]
+  readonly refusesCommands: boolean
+  readonly failingLinks: readonly FailingLink[]
   /** The member's quota, or `null` if it is infinite. */
   readonly maxDataBytes: number | null
   readonly maxCommandBytes: number
