@@ -242,6 +242,14 @@ export function isRetryable({ reason }: { readonly reason: RefusalReason }): boo
   return retryableReasons.has(reason)
 }
 
+/**
+ * Returns whether a request has failed because of the state of the cluster, so that a later attempt may
+ * succeed.
+ */
+export function isTemporary(error: unknown): boolean {
+  return error instanceof RefusedError || error instanceof OutcomeUnknownError
+}
+
 /** Returns `null` if the error is not a refusal. */
 export function refusalReason(error: unknown): RefusalReason | PeerRefusalReason | null {
   return error instanceof RefusedError ? error.reason : null

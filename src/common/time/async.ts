@@ -36,16 +36,24 @@ export function settlesWithin(clock: Clock, ms: number, promise: Promise<unknown
 /**
  * Resolves after `ms` milliseconds, or as soon as `signal` is aborted. A negative `ms`, from a deadline that
  * has passed, counts as 0, because `setTimeout` warns about a negative delay.
+ * @param sleepers - holds a function that ends the sleep early, for as long as the sleep lasts
  */
-export function sleep(clock: Clock, ms: number, signal?: AbortSignal): Promise<void> {
+export function sleep(
+  clock: Clock,
+  ms: number,
+  signal?: AbortSignal,
+  sleepers?: Set<() => void>,
+): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {
       cancel()
       signal?.removeEventListener('abort', end)
+      sleepers?.delete(end)
       resolve()
     }
     const cancel = clock.setTimer(Math.max(0, ms), end)
     signal?.addEventListener('abort', end)
+    sleepers?.add(end)
     if (signal?.aborted === true) end()
   })
 }

@@ -1,6 +1,6 @@
 /** How the clients of the built-in machines wait, retry, and learn that their process stops. */
 
-import { OutcomeUnknownError, RefusedError } from '../../../common/api/errors.ts'
+import { isTemporary, RefusedError } from '../../../common/api/errors.ts'
 import { deferred, sleep } from '../../../common/time/async.ts'
 import type { ClientContext } from '../../api/client.ts'
 
@@ -26,14 +26,6 @@ export function settledOrAborted(promise: Promise<unknown>, signal: AbortSignal 
     signal?.addEventListener('abort', end)
     if (signal?.aborted === true) end()
   })
-}
-
-/**
- * Returns whether a request has failed because of the state of the cluster, so that a later attempt may
- * succeed.
- */
-export function isTemporary(error: unknown): boolean {
-  return error instanceof RefusedError || error instanceof OutcomeUnknownError
 }
 
 /**

@@ -3,11 +3,11 @@
  * they observe.
  */
 
+import { isTemporary } from '../../../../src/common/api/errors.ts'
 import { defineMachine } from '../../../../src/machines/api/definition.ts'
 import { PositionError } from '../../../../src/machines/api/errors.ts'
 import { locks } from '../../../../src/machines/built-in/locks/locks.ts'
 import { map } from '../../../../src/machines/built-in/map/map.ts'
-import { isTemporary } from '../../../../src/machines/built-in/shared/waiting.ts'
 import { sequenceOf } from '../../../../src/machines/watch/history.ts'
 import { mix, Rng } from '../../common/env/rng.ts'
 import type { Application } from '../application.ts'

@@ -1,9 +1,9 @@
 /** Takes part in an election on every member and client, and checks the leaders that each observes. */
 
+import { isTemporary } from '../../../../src/common/api/errors.ts'
 import type { Machine } from '../../../../src/machines/api/definition.ts'
 import type { LocksClient } from '../../../../src/machines/built-in/locks/client.ts'
 import type { Leader } from '../../../../src/machines/built-in/locks/table.ts'
-import { isTemporary } from '../../../../src/machines/built-in/shared/waiting.ts'
 import { type GuardedMachine, writeFenced } from './fences.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 

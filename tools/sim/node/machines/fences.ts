@@ -1,9 +1,9 @@
 /** Makes fenced writes under locks and leaderships. */
 
+import { isTemporary } from '../../../../src/common/api/errors.ts'
 import type { MachineClient } from '../../../../src/machines/api/client.ts'
 import { defineMachine, type Machine } from '../../../../src/machines/api/definition.ts'
 import type { Fence } from '../../../../src/machines/api/fence.ts'
-import { isTemporary } from '../../../../src/machines/built-in/shared/waiting.ts'
 import type { SimulatedMember } from './simulated-machines.ts'
 
 export const fenceCoverage: readonly string[] = ['fenced write applied', 'fenced write refused']

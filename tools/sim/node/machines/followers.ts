@@ -2,9 +2,9 @@
  * Follows a map on every member and client, and checks that all have the same contents at the same position.
  */
 
+import { isTemporary } from '../../../../src/common/api/errors.ts'
 import type { Machine } from '../../../../src/machines/api/definition.ts'
 import type { MapClient } from '../../../../src/machines/built-in/map/client.ts'
-import { isTemporary } from '../../../../src/machines/built-in/shared/waiting.ts'
 import { keysWithoutTtl } from './registrations.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 

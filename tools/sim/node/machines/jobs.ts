@@ -3,7 +3,7 @@
  * clocks.
  */
 
-import { CommandRejectedError } from '../../../../src/common/api/errors.ts'
+import { CommandRejectedError, isTemporary } from '../../../../src/common/api/errors.ts'
 import type { AnyStateMachine } from '../../../../src/common/api/state-machine.ts'
 import { jsonCodec } from '../../../../src/common/encoding/codecs.ts'
 import type { MachineCall } from '../../../../src/machines/api/call.ts'
@@ -13,7 +13,6 @@ import type { JobRun } from '../../../../src/machines/built-in/jobs/attempt.ts'
 import type { JobInfo } from '../../../../src/machines/built-in/jobs/info.ts'
 import { scheduler, type SchedulerClient } from '../../../../src/machines/built-in/jobs/scheduler.ts'
 import type { Step } from '../../../../src/machines/built-in/jobs/table.ts'
-import { isTemporary } from '../../../../src/machines/built-in/shared/waiting.ts'
 import { type VirtualClock, wallEpoch } from '../../common/env/virtual-clock.ts'
 import type { CommandLog } from '../command-log.ts'
 import { checkLeaseEnded } from './leases.ts'

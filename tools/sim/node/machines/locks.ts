@@ -3,12 +3,12 @@
  * holders observe.
  */
 
+import { isTemporary } from '../../../../src/common/api/errors.ts'
 import type { Machine } from '../../../../src/machines/api/definition.ts'
 import { LockLostError } from '../../../../src/machines/api/errors.ts'
 import type { LocksClient } from '../../../../src/machines/built-in/locks/client.ts'
 import type { Lock } from '../../../../src/machines/built-in/locks/lease.ts'
 import type { LockMode } from '../../../../src/machines/built-in/locks/table.ts'
-import { isTemporary } from '../../../../src/machines/built-in/shared/waiting.ts'
 import type { VirtualClock } from '../../common/env/virtual-clock.ts'
 import { checkLeaseEnded } from './leases.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'

@@ -3,10 +3,9 @@
  * share, and each process checks a key of its own, whose value it changes.
  */
 
-import { CommandRejectedError } from '../../../../src/common/api/errors.ts'
+import { CommandRejectedError, isTemporary } from '../../../../src/common/api/errors.ts'
 import type { Machine } from '../../../../src/machines/api/definition.ts'
 import type { MapClient } from '../../../../src/machines/built-in/map/client.ts'
-import { isTemporary } from '../../../../src/machines/built-in/shared/waiting.ts'
 import { registrationTtlMs } from './map-checks.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 

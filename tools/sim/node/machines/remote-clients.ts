@@ -4,11 +4,10 @@
  */
 
 import { type Client, startClient } from '../../../../src/client/client.ts'
-import { OutcomeUnknownError, RefusedError } from '../../../../src/common/api/errors.ts'
+import { isTemporary, OutcomeUnknownError, RefusedError } from '../../../../src/common/api/errors.ts'
 import type { Log } from '../../../../src/common/diagnostics/logger.ts'
 import type { MachineClient } from '../../../../src/machines/api/client.ts'
 import { defineMachine, type Machine, type Machines } from '../../../../src/machines/api/definition.ts'
-import { isTemporary } from '../../../../src/machines/built-in/shared/waiting.ts'
 import type { Rng } from '../../common/env/rng.ts'
 import type { CommandLog } from '../command-log.ts'
 import { afterStopTimeout } from '../grace-period.ts'

@@ -1,9 +1,9 @@
 /** Takes a lock with differing limits on every member and client, and counts its holders. */
 
+import { isTemporary } from '../../../../src/common/api/errors.ts'
 import type { Machine } from '../../../../src/machines/api/definition.ts'
 import { LockLostError } from '../../../../src/machines/api/errors.ts'
 import type { LocksClient } from '../../../../src/machines/built-in/locks/client.ts'
-import { isTemporary } from '../../../../src/machines/built-in/shared/waiting.ts'
 import { type GuardedMachine, writeFenced } from './fences.ts'
 import type { MemberProcess, SimulatedMember } from './simulated-machines.ts'
 
