@@ -12,7 +12,7 @@
 
 import { describeCause } from '../../base/errors.ts'
 import { randomId } from '../../common/time/clock.ts'
-import { StopHooks } from '../../common/time/stop-hooks.ts'
+import { StopHooks } from '../../common/work/stop-hooks.ts'
 import { RawNode } from '../../core/raw-node.ts'
 import { EventQueue } from '../api/events.ts'
 import { Formation } from '../formation/formation.ts'

@@ -7,7 +7,7 @@
  * 4. Start the work that continues in the background, such as catching up. The start resolves without it.
  */
 
-import { detached } from '../../common/time/async-context.ts'
+import { detached } from '../../common/work/async-context.ts'
 import type { ClusterTransportHandler } from '../../transport/cluster-transport.ts'
 import type { ReplacedData } from '../api/replaced-data.ts'
 import type { ResolvedNodeOptions } from '../api/resolve-options.ts'

@@ -6,8 +6,8 @@
 
 import { describeCause } from '../../base/errors.ts'
 import { refuseGenerator } from '../../common/api/generators.ts'
-import { detached } from '../../common/time/async-context.ts'
 import { promiseTry } from '../../common/time/async.ts'
+import { detached } from '../../common/work/async-context.ts'
 import type { Term } from '../../core/types.ts'
 import type { Suspension } from '../peers/health/suspension.ts'
 import type { Config } from '../runtime/config.ts'

@@ -1,6 +1,6 @@
 /** The queue of `proposals.ts`, which decides the order in which a node submits its proposals. */
 
-import { type Link, LinkedList } from '../../common/time/linked-list.ts'
+import { type Link, LinkedList } from '../../base/linked-list.ts'
 
 /**
  * The queue has one first-in, first-out list for each lane:

@@ -14,7 +14,7 @@
  */
 
 import { invariant } from '../../base/errors.ts'
-import { type Link, LinkedList } from '../../common/time/linked-list.ts'
+import { type Link, LinkedList } from '../../base/linked-list.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Tasks } from '../runtime/tasks.ts'

@@ -6,8 +6,8 @@
  * loop.
  */
 
-import { detached } from '../../common/time/async-context.ts'
 import { ticksPerHeartbeat, timeSliceMs } from '../../common/time/clock.ts'
+import { detached } from '../../common/work/async-context.ts'
 import type { Config } from './config.ts'
 import type { Lifecycle } from './lifecycle.ts'
 

@@ -6,7 +6,7 @@
  */
 
 import { randomId } from '../../common/time/clock.ts'
-import { Pipeline } from '../../common/time/pipeline.ts'
+import { Pipeline } from '../../common/work/pipeline.ts'
 import type { MsgSnap } from '../../core/messages.ts'
 import type { SnapshotStore } from '../../storage/snapshot-store.ts'
 import type { RpcClient } from '../peers/rpc/rpc-client.ts'

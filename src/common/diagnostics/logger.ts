@@ -3,9 +3,9 @@
 import { describeValue, InvariantError, isRaftError, OptionsError } from '../../base/errors.ts'
 import { isObject } from '../../base/validate.ts'
 import { StateMachineError } from '../api/errors.ts'
-import { detached } from '../time/async-context.ts'
 import { promiseTry } from '../time/async.ts'
 import type { Clock } from '../time/clock.ts'
+import { detached } from '../work/async-context.ts'
 import { escapeControls } from './text.ts'
 
 /** The structured data of a log message. */

@@ -1,8 +1,8 @@
 /** Timeouts and cancellation of pending requests. */
 
+import { type Link, LinkedList } from '../../base/linked-list.ts'
 import { OutcomeUnknownError, RefusedError } from '../api/errors.ts'
 import { onAbort } from './async.ts'
-import { type Link, LinkedList } from './linked-list.ts'
 
 /** Limits how long a request waits. */
 export interface RequestContext {

@@ -33,9 +33,9 @@
 
 import { encodeText } from '../../../codec/bytes.ts'
 import { OutcomeUnknownError, RefusedError, withoutFix } from '../../../common/api/errors.ts'
-import { detached } from '../../../common/time/async-context.ts'
 import { promiseTry } from '../../../common/time/async.ts'
 import { unknownOutcomeError } from '../../../common/time/waiters.ts'
+import { detached } from '../../../common/work/async-context.ts'
 import type { NodeId } from '../../../core/types.ts'
 import type { Config } from '../../runtime/config.ts'
 import type { CoreHandle } from '../../runtime/core-handle.ts'

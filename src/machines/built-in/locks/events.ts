@@ -3,8 +3,8 @@
  * random prefix, and the key of each event starts with the id, so one watcher serves all requests.
  */
 
-import { detached } from '../../../common/time/async-context.ts'
 import { sleep } from '../../../common/time/async.ts'
+import { detached } from '../../../common/work/async-context.ts'
 import type { ClientContext } from '../../api/client.ts'
 import { withoutBarrier } from '../../api/watch.ts'
 import { randomId } from '../shared/random-id.ts'

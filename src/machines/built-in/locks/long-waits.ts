@@ -3,8 +3,8 @@
  * adds each request. While a lock has waiting requests, one loop polls the holders of that lock.
  */
 
-import { detached } from '../../../common/time/async-context.ts'
 import { sleep } from '../../../common/time/async.ts'
+import { detached } from '../../../common/work/async-context.ts'
 import type { ClientContext } from '../../api/client.ts'
 import type { LockMachine, RequestPage } from './table.ts'
 

@@ -19,8 +19,8 @@
  *    overtake it, and would queue again in turn. That would not end as long as new calls arrived.
  */
 
-import { detached } from '../../../common/time/async-context.ts'
 import { type Deferred, deferred, nextTurn, onAbort } from '../../../common/time/async.ts'
+import { detached } from '../../../common/work/async-context.ts'
 import { onStopping, pause } from '../shared/waiting.ts'
 import { Blockers, type Kind } from './blockers.ts'
 import type { HeldLock } from './lease.ts'

@@ -2,7 +2,7 @@
 
 import { RefusedError } from 'quorate-raft/cluster'
 import { stopBudget } from '../../../../src/common/time/stop-budget.ts'
-import { StopHooks } from '../../../../src/common/time/stop-hooks.ts'
+import { StopHooks } from '../../../../src/common/work/stop-hooks.ts'
 import { AbortedRequests } from '../../../../src/machines/built-in/locks/aborted-requests.ts'
 import type { HeldLock } from '../../../../src/machines/built-in/locks/lease.ts'
 import { RequestOrder } from '../../../../src/machines/built-in/locks/request-order.ts'

@@ -4,10 +4,10 @@
  * need a lock that a hook would give up. An early hook does not wait for the tasks.
  */
 
+import { deferred, promiseTry, settlesWithin } from '../time/async.ts'
+import type { Clock } from '../time/clock.ts'
+import type { StopBudget } from '../time/stop-budget.ts'
 import { detached } from './async-context.ts'
-import { deferred, promiseTry, settlesWithin } from './async.ts'
-import type { Clock } from './clock.ts'
-import type { StopBudget } from './stop-budget.ts'
 
 /** `signal` is aborted once the node no longer waits for the result. */
 type Hook = (signal: AbortSignal) => unknown

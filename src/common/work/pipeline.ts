@@ -1,4 +1,4 @@
-import type { Clock } from './clock.ts'
+import type { Clock } from '../time/clock.ts'
 
 /**
  * Overlaps the operations of a bulk transfer, so that they do not take a round trip each.

@@ -4,7 +4,7 @@
  * would be refused.
  */
 
-import type { Clock } from './clock.ts'
+import type { Clock } from '../time/clock.ts'
 
 const pollMs = 100
 
