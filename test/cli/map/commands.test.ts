@@ -563,7 +563,7 @@ test('an import that reaches the quota says to make room, and then finishes', as
   const value = 'x'.repeat(400_000)
   await run('set flags old --file - --as text', value)
   const input = lines({ key: 'a', value }, { key: 'b', value })
-  expect((await run('import flags -', input)).error).toMatch(/quota.*First make room.*same command finishes/)
+  expect((await run('import flags -', input)).error).toMatch(/quota.*First make room.*completes it/)
   await run('delete flags old')
   expect((await run('import flags -', input)).out).toContain('Imported 1 key. 1 key already')
 })
