@@ -1,230 +1,339 @@
 /** The error codes of the whole package, the base error class, errors of usage, and assertions. */
 
-/** Stable error codes. Messages may change between versions; codes do not. */
+/**
+ * Stable error codes. Messages may change between versions; codes do not.
+ * `quorate-raft/docs/reference/errors.md#error-codes` gives the cause and the remedy of each.
+ */
 export type RaftErrorCode =
   // Requests.
   /**
-   * `RefusedError`: the request had no effect, so a retry is safe. Its `reason` says whether a retry can
-   * help. See `quorate-raft/docs/reference/errors.md#refusal-reasons`.
+   * The request had no effect. Look up its `reason`.
+   *
+   * The class is `RefusedError`. A retry is safe, and the `reason` says whether it can help. See
+   * `quorate-raft/docs/reference/errors.md#refusal-reasons`.
    */
   | 'ERR_REFUSED'
   /**
-   * `OutcomeUnknownError`: the request may have taken effect, or may do so later. A retry is safe only with
-   * the same idempotency key, and does not help if the `reason` is `session-expired`.
+   * The request may have taken effect. Retry only with its original idempotency key.
+   *
+   * The class is `OutcomeUnknownError`. The request may also take effect later. A retry does not help if the
+   * `reason` is `session-expired`.
    */
   | 'ERR_OUTCOME_UNKNOWN'
   /**
-   * The member's `permissions` do not allow the client's call, which had no effect. Grant the access that the
-   * message names. If the message concerns the idempotency key, run `quorate-raft activate`, and never change
-   * the key of a retry. The error has `applied: 'no'`, unless its message says that an earlier call with that
-   * key may have been applied. If an earlier attempt of this call is in doubt, the caller receives an
-   * `OutcomeUnknownError` instead, whose message names the denial.
+   * The member's `permissions` forbid the call. Follow the message.
+   *
+   * The client's call had no effect. Grant the access that the message names. If the message concerns the
+   * idempotency key, run `quorate-raft activate`, and never change the key of a retry. The error has
+   * `applied: 'no'`, unless its message says that an earlier call with that key may have been applied. If an
+   * earlier attempt of this call is in doubt, the caller receives an `OutcomeUnknownError` instead, whose
+   * message names the denial.
    */
   | 'ERR_PERMISSION_DENIED'
-  /** `CommandRejectedError`: the state machine rejected the command, with its own `reason` and `details`. */
+  /**
+   * The state machine rejected the command. Handle its `reason`.
+   *
+   * The class is `CommandRejectedError`. The state machine chooses the `reason` and the `details`.
+   */
   | 'ERR_COMMAND_REJECTED'
   /**
-   * `HandlerError`: a command, a query or a schema of a machine has failed, and the call has changed nothing.
-   * The `reason` is `exception`, `too-slow` or `too-large`. A retry usually needs corrected code. If a
+   * A command, query or schema failed. Look up its `reason`.
+   *
+   * The class is `HandlerError`, and the call has changed nothing. A retry usually needs corrected code. If a
    * failover has left an earlier attempt in doubt, the caller receives an `OutcomeUnknownError` instead.
    */
   | 'ERR_HANDLER_FAILED'
   /**
-   * `ResultCodecError`: the command was applied, but its result cannot be serialized. Do not retry, but
-   * change the result or the codec.
+   * The command was applied, but its result cannot be serialized. Do not retry.
+   *
+   * The class is `ResultCodecError`. Change the result or the codec.
    */
   | 'ERR_RESULT_CODEC'
   /**
-   * `ResultOutdatedError`: an earlier call with the same idempotency key was applied, but its result is no
-   * longer stored, or is from another version. Read the current state with a query.
+   * The command was applied earlier, but its result is unavailable. Query the state.
+   *
+   * The class is `ResultOutdatedError`. The earlier call had the same idempotency key. Its result is no
+   * longer stored, or is from another version.
    */
   | 'ERR_RESULT_OUTDATED'
   /**
-   * `PositionError`: a watcher cannot continue from its position, which is `expired` or `unknown`. Read the
-   * state, and watch from its position.
+   * A watcher cannot continue. Read the state, and watch from its position.
+   *
+   * The class is `PositionError`. The watcher's position is `expired` or `unknown`.
    */
   | 'ERR_WATCH_POSITION'
   /**
-   * `LockLostError`: a lock is no longer held. You may request it again, but another holder may have run
-   * since.
+   * A lock is no longer held. Stop the work that it protected.
+   *
+   * The class is `LockLostError`. You may request the lock again, but another holder may have run since.
    */
   | 'ERR_LOCK_LOST'
   /**
-   * `IncompleteChangeError`: a membership change stopped between two steps, for its `reason`. Repeating the
+   * A membership change stopped midway. Repeat it.
+   *
+   * The class is `IncompleteChangeError`, whose `reason` says why the next step was refused. Repeating the
    * change resumes it.
    */
   | 'ERR_CHANGE_INCOMPLETE'
   /**
-   * `UsageError`: the call is invalid and had no effect. Examples are an empty batch, and a command that
+   * The call is invalid. Correct it.
+   *
+   * The class is `UsageError`, and the call had no effect. Examples are an empty batch, and a command that
    * cannot be encoded or exceeds `maxCommandBytes`.
    */
   | 'ERR_INVALID_ARGUMENT'
   /**
-   * `OptionsError`: the option named by `option` is unknown, invalid or conflicts with another. The call had
-   * no effect.
+   * An option is unknown, invalid or conflicting. Follow the message.
+   *
+   * The class is `OptionsError`, whose `option` names the option. The call had no effect.
    */
   | 'ERR_INVALID_OPTION'
   // Starting, running and stopping.
   /**
-   * `JoinError`: a new node could not join. After `unreachable` or `timeout`, start it again once the cluster
-   * has a quorum and can reach it. After `rejected`, `name-in-use` or `other-cluster`, follow the message.
+   * The node could not join. Look up its `reason`.
+   *
+   * The class is `JoinError`. After `unreachable` or `timeout`, start the node again once the cluster has a
+   * quorum and can reach it. After `rejected`, `name-in-use` or `other-cluster`, follow the message.
    */
   | 'ERR_JOIN'
   /**
-   * `StateMachineError`: the state machine threw `cause`. Fatal, except in `snapshot` and `checksum`. A
-   * restart helps if the cause is local and has ended. See
-   * `quorate-raft/docs/guide/raft-node.md#when-apply-throws`.
+   * Usually fatal: the state machine threw. See `quorate-raft/docs/guide/raft-node.md#when-apply-throws`.
+   *
+   * The class is `StateMachineError`, and the exception is its `cause`. It is fatal, except in `snapshot` and
+   * `checksum`. A restart helps if the cause is local and has ended.
    */
   | 'ERR_STATE_MACHINE'
   /**
-   * `DatabaseMismatchError`, fatal: the database of an on-disk state machine does not match the log. See
+   * Fatal: the database and the log disagree. See
    * `quorate-raft/docs/guide/on-disk-state.md#when-the-database-and-the-log-disagree`.
+   *
+   * The class is `DatabaseMismatchError`. The database is that of an on-disk state machine.
    */
   | 'ERR_DATABASE_MISMATCH'
   /**
-   * Fatal: an initial member was interrupted while it bootstrapped, and has restarted with an initial state
-   * other than the agreed one. Start it with its earlier state, or delete its data.
+   * Fatal: the initial state changed during the bootstrap. Restart with the earlier one.
+   *
+   * An initial member was interrupted while it bootstrapped, and has restarted with an initial state other
+   * than the agreed one. Instead of starting it with its earlier state, you can delete its data.
    */
   | 'ERR_INITIAL_STATE'
   /**
-   * `VersionError`, fatal: the cluster or the backup needs the version `required` of the application, which
-   * this code does not support or skips. No data is lost. Run a release that has that version.
+   * Fatal: the application lacks the version `required`. Run a release that has it.
+   *
+   * The class is `VersionError`. The cluster or the backup needs a version that this code does not support or
+   * skips. No data is lost.
    */
   | 'ERR_APP_VERSION'
   /**
-   * This version of quorate cannot read the format of a write-ahead log, a backup, a snapshot or a log entry,
-   * or the cluster has a later format level. That is fatal for a node, but no data is lost. Upgrade
-   * `quorate-raft`. Data of an earlier format needs the version that wrote it.
+   * This quorate version cannot read the data. Run the version that wrote it.
+   *
+   * The data is a write-ahead log, a backup, a snapshot or a log entry, or the cluster has a later format
+   * level. That is fatal for a node, but no data is lost. Upgrade `quorate-raft`, unless the data has an
+   * earlier format.
    */
   | 'ERR_UNSUPPORTED_FORMAT'
-  /** The runtime is too old, so upgrade it. Nothing was written. */
+  /**
+   * The runtime is too old. Upgrade it.
+   *
+   * Nothing was written.
+   */
   | 'ERR_UNSUPPORTED_RUNTIME'
   /**
-   * `ShutOutError`: the node's data was cloned or rolled back. It keeps running, and refuses requests with
-   * the reason `shut-out`. Follow the advice of `quorate-raft status`.
+   * The node's data was cloned or rolled back. Follow `quorate-raft status`.
+   *
+   * The class is `ShutOutError`. The node keeps running, and refuses requests with the reason `shut-out`.
    */
   | 'ERR_SHUT_OUT'
   /**
-   * `LogLostError`, fatal: a `RawNode`, or a node with an `id`, has lost some or all of the data that it had
-   * stored durably. Add it under a new id.
+   * Fatal: the node lost durable data. Use its intact storage, or replace the node.
+   *
+   * The class is `LogLostError`. A `RawNode`, or a node with an `id`, has lost some or all of the data that
+   * it had stored durably. To replace the node, remove it from the cluster, and add it under a new id.
    */
   | 'ERR_LOG_LOST'
   /**
-   * `StorageError`, fatal: a read of the storage threw `cause`, or the storage violated its contract. Start
-   * the node again once the storage works. If a write of your own storage fails, the node stops with another
-   * error.
+   * Fatal: the storage threw or violated its contract. Restart once it works.
+   *
+   * The class is `StorageError`. If a read has thrown, the exception is the `cause`. If a write of your own
+   * storage fails, the node stops with another error.
    */
   | 'ERR_STORAGE'
   /**
-   * `InvariantError`, fatal: an internal invariant is violated, by a library bug, mutated data, or a `trace`
-   * or `random` function that threw. A restart helps unless the cause recurs. Report it if your code is not
-   * the cause.
+   * Fatal: an internal check failed. Restart the node, and report the error.
+   *
+   * The class is `InvariantError`. The cause is a library bug, mutated data, or a `trace` or `random`
+   * function that threw. A restart helps unless the cause recurs. You need not report an error that your code
+   * has caused.
    */
   | 'ERR_INVARIANT'
   /**
-   * `ShutdownTimeoutError`: the node has stopped, but a write or a call to the state machine is still in
-   * flight. Exit the process.
+   * Work is still in flight after `stop`. Exit the process.
+   *
+   * The class is `ShutdownTimeoutError`. The node has stopped, but a write or a call to the state machine has
+   * not finished.
    */
   | 'ERR_SHUTDOWN_TIMEOUT'
-  /** `BackupError`: a backup is truncated or corrupt. Nothing was restored. Use another backup. */
+  /**
+   * A backup is damaged or incompletely restored. Restore an intact one.
+   *
+   * The class is `BackupError`, for a backup that is truncated or corrupt. Nothing was restored. The
+   * `quorate-raft` command also reports this code for a directory whose restore was interrupted.
+   */
   | 'ERR_BACKUP'
   // The write-ahead log.
   /**
-   * `WalError`: the directory is open in this process or another. Retry once that node has stopped, and after
-   * a worker thread has failed, wait for its `exit` event. A copy of a running member's directory includes
-   * its lock, so use an empty one instead. If the other node cannot be checked, see
+   * Another node may have the directory open. Wait until it stops, or see
    * `quorate-raft/docs/reference/formats.md#locking`.
+   *
+   * The class is `WalError`. The other node may run in this process or another. After a worker thread has
+   * failed, wait for its `exit` event. A copy of a running member's directory includes its lock, so use an
+   * empty one instead.
    */
   | 'ERR_WAL_LOCKED'
   /**
-   * `WalError`: the directory belongs to another member or cluster. Check `directory`, `name` and `cluster`.
+   * The directory belongs to another member or cluster. Check `directory`, `name` and `cluster`.
+   *
+   * The class is `WalError`.
    */
   | 'ERR_WAL_ID_MISMATCH'
   /**
-   * `WalError`: durable data is damaged, missing or unreadable. It is kept. `openNode` repairs it, and
-   * rejects only if it cannot. The `cause` is then the `JoinError` or the I/O error, so retry once that has
-   * ended. With the option `storage`, replace the member's data if the other members have a quorum.
+   * Stored data is damaged or unreadable. Keep it, and see
+   * `quorate-raft/docs/guide/failures.md#corrupt-data`.
+   *
+   * The class is `WalError`. It also reports missing data. `openNode` repairs the data, and rejects only if
+   * it cannot. The `cause` is then the `JoinError` or the I/O error, so retry once that has ended. With the
+   * option `storage`, replace the member's data if the other members have a quorum.
    */
   | 'ERR_WAL_CORRUPT'
-  /** `WalError`: the disk is full, and the call had no effect. Retry once there is free space. */
+  /**
+   * The disk is full. Enlarge it, or delete unrelated files.
+   *
+   * The class is `WalError`. The call had no effect, so retry once there is free space.
+   */
   | 'ERR_WAL_FULL'
   /**
-   * `WalError`: an I/O error occurred. Check the disk, the permissions and the limit on open files. After a
-   * failed write, open the log again before you retry.
+   * An I/O operation failed. Check the disk, permissions and open-file limit, then restart.
+   *
+   * The class is `WalError`. After a failed write, open the log again before you retry.
    */
   | 'ERR_WAL_FAILED'
-  /** `WalError`: the log has been closed. Open it again. */
+  /**
+   * The log is closed. Open it again.
+   *
+   * The class is `WalError`.
+   */
   | 'ERR_WAL_CLOSED'
   // The TCP transport.
   /**
-   * `TransportError`: the node cannot start, because it cannot listen. Usually the port is in use, or the
-   * address is not local. Workers of `node:cluster` cannot share a port.
+   * The node cannot listen. Use a free port and a local address.
+   *
+   * The class is `TransportError`, and the node does not start. Workers of `node:cluster` cannot share a
+   * port.
    */
   | 'ERR_TRANSPORT_LISTEN'
   /**
-   * `TransportError`: the node cannot start, because an address is not loopback, and the connection would not
-   * be encrypted. Pass `secret` or `tls`.
+   * A non-loopback connection would be unencrypted. Pass `secret` or `tls`.
+   *
+   * The class is `TransportError`, and the node does not start.
    */
   | 'ERR_TRANSPORT_INSECURE'
   /**
-   * `TransportError`: the peer has another cluster name, identity, secret, CA or protocol, or a member's
-   * `permissions` do not list the client. Compare the options of both sides.
+   * A handshake failed. Compare both sides' cluster, names, credentials, `permissions` and release.
+   *
+   * The class is `TransportError`. The peer has another cluster name, identity, secret, CA or protocol, or a
+   * member's `permissions` do not list the client.
    */
   | 'ERR_TRANSPORT_HANDSHAKE'
   /**
-   * `TransportError`: a connection could not be opened or accepted, timed out, or delivered an invalid frame.
-   * A retry can help.
+   * A connection failed. If that persists, check the peer and the network.
+   *
+   * The class is `TransportError`. The connection could not be opened or accepted, timed out, or delivered an
+   * invalid frame. A retry can help.
    */
   | 'ERR_TRANSPORT_CONNECTION'
   /**
-   * `TransportError`: one message or snapshot could not be sent or received. A retry can help, unless it is
-   * too large or malformed.
+   * A message was not delivered. If that persists, compare `maxMessageBytes`.
+   *
+   * The class is `TransportError`. One message or snapshot could not be sent or received. A retry can help,
+   * unless it is too large or malformed.
    */
   | 'ERR_TRANSPORT_MESSAGE'
-  /** `TransportError`: this node's `TransportHandler` threw. Correct the handler. */
+  /**
+   * This node's `TransportHandler` threw. Correct it.
+   *
+   * The class is `TransportError`.
+   */
   | 'ERR_TRANSPORT_HANDLER'
-  /** `TransportError`: a request got no response. A retry is safe if `mayHaveArrived` is `false`. */
+  /**
+   * A request got no response. Retry only if `mayHaveArrived` is `false`.
+   *
+   * The class is `TransportError`.
+   */
   | 'ERR_TRANSPORT_REQUEST_FAILED'
-  /** `TransportError`: the transport was used before `start` or after `stop`. */
+  /**
+   * The transport is not running. Use it between `start` and `stop`.
+   *
+   * The class is `TransportError`.
+   */
   | 'ERR_TRANSPORT_STOPPED'
   // These reach only code that uses RawNode, a storage or the codec directly.
   /**
-   * `MessageError`: a message is malformed or misrouted, or contradicts the protocol. It had no effect.
-   * Discard it, and check the peer and the transport.
+   * A message is invalid or misrouted. Discard it, and check the sender.
+   *
+   * The class is `MessageError`. The message is malformed or misrouted, or contradicts the protocol. It had
+   * no effect. The transport can also be the cause.
    */
   | 'ERR_INVALID_MESSAGE'
   /**
-   * `MessageError`: `step` received a local message, such as `MsgHup`, or a storage response that is not its
-   * own. It had no effect. Call the corresponding method instead.
+   * `step` received a local message. Call the corresponding method instead.
+   *
+   * The class is `MessageError`. Examples are `MsgHup`, and a storage response that is not the node's own.
+   * The message had no effect.
    */
   | 'ERR_LOCAL_MESSAGE'
   /**
-   * `ReadyMisuseError`: the caller violated the contract of `Ready`. The call had no effect. Correct the
-   * loop.
+   * The caller violated the `Ready` contract. Correct the loop.
+   *
+   * The class is `ReadyMisuseError`, and the call had no effect.
    */
   | 'ERR_READY_MISUSE'
   /**
-   * `UsageError`: `RawNode` was called from `trace`, `random` or a storage method. The call had no effect.
+   * `RawNode` was called from its own callback. Defer the call.
+   *
+   * The class is `UsageError`. The call came from `trace`, `random` or a storage method, and had no effect.
    * Repeat it once the current call has returned.
    */
   | 'ERR_REENTRANT'
-  /** `ConfChangeError`: a change violates its `rule` in the current configuration, and had no effect. */
+  /**
+   * A configuration change is invalid. Look up its `rule`.
+   *
+   * The class is `ConfChangeError`. The change violates that rule in the current configuration, and had no
+   * effect.
+   */
   | 'ERR_CONF_CHANGE'
   /**
-   * A storage call named an index after the allowed range, and had no effect. Retry once the log has reached
-   * that index.
+   * A storage call's index is too high. Retry once the log reaches it.
+   *
+   * The call had no effect.
    */
   | 'ERR_UNAVAILABLE'
-  /** The storage already has a snapshot at least as recent, or the index is 0. The call had no effect. */
+  /**
+   * The snapshot is no newer than the stored one. Skip it.
+   *
+   * An index of 0 also causes this error. The call had no effect.
+   */
   | 'ERR_SNAPSHOT_OUT_OF_DATE'
   /**
-   * A message or an entry cannot be encoded or decoded. The call had no effect, and a retry does not help.
+   * A message or entry cannot be encoded or decoded. Check its source.
+   *
+   * The call had no effect, and a retry does not help.
    */
   | 'ERR_CODEC'
   // Test tools.
   /**
-   * A test tool found that your storage, transport, Ready loop or state machine violates its contract, or
-   * that replicas differ.
+   * A test tool found a violated contract or differing replicas. Correct your code.
+   *
+   * The contract is that of your storage, transport, Ready loop or state machine.
    */
   | 'ERR_CONFORMANCE'
 
@@ -234,6 +343,15 @@ export const redacted: unique symbol = Symbol('redacted')
 /**
  * The base class of this library's errors. `instanceof` also recognizes errors from another copy of the
  * package, such as its CommonJS build.
+ *
+ * @remarks
+ * Import an error class from the entry point that you call, such as `quorate-raft/node` or
+ * `quorate-raft/client`. A name is the same class in all of them. Only `CommandRejectedError` has a public
+ * constructor.
+ *
+ * You can log an error without logging the arguments of the call. The rejected `value` is not enumerable, and
+ * the issues of a schema are reduced to their `path` and `message`. `quorate-raft/docs/reference/errors.md`
+ * lists what an error can still contain.
  */
 export class RaftError extends Error {
   static override readonly name: string = 'RaftError'

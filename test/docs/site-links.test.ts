@@ -2,7 +2,8 @@
 
 import { expect, test } from 'vitest'
 import { linkNames, linkTargets } from '../../tools/docs/api-links.ts'
-import { collectPages, errorsPage, linkGuidePaths, pathOf } from '../../tools/docs/pages.ts'
+import { errorsPage } from '../../tools/docs/errors.ts'
+import { collectPages, linkGuidePaths, pathOf } from '../../tools/docs/pages.ts'
 
 test('the first mention of a type or a method links to its API page', () => {
   const paths = new Map([

@@ -2,7 +2,7 @@
 
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { extname, posix } from 'node:path'
-import { withErrorSections } from './errors.ts'
+import { errorsPage, withErrorSections } from './errors.ts'
 import { lessons } from './lessons.ts'
 import { slugify } from './links.ts'
 
@@ -14,9 +14,6 @@ const linkOutsideCode = /^ *```[^]*?^ *```$|`[^`\n]*`|!\[[^\]]*\]\(([^)]+\.svg)\
 
 /** This page has a section for each lesson of the visualizer, with the lesson's title as its heading. */
 export const lessonsPage = 'docs/guide/concepts.md'
-
-/** On the site, this page also describes each error code and refusal reason. */
-export const errorsPage = 'docs/reference/errors.md'
 
 /** Returns the path on the site of a file or a directory of the repository. */
 export function pathOf(file: string): string {

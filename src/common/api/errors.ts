@@ -9,157 +9,231 @@ import type { EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
 
 /**
  * The reason for a {@link RefusedError}. A retry is always safe, but does not always help.
+ * `quorate-raft/docs/reference/errors.md#refusal-reasons` gives the cause and the remedy of each.
  *
  * A log or a `cause` can also show a reason that a node or a client handles itself, such as `not-leader`.
  */
 export type RefusalReason =
   /**
+   * The node or the cluster is at capacity. Retry after `retryAfterMs`.
+   *
    * The request could not complete within its timeout at the current throughput, too many requests are
-   * waiting, `maxPendingBytes` is reached, or there is no room for a new idempotency key. Retry after
-   * `retryAfterMs`.
+   * waiting, `maxPendingBytes` is reached, or there is no room for a new idempotency key.
    */
   | 'overloaded'
-  /** Another membership change did not end in time. */
+  /** Another membership change has not ended. Retry later. */
   | 'conf-change-in-progress'
-  /** The membership is no longer the basis of the change, such as the one at `expectedConfIndex`. */
+  /**
+   * The membership changed meanwhile. Check `members()` before retrying.
+   *
+   * The membership is no longer the basis of the change, such as the one at `expectedConfIndex`.
+   */
   | 'membership-changed'
-  /** A learner did not catch up in time. Retry with a longer `timeoutMs`. */
+  /** A learner is still catching up. Retry with a longer `timeoutMs`. */
   | 'learner-behind'
-  /** The change does not fit the membership, for example because no member has the name. */
+  /**
+   * The change does not fit the membership. Check `members()`.
+   *
+   * For example, no member has the name.
+   */
   | 'invalid-conf-change'
   /**
-   * The change would give the cluster more voters than its `voterCount`. Raise the count, or exchange two
-   * members with `replace`. The autopilot can undo an exchange of a voter and a learner.
+   * The change would exceed `voterCount`. Raise it, or use `replace`.
+   *
+   * `replace` exchanges two members. The autopilot can undo an exchange of a voter and a learner.
    */
   | 'too-many-voters'
-  /** The change would remove the last voter, or `leave` on the last voter has found no successor in time. */
+  /**
+   * No voter would remain. Add another voter first.
+   *
+   * The change would remove the last voter, or `leave` on the last voter has found no successor in time.
+   */
   | 'no-voters-left'
-  /** The new configuration would not have a quorum of recently active voters. */
+  /**
+   * Too few active voters would remain. Bring back the unreachable ones.
+   *
+   * The new configuration would not have a quorum of recently active voters.
+   */
   | 'quorum-at-risk'
-  /** The target of a leadership transfer is not a voter. */
+  /** Only a voter can become the leader. Choose one. */
   | 'not-a-voter'
-  /** No target of a leadership transfer has confirmed that it can take over now. */
+  /**
+   * No target can take over the leadership now. Retry later.
+   *
+   * No target of the transfer has confirmed that it is ready.
+   */
   | 'transferee-not-ready'
-  /** The idempotency key was used with a different command. Use a new key for each distinct command. */
+  /** The key belongs to a different command. Give each command its own key. */
   | 'idempotency-key-reused'
   /**
-   * The lock, leadership or run of a job in the option `fence` is no longer held. Stop the work, because a
-   * retry needs a new grant.
+   * The grant in `fence` has ended. Stop the work.
+   *
+   * The grant is a lock, a leadership or a run of a job. A retry needs a new one.
    */
   | 'lock-lost'
   /**
-   * The leader's codec cannot decode the command, although this node's can. Other commands are not affected.
-   * Check the command, and that all nodes use the same codec.
+   * The leader cannot decode the command. Use one codec on all nodes.
+   *
+   * This node's codec can decode it, so also check the command. Other commands are not affected.
    */
   | 'undecodable-command'
   /**
+   * The machine or method is unknown. Check its name, or finish the rollout.
+   *
    * A name is misspelled, or the leader or the member of a client runs a release that lacks the command or
    * its machine. During a rollout, retry once it has reached that member.
    */
   | 'unknown-command'
   /**
-   * The machine was waiting for a migration, or for its initial values, until the request timed out. A query
-   * of a map that meets an expired key may also have waited for a command of the leader. A `local` query does
-   * not wait for that command. A retry can help.
+   * The call awaited a migration, initial values or a key's expiry. Retry later.
+   *
+   * The machine was waiting until the request timed out. A query of a map that meets an expired key waits for
+   * a command of the leader, unless the query is `local`.
    */
   | 'migrating'
   /**
-   * The release cannot run the machine on its data, as after a failed migration or a rename. From a watcher,
-   * it means that no migration converts an old event. Waiting does not help, so correct the release or roll
-   * it back. This reason is experimental.
+   * The release cannot use the machine's data. Correct the release, or roll back.
+   *
+   * That happens after a failed migration or a rename, and waiting does not help. From a watcher, it means
+   * that no migration converts an old event. This reason is experimental.
    */
   | 'incompatible-data'
   /**
-   * The client's definition of the machine is older than the `minVersion` of the cluster's release, or than
-   * an event of its watcher. Retry from a current client. This reason is experimental.
+   * The client's machine definition is too old. Deploy the current one.
+   *
+   * The definition is older than the `minVersion` of the cluster's release, or than an event of its watcher.
+   * This reason is experimental.
    */
   | 'outdated-client'
   /**
-   * The command would grow the data of the machines beyond the leader's `maxDataBytes`. Retry once there is
-   * room.
+   * The data would exceed `maxDataBytes`. See `quorate-raft/docs/guide/tuning.md#when-the-quota-is-reached`.
+   *
+   * The leader's value applies to the data of all machines. Retry once there is room.
    */
   | 'quota-exceeded'
   /**
-   * The command or the machine needs a later version of the application than the one in effect. Retry once
-   * that version is activated.
+   * The call needs a later application version. Retry after its activation.
+   *
+   * The command or the machine needs a later version than the one in effect.
    */
   | 'version-not-active'
   /**
-   * A version cannot be activated, because a member is down or runs an earlier one. Upgrade, start or remove
-   * the members that the message names.
+   * A stopped or older member blocks the activation. Start or upgrade it.
+   *
+   * The message names those members. You can also remove them.
    */
   | 'version-blocked'
   /**
-   * A new cluster cannot derive its first revision, because the voters' clocks are beyond the year 2200.
-   * Correct the clocks.
+   * The voters' clocks are beyond the year 2200. Correct them.
+   *
+   * With such clocks, a new cluster cannot derive its first revision.
    */
   | 'wrong-clock'
   /**
-   * The request timed out before it could take effect. This is the usual result of a lost quorum or a missing
-   * leader. If it persists, check that a majority of the voters is running, and that `apply` is not slow.
+   * The request timed out. Retry, and check that most voters are running.
+   *
+   * The request had not taken effect. This is the usual result of a lost quorum or a missing leader. If it
+   * persists, also check that `apply` is not slow.
    */
   | 'timeout'
-  /** The signal was aborted before submission. A retry needs another signal. */
+  /** The signal was aborted before submission. Retry with another signal. */
   | 'aborted'
   /**
+   * The member is still starting. Retry later.
+   *
    * The member that the `quorate-raft` command asked is still loading its data or joining its cluster, or has
-   * yet to receive the revoked names. Retry later.
+   * yet to receive the revoked names.
    */
   | 'starting'
   /**
-   * The node is stopping or has stopped. After a fatal error of this node, that error is the `cause`. Retry
-   * on another node.
+   * The node or client has stopped. Use a running one.
+   *
+   * It may also still be stopping. After a fatal error of this node, that error is the `cause`.
    */
   | 'stopped'
-  /** The node has been removed from the cluster. Stop it, and retry on another node. */
+  /** The node was removed from the cluster. Stop it, and use another. */
   | 'removed'
-  /** The node has been shut out. The `cause` is a {@link ShutOutError}. Retry on another node. */
+  /**
+   * The node has `ERR_SHUT_OUT`. Use another node.
+   *
+   * The `cause` is a {@link ShutOutError}.
+   */
   | 'shut-out'
   /**
-   * The cluster was restored or recovered, and another one has a leader. See {@link Health}. An operator must
-   * end the split.
+   * A restore or recovery has left two clusters. See
+   * `quorate-raft/docs/guide/backup-and-recovery.md#split-clusters`.
+   *
+   * The other cluster has a leader, and an operator must end the split. See {@link Health}.
    */
   | 'split'
   /**
-   * A majority of the voters has reported another checksum of the state than this node. Retry on another
-   * node.
+   * The node's checksum differs from the majority's. See
+   * `quorate-raft/docs/guide/raft-node.md#detecting-divergence`.
+   *
+   * Retry on another node.
    */
   | 'diverged'
   /**
+   * Too many voters lost their directories. Restart nothing, and see
+   * `quorate-raft/docs/guide/failures.md#a-deleted-directory`.
+   *
    * The voters that still have their data directories are no majority, so a command would not be durable. An
    * operator must bring back or replace the directories.
    */
   | 'directory-lost'
   /**
-   * The addresses of a client lead to another cluster than the one that it has used, as after a restore.
+   * The client reached a different cluster. Discard what it read, and reconnect.
+   *
+   * The addresses of the client lead to another cluster than the one that it has used, as after a restore.
    * Retry with a new client.
    */
   | 'cluster-replaced'
-  /** The name in the certificate of a client has been revoked. Connect with another certificate. */
+  /** The certificate's name is revoked. Connect with another name's certificate. */
   | 'revoked'
   /**
-   * The member of a watcher with `failIfStale` is cut off, stalled, lagging or diverged. Watch on another
-   * node, or once this one is ready.
+   * The watcher's member is not current. Watch on a ready member.
+   *
+   * The member of a watcher with `failIfStale` is cut off, stalled, lagging or diverged.
    */
   | 'stale'
 
 /** The reasons that a node or a client handles itself, so that no call of the application fails with one. */
 export type PeerRefusalReason =
-  /** The node that was to carry out the request is not the leader, or not yet ready to act as one. */
+  /**
+   * The node is not an active leader.
+   *
+   * The node that was to carry out the request is not the leader, or not yet ready to act as one.
+   */
   | 'not-leader'
-  /** Leadership changed, and the request will never commit. */
+  /**
+   * The leader changed before the commit.
+   *
+   * The request will never commit.
+   */
   | 'leadership-lost'
-  /** A leadership transfer is in progress. */
+  /** Leadership is being transferred. */
   | 'transferring'
-  /** The transport could not deliver the request to a peer. */
+  /** The request could not be delivered. */
   | 'unreachable'
-  /** A member with the same name is running. */
+  /** A running member has that name. */
   | 'name-in-use'
-  /** The peer does not recognize the sending process as a member of its cluster. */
+  /**
+   * The peer does not recognize the sender.
+   *
+   * The sending process is not known there as a member of the cluster.
+   */
   | 'unknown-sender'
-  /** The sender cannot become a member with its credentials or address. */
+  /**
+   * The sender's credentials or address are unacceptable.
+   *
+   * The sender cannot become a member with them.
+   */
   | 'join-rejected'
-  /** The peer does not accept this part of a snapshot, so the transfer must start again. */
+  /**
+   * The snapshot's transfer must start again.
+   *
+   * The peer does not accept this part of the snapshot.
+   */
   | 'snapshot-rejected'
 
 /**
@@ -314,13 +388,16 @@ export class OutcomeUnknownError extends RaftError {
   /** The request may or may not be applied. */
   readonly applied = 'unknown'
   /**
-   * `'session-expired'` if the cluster has discarded the session of a client, or the result of this call.
-   * Retrying will not help.
+   * The reason, which is `null` unless a retry cannot help:
    *
-   * The cluster keeps the 10,000 most recently used sessions, each for ten idle minutes and with up to 1,000
-   * unacknowledged results. Once the results of all sessions reach 8 MiB, the oldest are discarded. A command
-   * that a client sends again beyond these limits is not applied twice. It returns the stored result of its
-   * idempotency key, if it has one, and otherwise fails with this reason.
+   * - `session-expired`: The cluster discarded the call's session or result. Query the state instead of
+   *   retrying.
+   *
+   * @remarks
+   * The cluster keeps the 10,000 most recently used sessions of clients, each for ten idle minutes and with
+   * up to 1,000 unacknowledged results. Once the results of all sessions reach 8 MiB, the oldest are
+   * discarded. A command that a client sends again beyond these limits is not applied twice. It returns the
+   * stored result of its idempotency key, if it has one, and otherwise fails with this reason.
    */
   readonly reason: 'session-expired' | null
 
@@ -375,8 +452,19 @@ function saysNotApplied(error: unknown): boolean {
 export class CommandRejectedError<Details = unknown> extends RaftError {
   static override readonly name = 'CommandRejectedError'
   /**
-   * The application's code for the rejection. It is `undecodable-rejection` if this node cannot decode the
-   * reason and the `details` that the state machine has passed.
+   * The application's code for the rejection, or one of quorate's own:
+   *
+   * - `range-too-large`: The map's range exceeds one page. Read pages with `limit`.
+   * - `not-a-number`: `increment` found another type of value. Check the key.
+   * - `inexact-result`: `increment` would be inexact. Use smaller integers.
+   * - `taken-over`: A write or deletion ended a registration. Give each process its own key.
+   * - `too-many-waiters`: The lock has 10,000 requests. Retry later.
+   * - `unknown-job`: No job has that name. Check it, or `schedule` the job.
+   * - `undecodable-rejection`: The original reason is unavailable. Treat the command as rejected.
+   *
+   * @remarks
+   * The reason is `undecodable-rejection` if this node cannot decode the reason and the `details` that the
+   * state machine has passed. A retry also gets it if an idempotency key has not kept a long reason.
    */
   readonly reason: string
   /** `undefined` if the state machine passed none. */
@@ -404,10 +492,15 @@ export class CommandRejectedError<Details = unknown> extends RaftError {
 export class HandlerError extends RaftError {
   static override readonly name = 'HandlerError'
   /**
-   * - `exception`: it threw something other than a {@link CommandRejectedError}, or produced a value that
-   *   cannot be encoded. The member that ran it has logged the stack trace.
-   * - `too-slow`: it exceeded the time limit.
-   * - `too-large`: the rows, events and result of a command exceeded the size limit.
+   * Why the function has failed:
+   *
+   * - `exception`: The function threw, or produced an unencodable value. Check the members' logs.
+   * - `too-slow`: The function exceeded the time limit. Split its work.
+   * - `too-large`: The command's output exceeded the size limit. Split its work.
+   *
+   * @remarks
+   * A {@link CommandRejectedError} does not count as an exception. The member that ran the function has
+   * logged the stack trace. The output of a command is its rows, events and result.
    */
   readonly reason: 'exception' | 'too-slow' | 'too-large'
   /** The call has changed nothing, and never will. */
@@ -537,14 +630,21 @@ export class ShutOutError extends RaftError {
 export class JoinError extends RaftError {
   static override readonly name = 'JoinError'
   /**
-   * - `unreachable`: no node responded within `joinTimeoutMs`.
-   * - `rejected`: the peers belong to another cluster, or do not accept this node's credentials or address.
-   *   This includes a revoked name, and a cluster whose only member lists no peers.
-   * - `name-in-use`: a member with the same name is running.
-   * - `timeout`: a node responded, but the join did not complete within `joinTimeoutMs`. The node may
-   *   remain a learner until it joins again or is removed.
-   * - `other-cluster`: the storage holds a cluster of which this node is the only member, and a peer belongs
-   *   to another.
+   * Why the node could not join:
+   *
+   * - `unreachable`: No node responded. Check `join`, `members` and the network.
+   * - `rejected`: The peers refuse this node. Check its cluster, credentials and address.
+   * - `name-in-use`: A running member has this name. Choose another.
+   * - `timeout`: The join did not finish. Check that a quorum can reach this node.
+   * - `other-cluster`: This node and a peer are in different clusters. Follow the message.
+   *
+   * @remarks
+   * `unreachable` and `timeout` follow after `joinTimeoutMs`. With `timeout`, a node has responded, and this
+   * node may remain a learner until it joins again or is removed.
+   *
+   * `rejected` means that the peers belong to another cluster, or do not accept this node's credentials or
+   * address. This includes a revoked name, and a cluster whose only member lists no peers. With
+   * `other-cluster`, the storage holds a cluster of which this node is the only member.
    */
   readonly reason: 'unreachable' | 'rejected' | 'name-in-use' | 'timeout' | 'other-cluster'
 

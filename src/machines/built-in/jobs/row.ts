@@ -25,8 +25,11 @@ export interface SlotRecord {
   /** The last slot, or for skipped slots a time before the next slot. */
   readonly to: number
   /**
-   * For a failed slot, the error of its last attempt. For skipped slots, `missed`, `paused`
-   * or `schedule-changed`.
+   * For a failed slot, the error of its last attempt. For skipped slots, one of these:
+   *
+   * - `missed`: The slots did not start in time. Check the option `missed`.
+   * - `paused`: The job was paused.
+   * - `schedule-changed`: A new schedule replaced the due slots.
    */
   readonly reason: string | null
 }
