@@ -132,6 +132,21 @@ describe('the client', () => {
     expect(times.map((t) => positionOf(trace.view(t).requests[0]!, t))).toEqual([0, 1, 1, 0.5, null])
   })
 
+  test('keeps the newest outcomes, even if they belong to the oldest requests', () => {
+    const cluster = new Cluster()
+    cluster.act({ kind: 'partition', nodes: [4] })
+    cluster.set('old', '1', 3000, 4)
+    for (let value = 1; value <= 7; value++) cluster.set('new', String(value))
+    cluster.act({ kind: 'partition', nodes: [] }, 2000)
+    cluster.set('last', '1')
+
+    expect(cluster.requests().map((text) => text.replace(/^set | at n\d/g, ''))).toEqual([
+      'old=1: failed',
+      ...[2, 3, 4, 5, 6, 7].map((value) => `new=${value}: OK`),
+      'last=1: OK',
+    ])
+  })
+
   test.each([1, 5])('lists the outcome of each request to %i nodes', (voters) => {
     const cluster = new Cluster({ voters })
     const at = `at n${leaderOf(cluster.view)?.id}`

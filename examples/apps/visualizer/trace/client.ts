@@ -10,16 +10,18 @@ export type RequestView = Extract<TraceRecord, { type: 'requested' }> & {
   readonly response: Response | null
 }
 
-/** The number of recent requests that are kept after their response. */
-const historyLength = 8
+/** The number of outcomes that are kept when a request is added. */
+const historyLength = 7
 /** How long a response takes to reach the client. */
 const responseDuration = 25_000
 /** The width to which the key and the value of a request are shortened. */
 const maxTextWidth = 60
 
+/** Drops the oldest outcomes. Those need not belong to the oldest requests, which may have waited long. */
 export function addRequest(requests: readonly RequestView[], request: RequestView): readonly RequestView[] {
-  const firstRecent = requests.length - historyLength + 1
-  return [...requests.filter(({ response }, index) => response === null || index >= firstRecent), request]
+  const outcomes = requests.flatMap(({ response }) => response ?? []).sort((a, b) => a.at - b.at)
+  const kept = new Set(outcomes.slice(-historyLength))
+  return [...requests.filter(({ response }) => response === null || kept.has(response)), request]
 }
 
 export function addResponse(requests: readonly RequestView[], response: Response): readonly RequestView[] {
