@@ -52,7 +52,7 @@ export class App {
   constructor(recording: Recording) {
     this.source = new SimSource(recording)
 
-    initPresses()
+    initPresses((control) => this.#explainIgnoredPress(control))
     // The next input clears a refusal. These listeners run before those that can refuse that input.
     for (const type of ['mousedown', 'keydown', 'input'])
       addEventListener(type, () => this.#clearRefusal(), { capture: true })
@@ -167,6 +167,13 @@ export class App {
       for (const panel of this.panels) panel.draw(frame)
     }
     this.stage.draw(frame)
+  }
+
+  /** Unlike other controls, those that send a request are pressed several times on purpose. */
+  #explainIgnoredPress(control: Element): void {
+    // If the first press was refused, its reason matters more.
+    if (control.closest('#controls form') !== null && this.#refusal === null)
+      this.refuse({ control, text: 'Presses in quick succession count as one. Wait a moment to send again.' })
   }
 
   #switchTo(source: SimSource | LiveSource): void {

@@ -8,8 +8,11 @@ const seriesIntervalMs = 400
 /** The controls that Space activates. */
 export const buttons = 'button, [role=switch]'
 
-/** Must be called before other listeners are added to the window. */
-export function initPresses(): void {
+/**
+ * Must be called before other listeners are added to the window.
+ * @param onIgnored - Receives the control of each press that does not count.
+ */
+export function initPresses(onIgnored: (control: Element) => void): void {
   const options = { capture: true }
   let series = { key: '', count: 0, atMs: 0 }
 
@@ -23,7 +26,10 @@ export function initPresses(): void {
         count: continues ? series.count + 1 : 1,
         atMs: timeStamp,
       }
-      if (series.key !== '' && isSurplus(series.count, target)) ignore(event)
+      if (series.key !== '' && isSurplus(series.count, target)) {
+        ignore(event)
+        onIgnored(target as Element)
+      }
     },
     options,
   )
@@ -46,7 +52,10 @@ export function initPresses(): void {
     (event) => {
       // A click from the keyboard has no count. After any other, Space is meant for the page.
       if (event.detail > 0) releaseFocus()
-      if (isSurplus(event.detail, event.target)) ignore(event)
+      if (!isSurplus(event.detail, event.target)) return
+      ignore(event)
+      const button = event.target instanceof Element ? event.target.closest(buttons) : null
+      if (button !== null) onIgnored(button)
     },
     options,
   )

@@ -309,6 +309,19 @@ describe('one gesture performs one action', () => {
     await page.locator('dialog').waitFor({ state: 'detached' })
   })
 
+  test('and further clicks on Submit say why they send nothing', async () => {
+    await page.locator('#command').fill('a=1')
+    await button('Submit').click({ clickCount: 4 })
+    expect(await readRefusal(button('Submit'))).toContain('Presses in quick succession count as one')
+    await click('Submit')
+    await expect.poll(() => texts('#refusal')).toEqual([''])
+    expect(await readActions()).toEqual(['1', '1'])
+
+    await page.locator('#command').dblclick()
+    await advance(page, 0)
+    expect(await texts('#refusal')).toEqual([''])
+  })
+
   test('with Enter, pressed twice or held', async () => {
     await select(1)
     await button('Crash').focus()
