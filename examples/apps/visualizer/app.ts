@@ -2,6 +2,7 @@
 
 import type { Action, Recording, Target } from '../../../tools/sim/core/index.ts'
 import { Caption } from './panels/caption.ts'
+import { electionHint } from './panels/election-hint.ts'
 import { initPresses } from './panels/presses.ts'
 import { type Refusal, RefusalMessage } from './panels/refusal.ts'
 import { Player } from './player.ts'
@@ -140,7 +141,8 @@ export class App {
     const next = findNext()
     if (next === undefined) {
       const reason = source.isFinished ? runEnded : 'nothing notable is about to happen'
-      return this.refuse({ control, text: `No next event: ${reason}` })
+      const hint = electionHint({ source, view: this.view, t: player.t })
+      return this.refuse({ control, text: hint ?? `No next event: ${reason}` })
     }
 
     player.isPlaying = false

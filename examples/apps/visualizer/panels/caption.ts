@@ -1,10 +1,11 @@
-/** The line below the nodes in free play: the latest notable event. */
+/** The line below the nodes outside a lesson: a hint, or the latest notable event. */
 
 import type { Frame, Panel } from '../app.ts'
 import { describeRecord } from '../trace/describe.ts'
 import { nodeName } from '../trace/names.ts'
 import { leaderOf } from '../trace/view.ts'
 import { byId, setText } from './dom.ts'
+import { electionHint } from './election-hint.ts'
 import { actionsOf } from './node-actions.ts'
 
 /** Bounds the search for a notable event. */
@@ -12,7 +13,7 @@ const maxScanned = 400
 
 export class Caption implements Panel {
   draw(frame: Frame): void {
-    setText(byId('caption'), describeLatest(frame))
+    setText(byId('caption'), electionHint(frame) ?? describeLatest(frame))
   }
 }
 

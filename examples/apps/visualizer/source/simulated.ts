@@ -8,8 +8,8 @@ import type { Badge, Source } from './source.ts'
 const advanceBudgetMs = 4000
 const sliceDuration = 1_000_000
 /** How far, and in which steps, `advanceToRecord` simulates ahead. */
-const maxLookahead = 3_000_000
-const lookaheadStep = 1000
+export const maxLookahead = 3_000_000
+export const lookaheadStep = 1000
 
 export const runEnded = 'the run has ended; rewind to try something else'
 
