@@ -10,6 +10,7 @@ import { pillSize } from './pill.ts'
 
 /** The height of the heading above each side of a partition. */
 export const headingHeight = 34
+const lineHeight = 15
 const brick = { width: 12, height: 9 }
 
 /** A line of the text in the center of the nodes. `y` is its baseline. */
@@ -119,10 +120,10 @@ function placeNote(
   }
   const x = points.reduce((sum, point) => sum + point.x, 0) / points.length
   const y = points.reduce((sum, point) => sum + point.y, 0) / points.length
-  const placed = lines.map(([className, text], line) => ({ className, text, x, y: y + 8 + 15 * line }))
-  if (majority !== undefined) return placed
+  const top = y + 4 - (lineHeight * (lines.length - 1)) / 2
+  const placed = lines.map(([className, text], line) => ({ className, text, x, y: top + lineHeight * line }))
 
-  // Labels keep clear of the warning. On a small stage, it omits a line that a node would cover.
+  // Labels keep clear of the note. On a small stage, it omits a line that a node would cover.
   return placed.filter((line) =>
     space.claim(boxAround({ x, y: line.y - 4 }, { ...pillSize(line.text, 1), height: 16 })),
   )

@@ -18,7 +18,7 @@ import {
   translate,
   wallsOf,
 } from './geometry.ts'
-import type { LabelSpace } from './label-space.ts'
+import { farOffsets, type LabelSpace } from './label-space.ts'
 import { styleOf } from './message-style.ts'
 import { Pill, pillSize } from './pill.ts'
 
@@ -106,7 +106,10 @@ export class FlightLayer {
       // flight, because it would blink if it returned wherever it fits. Only a subject's label returns.
       const previous = this.#centers.get(flight)
       const wantsLabel = text !== null && (isSubject || (previous !== null && !isCrowded))
-      const center = wantsLabel ? space.claimNear(curve, fraction, pillSize(text, scale), previous) : null
+      const offsets = isSubject ? farOffsets : undefined
+      const center = wantsLabel
+        ? space.claimNear(curve, fraction, pillSize(text, scale), previous, offsets)
+        : null
       this.#centers.set(flight, center)
 
       const layer = center === null ? this.dots : this.labels

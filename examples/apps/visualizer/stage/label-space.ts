@@ -16,7 +16,9 @@ const tolerance = 2
 
 /** The positions that `claimNear` tries: fractions of the curve, and distances to its side in pixels. */
 const fractions = Array.from({ length: 21 }, (_, step) => step / 20)
-const offsets = [0, 8, -8, 16, -16, 24, -24, 36, -36]
+const nearOffsets = [0, 8, -8, 16, -16, 24, -24, 36, -36]
+/** For a label that must appear even on a very small stage. */
+export const farOffsets = [...nearOffsets, 48, -48, 60, -60]
 /** The cost of each pixel that a label moves in a frame. It is below 1, or a label would never move. */
 const jumpCost = 0.8
 
@@ -46,7 +48,13 @@ export class LabelSpace {
    * @param previous - The label's center in the previous frame. Positions near it are preferred, so that the
    * label does not jump between two that are equally good.
    */
-  claimNear(curve: Curve, fraction: number, size: Size, previous: Point | null = null): Point | null {
+  claimNear(
+    curve: Curve,
+    fraction: number,
+    size: Size,
+    previous: Point | null = null,
+    offsets = nearOffsets,
+  ): Point | null {
     const { from, to } = curve
     const length = Math.hypot(to.x - from.x, to.y - from.y) || 1
     const candidates = [fraction, ...fractions].flatMap((along) => {

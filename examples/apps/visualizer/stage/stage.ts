@@ -74,8 +74,8 @@ export class Stage {
       reducedMotion,
     )
 
-    // Text is placed in order of importance: names and roles, ballots and values, the warning that there is
-    // no majority, requests, and messages.
+    // Text is placed in order of importance: names and roles, ballots and values, the note about the
+    // majority, requests, and messages.
     const space = new LabelSpace(this.#bounds)
     space.reserve(this.#captionBox)
     if (scope.parts.has('client')) space.reserve(this.#clientBox)

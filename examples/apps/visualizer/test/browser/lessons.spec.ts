@@ -119,6 +119,11 @@ function findHiddenParts(steps: number, findFaults: () => string[]): string[] {
     for (const fault of findFaults()) problems.push(`${location.hash}: ${fault}`)
     for (const label of document.querySelectorAll('.pill.subject'))
       if (label.getBoundingClientRect().width === 0) problems.push(`${location.hash}: a subject has no room`)
+    for (const part of shown('body *:not(#scene *), .pill, .note')) {
+      const { left, right, width } = part.getBoundingClientRect()
+      if (width > 0 && (left < 0 || right > innerWidth))
+        problems.push(`${location.hash}: too wide: ${part.outerHTML.slice(0, 80)}`)
+    }
     for (const part of shown('.subject, .node .body, #logs tbody tr, .step p, .rule, #continue, #play')) {
       const { left, right, top, bottom } = part.getBoundingClientRect()
       const box = part.closest('#stage, #logs, #lesson, #controls')!.getBoundingClientRect()
@@ -139,13 +144,14 @@ function findHiddenParts(steps: number, findFaults: () => string[]): string[] {
 }
 
 describe.each([
+  [320, 568],
   [390, 664],
   [1366, 768],
 ])('on a screen of %i by %i', (width, height) => {
   beforeAll(() => page.setViewportSize({ width, height }))
 
   test.each(lessons)(
-    'every step of $name shows its subject, its caption and Continue',
+    'every step of $name fits, and shows its subject, its caption and Continue',
     async ({ name, steps }) => {
       await navigate(page, `#lesson=${name}`)
       const call = `(${String(findHiddenParts)})(${steps.length}, ${String(findStageFaults)})`

@@ -1,6 +1,6 @@
 /**
  * Lists what cannot be read on the stage and in the logs: a label that covers a role, another label, the
- * caption or the warning, a client's path that leaves the stage, and a membership change that its cell cuts
+ * caption or the note, a client's path that leaves the stage, and a membership change that its cell cuts
  * off. It runs in the page.
  */
 export function findStageFaults(): string[] {
@@ -34,7 +34,7 @@ export function findStageFaults(): string[] {
     if (overlap > 2) faults.push(`"${text}" covers the caption`)
   }
 
-  for (const note of shown('.note.warning, .note.warning + .note')) {
+  for (const note of shown('#backdrop .note')) {
     const b = note.getBoundingClientRect()
     for (const { text, box: a } of labels) {
       const overlap = Math.min(a.right - b.left, b.right - a.left, a.bottom - b.top, b.bottom - a.top)
