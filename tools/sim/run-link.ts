@@ -75,7 +75,8 @@ export async function readLink(hash: string): Promise<SharedRun> {
   return parseRun(value)
 }
 
-function parseRun(value: unknown): SharedRun {
+/** Validates the parsed JSON of {@link serializeRun}. @throws LinkError if it is invalid */
+export function parseRun(value: unknown): SharedRun {
   if (typeof value !== 'object' || value === null) throw new LinkError('This link contains no run')
   const { seed, base, overrides, excludedFaults = [], script = [], checkRecovery, at } = value as Json
   if (!Number.isSafeInteger(seed) || (base !== 'faultFree' && base !== 'random'))

@@ -45,6 +45,8 @@ export class App {
   /** The node to which the client sends its requests. */
   recipient: Target = 'leader'
   scope = fullScope
+  /** Called after the simulator has accepted an action at time `t`. `before` has the future that it discards. */
+  onAction: (before: SimSource, t: number) => void = () => {}
   #refusal: Refusal | null = null
   #refusedAtMs = 0
   #lastPanelsMs = -Infinity
@@ -106,6 +108,7 @@ export class App {
     // A live cluster shows the effect only in the present.
     if (source.kind === 'live') player.isPlaying = true
     this.seek(source.endTime)
+    if (current.kind === 'simulated') this.onAction(current, player.t)
     return true
   }
 

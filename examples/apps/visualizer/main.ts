@@ -1,11 +1,12 @@
 /** Entry point: builds the page and opens the route in the URL fragment. */
 
+import type { Recording } from '../../../tools/sim/core/index.ts'
 import { LinkError, type SharedRun } from '../../../tools/sim/run-link.ts'
 import { App } from './app.ts'
-import { Address, type Position } from './panels/address.ts'
 import { Controls } from './panels/controls.ts'
 import { Dashboard } from './panels/dashboard.ts'
 import { EventList } from './panels/event-list.ts'
+import { FreePlay } from './panels/free-play.ts'
 import { Header } from './panels/header.ts'
 import { Inspector } from './panels/inspector.ts'
 import { LessonPanel } from './panels/lesson-panel.ts'
@@ -17,7 +18,8 @@ import { restoreTheme } from './panels/theme.ts'
 import { Tools } from './panels/tools.ts'
 import { initTooltip } from './panels/tooltip.ts'
 import { defaultRecording, defaultSeed, firstElectionTime } from './session/default-run.ts'
-import { parseRoute, type Route, seedLink } from './session/link.ts'
+import { parseRoute, type Route } from './session/link.ts'
+import { loadOwnPosition, loadOwnRun, type Position } from './session/own-run.ts'
 import { LiveSource } from './source/live.ts'
 
 restoreTheme()
@@ -30,9 +32,9 @@ const sidebar = new Sidebar(app, {
   Dashboard: new Dashboard(),
   Safety: new SafetyPanel(app),
 })
-const controls = new Controls(app, reset)
-const address = new Address(app)
-app.panels.push(new Header(app), controls, new Tools(app), sidebar, address)
+const freePlay = new FreePlay(app)
+const controls = new Controls(app, () => freePlay.reset())
+app.panels.push(new Header(app), controls, new Tools(app), sidebar, freePlay)
 app.stage.onSelect = (node) => {
   if (lessonPanel.isOpen) return
   app.selected = node
@@ -54,6 +56,10 @@ addEventListener('keydown', (event) => {
   if (key !== ' ' || !event.repeat) shortcuts[key]?.()
 })
 addEventListener('hashchange', () => void openCurrentUrl())
+// While the browser has cached this page, another one in the tab may have changed the stored run.
+addEventListener('pageshow', ({ persisted }) => {
+  if (persisted) void openCurrentUrl()
+})
 // A link to the current URL fires no hashchange event.
 addEventListener('click', ({ target }) => {
   if (target instanceof Element && target.closest('a')?.href === location.href) void openCurrentUrl()
@@ -74,7 +80,7 @@ void openCurrentUrl().then(() => requestAnimationFrame(onAnimationFrame))
 /** Opens the route in the URL. If it is invalid, shows a notice and keeps the current run. */
 async function openCurrentUrl(): Promise<void> {
   const { hash } = location
-  await address.leave()
+  freePlay.leave()
   try {
     const route = await parseRoute(hash)
     // The user may have moved on while the link was decompressed.
@@ -83,20 +89,13 @@ async function openCurrentUrl(): Promise<void> {
   } catch (error) {
     showNotice(explain(error))
   }
-  if (!lessonPanel.isOpen) address.follow()
+  freePlay.enter({ isLesson: lessonPanel.isOpen })
 }
 
 function explain(error: unknown): string {
   if (error instanceof LinkError) return error.message
   if (error instanceof URIError) return 'This link is damaged: invalid percent-encoding'
   return `This run cannot be shown: ${error instanceof Error ? error.message : String(error)}`
-}
-
-/** Starts a new run with the same seed. It has its own history entry, so that Back returns to the old run. */
-function reset(): void {
-  if (app.source.kind === 'live') return
-  history.pushState(null, '', seedLink(app.source.recording.config.seed))
-  void openCurrentUrl()
 }
 
 /** @param position - Where the user has left this history entry, if the page has shown it before. */
@@ -106,10 +105,17 @@ function openRoute(route: Route, position: Position | null): void {
   lessonPanel.close()
   if (route.kind === 'live') return watchLive(route.hosts)
 
-  const recording = route.kind === 'run' ? route.run.recording : defaultRecording(route.seed)
-  const at = position?.t ?? (route.kind === 'run' ? route.run.at : firstElectionTime(recording))
-  const isLoaded = replay({ recording, at })
-  if (isLoaded && (position?.isPlaying ?? route.kind === 'seed')) app.player.isPlaying = true
+  if (route.kind === 'own') return openRun(loadOwnRun(), loadOwnPosition())
+  if (route.kind === 'seed') return openRun(defaultRecording(route.seed), position)
+
+  const isLoaded = replay({ ...route.run, at: position?.t ?? route.run.at })
+  if (isLoaded && position?.isPlaying === true) app.player.isPlaying = true
+}
+
+/** Opens a run at a position. Without one, plays it from its first election. */
+function openRun(recording: Recording, position: Position | null): void {
+  const { t, isPlaying } = position ?? { t: firstElectionTime(recording), isPlaying: true }
+  if (replay({ recording, at: t })) app.player.isPlaying = isPlaying
 }
 
 /**

@@ -1,24 +1,16 @@
-/** Keeps the run of free play in the address, so that it survives a reload and a visit to another page. */
+/** Keeps the run on the page in the address, so that a reload, a bookmark or the Back button opens it. */
 
 import { LinkError, runLink } from '../../../../tools/sim/run-link.ts'
-import type { App, Frame, Panel } from '../app.ts'
-import { saveLastRun } from '../session/last-run.ts'
+import type { App, Frame } from '../app.ts'
+import { freePlayLink } from '../session/link.ts'
+import type { Position } from '../session/own-run.ts'
 import type { SimSource } from '../source/simulated.ts'
-import { showNotice } from './notice.ts'
 
 /**
- * The state of the history entry. Playback updates only this, because a browser lists every new address in
- * its history.
+ * What the history entry holds. The position is its state. Playback updates only that, because a browser
+ * lists every new address in its history.
  */
-export interface Position {
-  readonly t: number
-  readonly isPlaying: boolean
-  /** A run that comes from a lesson becomes an experiment when the user acts in it. */
-  readonly origin: 'user' | 'lesson' | 'experiment'
-}
-
-/** What the history entry holds. */
-interface Saved extends Omit<Position, 'origin'> {
+interface Saved extends Position {
   readonly source: Frame['source']
   readonly actionCount: number
 }
@@ -26,40 +18,44 @@ interface Saved extends Omit<Position, 'origin'> {
 /** How often the position is saved. Browsers limit the rate of changes to the history. */
 const intervalMs = 500
 
-export class Address implements Panel {
+export class Address {
   readonly #app: App
+  readonly #onTooLong: () => void
   /** `null` while the address is not that of the run on the page. */
   #saved: Saved | null = null
   #savedAtMs = 0
   #hash = ''
-  #origin: Position['origin'] = 'user'
 
-  constructor(app: App) {
+  /** @param onTooLong - Called when the run no longer fits in a link. The address then stops following it. */
+  constructor(app: App, onTooLong: () => void) {
     this.#app = app
+    this.#onTooLong = onTooLong
   }
 
   /** Saves the later changes to the current run in the current history entry. */
   follow(): void {
-    this.#saved = this.#current()
+    const saved = this.#current()
+    this.#saved = saved
     this.#hash = location.hash
-    this.#origin = (history.state as Position | null)?.origin ?? 'user'
+    // The stored run can change, but this entry must still open the run that it has shown.
+    if (this.#hash === freePlayLink && saved.source.kind === 'simulated')
+      void this.#saveRun(saved.source, saved)
   }
 
-  /** Stops following the run. The link to free play may return to it. */
-  async leave(): Promise<void> {
-    const { source, player } = this.#app
-    const wasFollowing = this.#saved !== null
+  leave(): void {
     this.#saved = null
-    if (!wasFollowing || source.kind === 'live') return
-    try {
-      this.#remember(source, await runLink(source.recording, player.t))
-    } catch (error) {
-      if (!(error instanceof LinkError)) throw error
-    }
   }
 
-  draw({ source }: Frame): void {
+  /** Continues in a new history entry, so that Back returns to the run that is being replaced. */
+  branch(): void {
+    history.pushState(history.state, '')
+    this.#hash = location.hash
+    this.#saved ??= this.#current()
+  }
+
+  draw(): void {
     const [saved, current] = [this.#saved, this.#current()]
+    const { source } = current
     if (saved === null || source.kind === 'live') return
 
     const hasNewRun = source !== saved.source || current.actionCount !== saved.actionCount
@@ -69,16 +65,10 @@ export class Address implements Panel {
       hasMoved && !source.recording.checkRecovery && performance.now() - this.#savedAtMs >= intervalMs
     if (!hasNewRun && !isDue) return
 
-    if (hasNewRun && this.#origin === 'lesson') this.#origin = 'experiment'
     this.#saved = current
     this.#savedAtMs = performance.now()
     if (hasNewRun || !current.isPlaying) void this.#saveRun(source, current)
     else this.#write(this.#hash, current)
-  }
-
-  #remember({ recording }: SimSource, link: string): void {
-    if (this.#origin === 'experiment') saveLastRun(link, 'experiment')
-    if (this.#origin === 'user') saveLastRun(link, recording.script.length > 0 ? 'built' : 'empty')
   }
 
   #current(): Saved {
@@ -93,16 +83,16 @@ export class Address implements Panel {
       if (this.#saved?.source === source) this.#write(hash, saved)
     } catch (error) {
       if (!(error instanceof LinkError)) throw error
-      this.#saved = null
-      this.#remember(source, this.#hash)
-      showNotice(`${error.message}. A reload loses your actions from here on. Reset starts a new run.`)
+      if (this.#saved?.source !== source) return
+      this.leave()
+      this.#onTooLong()
     }
   }
 
   #write(hash: string, { t, isPlaying }: Saved): void {
     // The address changes some time before the `hashchange` event.
     if (location.hash !== this.#hash) return
-    history.replaceState({ t, isPlaying, origin: this.#origin } satisfies Position, '', hash)
+    history.replaceState({ t, isPlaying } satisfies Position, '', hash)
     this.#hash = hash
   }
 }

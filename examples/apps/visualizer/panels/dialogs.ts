@@ -34,7 +34,7 @@ const help = {
   Client:
     'The list beside the command chooses its recipient. To write to an old leader, cut off the leader, switch off the rule that appears in the inspector before it steps down, and choose that node.',
   Timeline:
-    '★ marks a new leader, ✕ a crash and ↑ a start. Drag to rewind. Acting in the past discards the future.',
+    '★ marks a new leader, ✕ a crash and ↑ a start. Drag to rewind. Acting in the past discards the future, and Undo restores it.',
   Keyboard:
     'Space plays or pauses, and the period goes to the next event. In a lesson, the arrow keys change the step.',
 }

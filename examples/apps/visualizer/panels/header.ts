@@ -1,7 +1,7 @@
 /** The header: the list of lessons and, in free play, the term, leader and commit index. */
 
 import type { App, Frame, Panel } from '../app.ts'
-import { lastRunLink } from '../session/last-run.ts'
+import { freePlayLink } from '../session/link.ts'
 import type { Badge } from '../source/source.ts'
 import { nodeName } from '../trace/names.ts'
 import { commitOf, leaderOf, termOf } from '../trace/view.ts'
@@ -18,7 +18,6 @@ export class Header implements Panel {
   readonly #leader = h('dd', {})
   readonly #commit = h('dd', {})
   readonly #source = h('span', { class: 'source in-play' })
-  readonly #freePlay = h('a', { class: 'in-lesson' }, 'Free play')
   readonly #share: HTMLElement
 
   constructor(app: App) {
@@ -40,7 +39,7 @@ export class Header implements Panel {
         'nav',
         {},
         h('button', { class: 'plain', onclick: lessonsDialog }, 'Lessons'),
-        this.#freePlay,
+        h('a', { class: 'in-lesson', href: freePlayLink }, 'Free play'),
         docsLink({ id: 'docs' }, 'Docs'),
         h(
           'span',
@@ -61,7 +60,6 @@ export class Header implements Panel {
     const badge = source.kind === 'live' && !this.#app.player.isPlaying ? pausedBadge : source.badge()
     setText(this.#source, badge.text)
     setAttr(this.#source, 'data-state', badge.state)
-    setAttr(this.#freePlay, 'href', lastRunLink())
     this.#share.hidden = source.kind === 'live'
   }
 }

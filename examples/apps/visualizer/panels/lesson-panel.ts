@@ -5,10 +5,8 @@ import type { App } from '../app.ts'
 import { lessons } from '../lessons/index.ts'
 import { type Lesson, type Pause, runLesson, scopeAt, type Step, textOf } from '../lessons/lesson.ts'
 import { defaultSlowdown } from '../player.ts'
-import { lastRunLink } from '../session/last-run.ts'
-import { lessonLink } from '../session/link.ts'
+import { freePlayLink, lessonLink } from '../session/link.ts'
 import { fullScope } from '../stage/scope.ts'
-import type { Position } from './address.ts'
 import { byId, h, render, setAttr, setText } from './dom.ts'
 import { ruleSwitch } from './rule-switch.ts'
 import { safetyBadge } from './safety.ts'
@@ -44,13 +42,13 @@ export class LessonPanel {
   })
   readonly #explore = h(
     'button',
-    { id: 'explore', class: 'plain', onclick: () => void this.#openInFreePlay() },
+    { id: 'explore', class: 'plain', onclick: () => void this.#experiment() },
     'Experiment',
   )
 
   constructor(app: App) {
     this.#app = app
-    this.#explore.title = 'Take over this run in free play'
+    this.#explore.title = 'Try your own actions on this run'
     const buttons = h('div', { class: 'buttons' }, this.#back, this.#count, this.#explore, this.#continue)
     this.#element.append(h('div', { class: 'step' }, this.#caption, this.#switch), buttons)
   }
@@ -92,7 +90,7 @@ export class LessonPanel {
     const next = open.pauses[open.index + 1]
     if (next === undefined) {
       const nextLesson = lessons[lessons.indexOf(open.lesson) + 1]
-      location.hash = nextLesson === undefined ? lastRunLink() : lessonLink(nextLesson.name)
+      location.hash = nextLesson === undefined ? freePlayLink : lessonLink(nextLesson.name)
     } else if (this.#stateOf(open) === 'playing' || next.from === next.at || next.step.config !== undefined)
       this.#showStep(open, open.index + 1)
     else {
@@ -196,13 +194,12 @@ export class LessonPanel {
   }
 
   /** The link enters the history, so that the browser's Back button returns to the step. */
-  async #openInFreePlay(): Promise<void> {
+  async #experiment(): Promise<void> {
     const { source, player } = this.#app
     if (source.kind === 'live') return
     const { t } = player
     const script = source.recording.script.filter(({ at }) => at <= t)
     location.hash = await runLink({ ...source.recording, script }, t)
-    history.replaceState({ t, isPlaying: false, origin: 'lesson' } satisfies Position, '')
   }
 }
 

@@ -1,11 +1,13 @@
-/** A dismissible error banner. */
+/** A dismissible banner. */
 
 import { byId, h } from './dom.ts'
 
-export function showNotice(text: string): void {
+/** @param action - A button with which the user can respond. */
+export function showNotice(text: string, action: HTMLElement | null = null): void {
   const box = byId('notice')
   box.replaceChildren(
     h('span', {}, text),
+    action ?? '',
     h(
       'button',
       {

@@ -6,10 +6,8 @@ import {
   type Recording,
   type SimConfig,
 } from '../../../../tools/sim/core/index.ts'
-import { seedLink } from './link.ts'
 
 export const defaultSeed = 7
-export const freePlayLink = seedLink(defaultSeed)
 
 export function emptyRecording(config: SimConfig): Recording {
   return { config, excludedFaults: [], script: [], checkRecovery: false }

@@ -2,8 +2,12 @@
 
 import { LinkError, readLink, type SharedRun } from '../../../../tools/sim/run-link.ts'
 
+/** The fragment that opens the stored run of Free play. */
+export const freePlayLink = '#play'
+
 /** The parsed URL fragment. */
 export type Route =
+  | { readonly kind: 'own' }
   | { readonly kind: 'seed'; readonly seed: number }
   | { readonly kind: 'run'; readonly run: SharedRun }
   /** `step` counts from 1. */
@@ -15,6 +19,7 @@ export type Route =
 export async function parseRoute(hash: string): Promise<Route> {
   const text = decodeURIComponent(hash.replace(/^#/, ''))
   if (text === '') return { kind: 'lesson', name: 'introduction', step: 1 }
+  if (hash === freePlayLink) return { kind: 'own' }
   const [, name = '', value = ''] = /^(seed|lesson|live)=(.*)$/.exec(text) ?? []
   if (name === 'seed' && /^\d{1,10}$/.test(value)) return { kind: 'seed', seed: Number(value) % 2 ** 32 }
   if (name === 'seed') throw new LinkError('The seed must be an integer of up to ten digits, as in #seed=42')
@@ -24,11 +29,6 @@ export async function parseRoute(hash: string): Promise<Route> {
   }
   if (name === 'live') return { kind: 'live', hosts: hostsOf(value) }
   return { kind: 'run', run: await readLink(text) }
-}
-
-/** Returns the fragment that starts a new run. */
-export function seedLink(seed: number): string {
-  return `#seed=${seed >>> 0}`
 }
 
 /** Returns the fragment that opens a lesson at a step. */

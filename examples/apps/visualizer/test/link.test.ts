@@ -68,6 +68,7 @@ describe('links', () => {
 
 test.each([
   ['', { kind: 'lesson', name: 'introduction', step: 1 }],
+  ['#play', { kind: 'own' }],
   ['#seed=42', { kind: 'seed', seed: 42 }],
   ['#lesson=figure-8', { kind: 'lesson', name: 'figure-8', step: 1 }],
   [lessonLink('figure-8', 4), { kind: 'lesson', name: 'figure-8', step: 4 }],

@@ -1,6 +1,5 @@
 /** Free play: actions, time, links, panels, layout and accessibility. */
 
-import { randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { deflateRawSync, gzipSync } from 'node:zlib'
@@ -19,6 +18,7 @@ import {
   readHeader,
   readLogs,
   readRefusal,
+  startAfresh,
   violations,
   waitForLeader,
 } from './site.ts'
@@ -32,7 +32,7 @@ beforeAll(async () => {
   page = await site.open(elected, { reducedMotion: 'reduce' })
   await page.evaluate(() => document.fonts.ready)
 })
-beforeEach(() => navigate(page, elected))
+beforeEach(() => startAfresh(page))
 
 const texts = (selector: string): Promise<string[]> => page.locator(selector).allTextContents()
 const button = (name: string): Locator => page.getByRole('button', { name, exact: true })
@@ -535,69 +535,11 @@ test('rewinds on the timeline, shares the run, and discards the future after an 
   expect(await readLogs(page)).toEqual(logs)
 })
 
-test('keeps the run through a reload, a lesson and a reset', async () => {
-  const readRun = async (): Promise<string[]> => [...(await readLogs(page)), ...(await texts('.clock'))]
-  await navigate(page, '#seed=7')
-  await advance(page, 600)
-  await submit('x=1')
-  await actOn(2, 'Crash')
-  await advance(page, 100)
-  const run = await readRun()
-  await page.waitForFunction('history.state?.t === visualizer.player.t')
-
-  await page.reload()
-  await expect.poll(readRun).toEqual(run)
-
-  await click('Lessons')
-  await page.locator('.lesson-list a').nth(1).click()
-  await page.locator('#lesson').waitFor()
-  await page.goBack()
-  await expect.poll(readRun).toEqual(run)
-
-  await navigate(page, '#lesson=election')
-  await page.reload()
-  await page.getByRole('link', { name: 'Free play' }).click()
-  await expect.poll(readRun).toEqual(run)
-
-  await button('Reset').dblclick()
-  await expect.poll(async () => (await readLogs(page)).join()).not.toContain('x=1')
-  expect(new URL(page.url()).hash).toBe('#seed=7')
-  await page.goBack()
-  await expect.poll(readRun).toEqual(run)
-})
-
-test('returns to the user’s run after an experiment with a lesson, or to the experiment if there is none', async () => {
-  async function visitExperiment(act: () => Promise<void>): Promise<string> {
-    await navigate(page, '#lesson=replication&step=2')
-    await click('Experiment')
-    await page.locator('#side').waitFor()
-    await act()
-    await page.goBack()
-    await page.getByRole('link', { name: 'Free play' }).click()
-    await page.locator('#side').waitFor()
-    await advance(page, 0)
-    return (await readLogs(page)).join()
-  }
-
-  expect(await visitExperiment(() => submit('tried=1'))).toContain('tried=1')
-  await navigate(page, elected)
-  await submit('mine=1')
-  expect(await visitExperiment(() => advance(page, 100))).toContain('mine=1')
-  expect(await visitExperiment(() => submit('newer=1'))).toContain('mine=1')
-})
-
 test('opens a rewound run with its future, which an action discards', async () => {
   await navigate(page, runLink({}, [{ at: 2_000_000, action: { kind: 'crash', node: 1 } }], 1_100_000))
   expect(await texts('.timeline .crash')).toHaveLength(1)
   await submit('x=1')
   expect(await texts('.timeline .crash')).toHaveLength(0)
-})
-
-test('says when a run no longer fits in the address', async () => {
-  const value = randomBytes(60_000).toString('base64')
-  await page.evaluate(`visualizer.act({ kind: 'read', node: 'leader', key: '${value}' }, document.body)`)
-  expect(await page.locator('#notice:visible').innerText()).toContain('too long for a link')
-  expect(new URL(page.url()).hash).toBe(elected)
 })
 
 test('works with the keyboard', async () => {

@@ -3,7 +3,7 @@
 import type { Page } from 'playwright-core'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { lessons } from '../../lessons/index.ts'
-import { navigate, readRefusal, violations } from './site.ts'
+import { advance, navigate, readHeader, readRefusal, violations } from './site.ts'
 import { findStageFaults } from './stage-faults.ts'
 import { useSite } from './use-site.ts'
 
@@ -30,7 +30,7 @@ test('opens on one node, one sentence and four controls', async () => {
   ).toEqual(['Lessons', 'Free play', '', 'Continue'])
 })
 
-test('plays to the next step, keeps the URL current, and returns from free play', async () => {
+test('plays to the next step, keeps the URL current, and returns from an experiment', async () => {
   await page.getByRole('button', { name: 'Lessons' }).click()
   await page.getByRole('link', { name: 'Log replication' }).click()
   await expectStep('#lesson=replication')
@@ -58,6 +58,28 @@ test('returns to the step after the learner has submitted a command', async () =
   await page.locator('.entry', { hasText: 'x=1' }).first().waitFor()
   await page.locator('#back').click()
   await expectStep('#lesson=introduction&step=13')
+})
+
+test('in an experiment with long timeouts, says how to replace the crashed leader', async () => {
+  const hint = 'This run has long election timeouts. Select a node, and press Start election.'
+  const caption = page.locator('#caption')
+  const nextEvent = page.getByRole('button', { name: 'Next event' })
+  await navigate(page, '#lesson=figure-8&step=7')
+  await page.getByRole('button', { name: 'Experiment' }).click()
+  await page.locator('#visit').waitFor()
+  expect(await caption.innerText()).not.toBe(hint)
+  await page.getByRole('button', { name: 'Crash' }).click()
+  await advance(page, 500)
+  await nextEvent.click()
+  expect([await readRefusal(nextEvent), await caption.innerText()]).toEqual([hint, hint])
+
+  await page.locator('.node[data-node="2"]').click()
+  await page.getByRole('button', { name: 'Start election' }).click()
+  await advance(page, 10)
+  expect(await caption.innerText()).not.toBe(hint)
+  await advance(page, 600)
+  expect((await readHeader(page)).leader).toBe('n2')
+  expect(await caption.innerText()).not.toBe(hint)
 })
 
 test('takes one step for a double click, and steps on from the third click of a series', async () => {

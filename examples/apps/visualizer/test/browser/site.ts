@@ -91,6 +91,12 @@ export async function navigate(page: Page, link: string): Promise<void> {
   await nextFrame(page)
 }
 
+/** Forgets the stored run, and opens Free play with a leader and without actions. */
+export async function startAfresh(page: Page): Promise<void> {
+  await page.evaluate('sessionStorage.clear()')
+  await navigate(page, elected)
+}
+
 /** Pauses, and moves simulated time forward. */
 export async function advance(page: Page, ms: number): Promise<void> {
   await page.evaluate(

@@ -1,0 +1,247 @@
+/** The stored run of Free play: visits leave it as it is, and whatever discards it can be undone. */
+
+import { randomBytes } from 'node:crypto'
+import type { Page } from 'playwright-core'
+import { beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { advance, elected, isUncovered, navigate, readLogs, startAfresh, violations } from './site.ts'
+import { useSite } from './use-site.ts'
+
+/** A link in the format of 1.0.0-rc.5, to a run with seed 42 and the write `theirs=1`. */
+const theirLink =
+  '#1.HcxBCsIwEEDRu_z1LDToZg7gJUoXqRkxNLaSpAUJubu0f_vhNYpZQG9OmHwxlJffUn1kM4R1t5xjsIK2LpRnjt-KDoO7nEljjktAKdv0iRVhWcOhJPPBMsJsP5T6tpgLwu7TdvwrfRwFX1F3P63-Bw'
+
+const site = await useSite()
+let page: Page
+beforeAll(async () => {
+  page = await site.open(elected, { reducedMotion: 'reduce' })
+})
+beforeEach(async () => {
+  await startAfresh(page)
+  await submit('own=1')
+})
+
+const click = (name: string): Promise<void> => page.getByRole('button', { name, exact: true }).click()
+const readNotice = (): Promise<string> => page.locator('#notice:visible span').innerText()
+
+/** Moves on in time, and waits until the address holds the run. */
+async function settle(): Promise<void> {
+  await advance(page, 300)
+  await page.waitForFunction('history.state?.t === visualizer.player.t')
+}
+
+async function submit(command: string): Promise<void> {
+  await page.locator('#command').fill(command)
+  await click('Submit')
+  await settle()
+}
+
+/** Waits until the page shows Free play or a visit, with these writes in the first node's log. */
+async function expectRun(mode: 'own' | 'visit', writes: string[]): Promise<void> {
+  const read = (): Promise<unknown> =>
+    page.evaluate(() => [
+      document.body.dataset['mode'],
+      document.getElementById('visit')!.hidden ? 'own' : 'visit',
+      [...document.querySelectorAll('#logs tbody tr:first-child .entry b')]
+        .map(({ textContent }) => textContent)
+        .filter((text) => text.includes('=')),
+    ])
+  await expect.poll(read).toEqual(['play', mode, writes])
+}
+
+async function expectInFreePlay(writes: string[]): Promise<void> {
+  await page.getByRole('link', { name: 'Free play' }).click()
+  await expectRun('own', writes)
+}
+
+async function expectStored(writes: string[]): Promise<void> {
+  await navigate(page, '#lesson=election')
+  await expectInFreePlay(writes)
+}
+
+async function experiment(): Promise<void> {
+  await navigate(page, '#lesson=figure-8&step=7')
+  await click('Experiment')
+  await expectRun('visit', [])
+}
+
+describe('the run stays as it is', () => {
+  test('through a reload and a lesson, and opens where the user has left it', async () => {
+    const readRun = async (): Promise<string[]> => [
+      ...(await readLogs(page)),
+      ...(await page.locator('.clock').allTextContents()),
+    ]
+    const run = await readRun()
+    await page.reload()
+    await expect.poll(readRun).toEqual(run)
+
+    await navigate(page, '#lesson=election')
+    await page.goBack()
+    await expectRun('own', ['own=1'])
+
+    await navigate(page, '#lesson=election')
+    await page.reload()
+    await expectInFreePlay(['own=1'])
+    expect(await readRun()).toEqual(run)
+  })
+
+  test('after actions and a reset in an experiment', async () => {
+    await experiment()
+    await submit('tried=1')
+    await page.reload()
+    await expectRun('visit', ['tried=1'])
+    await click('Reset')
+    await expectRun('visit', [])
+    await expectStored(['own=1'])
+  })
+
+  test('after the plain address is opened in the same tab', async () => {
+    await expectStored(['own=1'])
+    await submit('own=2')
+    await page.goto(site.address)
+    await expectInFreePlay(['own=1', 'own=2'])
+  })
+
+  test('after actions in the run of a link or a seed', async () => {
+    await page.goto(`${site.address}${theirLink}`)
+    await expectRun('visit', ['theirs=1'])
+    await submit('tried=1')
+    await expectInFreePlay(['own=1'])
+
+    await navigate(page, '#seed=7')
+    await expectRun('visit', [])
+    await expectInFreePlay(['own=1'])
+  })
+
+  test('after Back has opened an earlier version of it', async () => {
+    await expectStored(['own=1'])
+    await submit('own=2')
+    await page.evaluate('history.go(-2)')
+    await expectRun('visit', ['own=1'])
+    await expectInFreePlay(['own=1', 'own=2'])
+  })
+
+  test('after an action on the page of a damaged link', async () => {
+    await page.goto('about:blank')
+    await page.goto(`${site.address}#1.AAAA`)
+    await expectRun('visit', [])
+    await click('Crash')
+    await expectInFreePlay(['own=1'])
+  })
+
+  test('after a visit, even if the browser refuses to store it', async () => {
+    await page.evaluate(`void (Storage.prototype.setItem = () => { throw new Error('disabled') })`)
+    onTestFinished(async () => void (await page.reload()))
+    await submit('own=2')
+    await expectStored(['own=1', 'own=2'])
+  })
+})
+
+test('a visit becomes the run when the user keeps it, and Undo restores the earlier run', async () => {
+  await navigate(page, theirLink)
+  await click('Keep as my run')
+  await expectRun('own', ['theirs=1'])
+  expect(await readNotice()).toBe('This run has replaced your earlier one, with 1 write.')
+  await click('Undo')
+  await expectRun('own', ['own=1'])
+  await expectStored(['own=1'])
+
+  await experiment()
+  await click('Keep as my run')
+  await submit('kept=1')
+  await expectStored(['kept=1'])
+})
+
+describe('an action in the past', () => {
+  async function switchRuleAtElection(): Promise<void> {
+    await page.getByRole('tab', { name: 'Events' }).click()
+    await page.locator('.event', { hasText: 'n4' }).last().click()
+    await page.getByRole('tab', { name: 'Safety' }).click()
+    await page.getByRole('switch', { name: 'up-to-date' }).click()
+    await page.getByRole('tab', { name: 'Inspect' }).click()
+  }
+
+  test('says what it has discarded, and Undo restores that', async () => {
+    await submit('own=2')
+    await click('Read')
+    await settle()
+    await switchRuleAtElection()
+    expect(await readNotice()).toMatch(
+      /^Acting in the past has discarded the run after 0\.\d+ s, with 2 writes and 1 other action\.$/,
+    )
+    await expectRun('own', [])
+
+    await click('Undo')
+    await expectRun('own', ['own=1', 'own=2'])
+    expect(await readNotice()).toBe('The earlier run has replaced the newer one, with 1 action.')
+    await expectStored(['own=1', 'own=2'])
+  })
+
+  test('has a notice even if it discards only the outcome of a write', async () => {
+    await advance(page, -290)
+    await click('Crash')
+    expect(await readNotice()).toMatch(/^Acting in the past has discarded the run after [\d.]+ s\.$/)
+  })
+
+  test('can be undone in a visit, which does not change the stored run', async () => {
+    await navigate(page, theirLink)
+    await switchRuleAtElection()
+    await click('Undo')
+    await expectRun('visit', ['theirs=1'])
+    await expectInFreePlay(['own=1'])
+  })
+
+  test('differs from one after Next event, which has no notice', async () => {
+    await click('Crash')
+    for (let event = 0; event < 3; event++) {
+      await click('Next event')
+      await page.evaluate(`visualizer.act({ kind: 'delay', delay: 0 }, document.body)`)
+    }
+    expect(await page.locator('#notice').isVisible()).toBe(false)
+  })
+})
+
+test('Reset saves an empty run, and both Undo and Back return to the earlier one', async () => {
+  await page.getByRole('button', { name: 'Reset' }).dblclick()
+  expect(await readNotice()).toBe('Reset has discarded the run, with 1 write.')
+  await click('Undo')
+  await expectRun('own', ['own=1'])
+  await settle()
+
+  await click('Reset')
+  await settle()
+  await page.reload()
+  await expectRun('own', [])
+  await page.goBack()
+  await expectRun('visit', ['own=1'])
+  await expectInFreePlay([])
+})
+
+test('a run that is too long for a link survives a reload in Free play, and a visit has a notice', async () => {
+  const key = randomBytes(60_000).toString('base64')
+  const readLongKey = `visualizer.act({ kind: 'read', node: 'leader', key: '${key}' }, document.body)`
+  await page.evaluate(readLongKey)
+  await page.waitForURL(/#play$/)
+  await page.reload()
+  await expectRun('own', ['own=1'])
+  expect(await page.evaluate('visualizer.source.recording.script.length')).toBe(2)
+
+  await navigate(page, theirLink)
+  await page.evaluate(readLongKey)
+  expect(await readNotice()).toContain('too long for a link')
+  expect(new URL(page.url()).hash).toBe(theirLink)
+})
+
+test('on a very small phone, the way back and Undo are on the screen, and accessible', async () => {
+  await page.setViewportSize({ width: 320, height: 568 })
+  await navigate(page, theirLink)
+  await click('Reset')
+  await readNotice()
+  for (const control of await page.locator(':is(#visit, #notice) :is(a, button)').all()) {
+    const { x, width } = (await control.boundingBox())!
+    expect([await isUncovered(control), x + width <= 320]).toEqual([true, true])
+  }
+  for (const colorScheme of ['light', 'dark'] as const) {
+    await page.emulateMedia({ colorScheme })
+    expect(await violations(page, '#visit, #notice')).toEqual([])
+  }
+})
