@@ -755,14 +755,14 @@ test.each([
 })
 
 test.each([
-  [360, 640, ['No majority']],
-  [1366, 768, ['No majority', '2 of 5 voters available']],
-])('keeps labels off the warning of a lost majority on a screen of %i by %i', async (width, height, note) => {
+  [360, 640],
+  [1366, 768],
+])('keeps labels off the warning of a lost majority on a screen of %i by %i', async (width, height) => {
   await page.setViewportSize({ width, height })
   for (const node of [1, 2, 3]) await actOn(node, 'Crash')
   await advance(page, 100)
   expect(await page.evaluate(findStageFaults)).toEqual([])
-  expect(await texts('#backdrop .note')).toEqual(note)
+  expect(await texts('#backdrop .note')).toEqual(['No majority', '2 of 5 voters available'])
 })
 
 /**
