@@ -90,10 +90,13 @@ export class MessageCodec {
 
   /**
    * Decodes one message. Payloads are views of `bytes` and keep them in memory. To reuse or modify the
-   * buffer, pass a copy: `new Uint8Array(bytes)`.
+   * buffer, pass a copy: `new Uint8Array(bytes)`. Pass only complete messages, because one that is cut
+   * between two fields may go undetected.
+   * @throws CodecError, with an `offset`, if the input is malformed or names another cluster
    *
+   * @remarks
    * Only the encoding is checked. `RawNode.step` validates the contents. Neither detects every message that
-   * is cut between two fields, so pass only complete messages.
+   * is cut between two fields.
    *
    * Time and memory are linear in the input size, whatever lengths it declares, and nesting depth is fixed.
    * Unknown fields are skipped. This input is malformed:
@@ -108,7 +111,6 @@ export class MessageCodec {
    *
    * The encoder enforces the limit on entries too. A MsgApp cannot reach it while `maxSizePerMsg` is at most
    * 4 MiB (the default is 1 MiB).
-   * @throws CodecError, with an `offset`, if the input is malformed or names another cluster
    */
   decode(bytes: Uint8Array): TransportMessage {
     const wire = readWire(bytes, this.#cluster)

@@ -8,21 +8,23 @@ import { ConformanceError } from './assert.ts'
 /**
  * Asserts that `storage` has the vote or the entries that `message` reports. In a test of a Ready loop, call
  * it for each message at the moment when the loop sends it. It detects a loop that sends `persistedMessages`,
- * or the `responses` of a `storageAppend`, before the write. Such a loop loses a vote or a committed entry
- * only if it crashes between the two steps, so a test with random crashes rarely finds the mistake.
+ * or the `responses` of a `storageAppend`, before the write. It cannot detect a missing fsync.
+ * @param storage - the storage of the sender, `message.from`
+ * @throws ConformanceError (`ERR_CONFORMANCE`) if the storage lacks what the message reports
+ * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `message` is not a single message
  *
- * It checks vote requests, granted votes and acknowledgments of entries or snapshots (figure 2). Other
- * messages pass, and so does a message of an earlier term than the stored one. It cannot see:
+ * @remarks
+ * A loop that sends too early loses a vote or a committed entry only if it crashes between the two steps, so
+ * a test with random crashes rarely finds the mistake.
+ *
+ * The function checks vote requests, granted votes and acknowledgments of entries or snapshots (figure 2).
+ * Other messages pass, and so does a message of an earlier term than the stored one. The function cannot see:
  *
  * - A missing fsync, or a missing `await` if the storage shows a write before the write is durable. Test with
  *   a storage that shows a write only when it completes, and check the real storage with `storageSuite`.
  * - An early acknowledgment of entries that replace stored ones, if the term is already stored and the log
  *   does not grow. The message has only the index of the last entry.
  * - Mistakes in other steps, such as applying entries before the write.
- *
- * @param storage - the storage of the sender, `message.from`
- * @throws ConformanceError (`ERR_CONFORMANCE`) if the storage lacks what the message reports
- * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `message` is not a single message
  *
  * @example
  * ```ts

@@ -83,7 +83,10 @@ export interface SnapshotPolicy {
 
 /**
  * Controls how the leader chooses the voters and replaces dead members. Use the same values on all members.
+ * If you promote or demote a member by hand, the leader undoes that change, or refuses it with
+ * `too-many-voters`.
  *
+ * @remarks
  * The leader chooses among the members that do not have `role: 'learner'`. It first spreads the votes over
  * the zones. It then prefers the initial members to those that joined later, and within each group goes by
  * name, where `app-2` precedes `app-10`.
@@ -94,9 +97,6 @@ export interface SnapshotPolicy {
  * - A learner that precedes a voter in the order gets a vote about ten seconds after it has started. Its
  *   health is `starting` until then.
  * - If more than 32 learners are silent, the leader evicts learners before `removalTimeoutMs`.
- *
- * If you promote or demote a member by hand, the leader undoes that change, or refuses it with
- * `too-many-voters`.
  */
 export interface AutopilotOptions {
   /**
@@ -227,9 +227,14 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly heartbeatIntervalMs?: number | undefined
   /**
-   * Minimum election timeout, in milliseconds. Each timeout is random between this value and twice this value
-   * (§5.2, thesis §9.3). An integer of at least three times `heartbeatIntervalMs`. Keep it well above
-   * each of these:
+   * The minimum time in milliseconds that a member waits for a leader before it starts an election. It must
+   * be an integer of at least three times `heartbeatIntervalMs`. A value that is too low for your network,
+   * disks or pauses causes needless elections, or prevents the election of any leader.
+   * @defaultValue 1_000
+   *
+   * @remarks
+   * Each timeout is random between this value and twice this value (§5.2, thesis §9.3). Keep the value well
+   * above each of these:
    *
    * - The worst-case round trip plus two disk syncs, which an election needs in a row. With slower disks, no
    *   leader is elected, and the members log that they cannot reach a majority.
@@ -241,7 +246,6 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    *
    * While you roll out a new value, keep every member's `heartbeatIntervalMs` well below the shortest timeout
    * in the cluster, and pause lease reads until all members have the same timeout again.
-   * @defaultValue 1_000
    */
   readonly electionTimeoutMs?: number | undefined
   /**
@@ -268,14 +272,19 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly maxCommandBytes?: number | undefined
   /**
-   * With `machines`: the quota for the estimated memory of all rows and timers, in bytes. A row counts about
-   * 100 bytes plus its key and its encoded value. Text with a character outside Latin-1 counts twice, and a
-   * map's key with `ttlMs` as about three small rows. May be `Infinity`. A minor release may change the
+   * The quota for the estimated memory of all rows and timers of the `machines`, in bytes. A command that
+   * would grow the data beyond it is refused with `quota-exceeded`. The value may be `Infinity`, but a quota
+   * that is too high for the heap lets the members run out of memory.
+   * @defaultValue with `openNode`, about a sixth of the heap; otherwise 256 MiB
+   *
+   * @remarks
+   * A row counts about 100 bytes plus its key and its encoded value. Text with a character outside Latin-1
+   * counts twice, and a map's key with `ttlMs` as about three small rows. A minor release may change the
    * estimate and the formula of the default.
    *
    * Each member warns from 80% of its own value, but only the leader's value is enforced:
-   * - A command that would grow the data beyond the quota is refused with `quota-exceeded`. It changes
-   *   nothing, and its idempotency key stays unused. A migration fails.
+   * - A command that is refused with `quota-exceeded` changes nothing, and its idempotency key stays unused.
+   *   A migration that would exceed the quota fails.
    * - A command that leaves no more rows than before, not counting timers, may exceed the quota by a tenth,
    *   so that a worker can still claim a row and then delete it. Growing rows can use up that reserve.
    * - Timer handlers, initial values, locks, jobs, replay and restore are exempt. The commands that a job
@@ -284,7 +293,6 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    * With `openNode`, the default is `(heap - 2 * histories) / 6`, and at least `heap / 16`. Here `heap` is
    * `--max-old-space-size` or its `-percentage` form, or else 90% of V8's heap limit, and `histories` is the
    * sum of the machines' `history.maxBytes`. Each machine thus lowers the default by about 5 MiB.
-   * @defaultValue with `openNode`, about a sixth of the heap; otherwise 256 MiB
    */
   readonly maxDataBytes?: number | undefined
   /**

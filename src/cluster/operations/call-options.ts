@@ -17,7 +17,13 @@ export interface StopOptions {
    */
   readonly transfer?: boolean | undefined
   /**
-   * The total time in milliseconds for running jobs, locks, leader tasks, the transfer and pending requests.
+   * The total time in milliseconds for running jobs, locks, leader tasks, the transfer of the leadership and
+   * pending requests. The node does not wait for work that outlasts its part of that time. 0 skips all of
+   * these phases. `writeTimeoutMs` applies afterwards.
+   * @defaultValue 5,000 for running jobs, 1,000 for each other phase, and the rest of those 9,000 for a
+   * snapshot
+   *
+   * @remarks
    * Each phase ends as soon as its work is done, and at the latest after this part of the total:
    *
    * 1. Running jobs finish: two thirds.
@@ -26,10 +32,6 @@ export interface StopOptions {
    * 4. A leader transfers leadership: 95%.
    * 5. Pending requests complete: 100%. So does a snapshot, if the log at the start was already twice as long
    *    as the {@link SnapshotPolicy} allows, and the node does not lead other voters.
-   *
-   * 0 skips all phases. `writeTimeoutMs` applies afterwards.
-   * @defaultValue 5,000 for running jobs, 1,000 for each other phase, and the rest of those 9,000 for a
-   * snapshot
    */
   readonly timeoutMs?: number | undefined
   /**

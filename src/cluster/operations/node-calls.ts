@@ -32,12 +32,13 @@ export type Consistency =
 /** Options of {@link RaftNode.propose}. */
 export interface ProposeOptions extends CallOptions {
   /**
-   * Deduplicates retries from any node or process: a repeated command returns the first result. 1 to 256
-   * characters, without a lone surrogate.
+   * Deduplicates retries from any node or process: a repeated command returns the first result. A key has 1
+   * to 256 characters, without a lone surrogate. Another command with the same key is refused with
+   * `idempotency-key-reused`. A key lasts between two minutes and 24 hours, depending on the load. After
+   * that, a retry is applied again.
    *
-   * Another command with the same key is refused with `idempotency-key-reused`. Commands are compared by 128
-   * bits of the SHA-256 of their encoding. A key that was stored below format level 2 has only a CRC-32,
-   * which a crafted command can match.
+   * @remarks
+   * Commands are compared by 128 bits of the SHA-256 of their encoding.
    *
    * These limits apply, in the cluster's elapsed time:
    *

@@ -34,10 +34,12 @@ export interface ClusterTime {
 }
 
 /**
- * The position of a command in the history of a cluster, like a revision in etcd: a safe integer that is
- * unique, the same on every node, and higher for each later command, also after a restore or a recovery on a
- * host with a correct clock. Revisions may have gaps. They are not log indexes, because a log entry may
- * hold several commands.
+ * The position of a command in the history of a cluster, like a revision in etcd. It is a safe integer that
+ * is unique, the same on every node, and higher for each later command. After a restore or a recovery, that
+ * order holds if the host's clock is correct. Revisions may have gaps.
+ *
+ * @remarks
+ * Revisions are not log indexes, because a log entry may hold several commands.
  *
  * A restored or recovered cluster starts its terms, indexes and revisions from numbers that are derived from
  * the current time. A new cluster from `openNode` does so for its revisions and fencing tokens, which then
@@ -67,11 +69,13 @@ export interface ApplyContext extends ClusterTime, VersionContext {
 }
 
 /**
- * Serialized state: a single buffer, or chunks of any size. Each is copied before the next is read, so a
- * buffer may be reused. A stream must be new, and have no other consumer. The snapshot fails if the node
- * finds that the stream is flowing, or has been read or closed. It also fails for a socket or the output of a
- * child process, whose end does not show that the writer has succeeded. After such a failure, the node keeps
- * its log and keeps applying commands.
+ * Serialized state, as a single buffer or as chunks of any size. Each chunk is copied before the next is
+ * read, so a buffer may be reused. A stream must be new, and have no other consumer.
+ *
+ * @remarks
+ * The snapshot fails if the node finds that the stream is flowing, or has been read or closed. It also fails
+ * for a socket or the output of a child process, whose end does not show that the writer has succeeded. After
+ * such a failure, the node keeps its log and keeps applying commands.
  *
  * The node handles the errors of a stream, and closes it. It cannot check a stream inside a generator or
  * behind another stream, and the streams of some packages keep no record of an earlier `read()`.
@@ -215,13 +219,16 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    */
   restoreFrom?(snapshot: AsyncIterable<Uint8Array>, context: VersionContext): PromiseLike<void>
   /**
-   * Returns a digest of the state of at most 256 characters, which must be equal for equal states. No command
-   * is applied until it completes, so for a large state, update the digest in `apply`.
+   * Returns a digest of the state, which the replicas compare to detect that they have diverged. It has at
+   * most 256 characters, and must be equal for equal states. No command is applied until this method
+   * completes, so for a large state, update the digest in `apply`. A node that differs from the majority
+   * stops serving calls.
    *
-   * The replicas compare it at the same index every `checksumIntervalMs`, and when a node has started or
-   * installed the leader's snapshot. A restart thus pauses the writes on all nodes for one call. They do not
-   * repeat a comparison unless a command has been applied since, and do not compare members that declare
-   * different versions. If two differ, both log an error, emit `stateMismatch` and increment
+   * @remarks
+   * The replicas compare the digest at the same index every `checksumIntervalMs`, and when a node has started
+   * or installed the leader's snapshot. A restart thus pauses the writes on all nodes for one call. The
+   * replicas do not repeat a comparison unless a command has been applied since, and do not compare members
+   * that declare different versions. If two differ, both log an error, emit `stateMismatch` and increment
    * `metrics().stateMismatches`.
    *
    * If a majority of the voters agree, a node with another checksum has the health `diverged`:

@@ -55,12 +55,13 @@ export const pooledBytesCodec: Codec<Uint8Array> = {
 /**
  * Returns the default codec, which never changes a value silently. It encodes JSON values as UTF-8 JSON, and
  * also preserves `undefined`, `NaN`, infinities, `-0`, `BigInt`, `Date`, `Map`, `Set`, `Uint8Array` and
- * `Buffer`.
+ * `Buffer`. For anything else, `encode` throws a {@link UsageError} that names the property.
  *
- * `encode` throws a {@link UsageError} that names the property for anything else, such as a function, an
- * instance of another class, a circular reference, an array with holes, more than 200 levels of nesting or a
- * BigInt of more than 4,096 bits. It also refuses a value of more than 128 MiB, where each element counts as
- * 32 bytes in addition to its characters or bytes. An object that occurs twice is decoded as two objects.
+ * @remarks
+ * `encode` refuses, for example, a function, an instance of another class, a circular reference, an array
+ * with holes, more than 200 levels of nesting or a BigInt of more than 4,096 bits. It also refuses a value of
+ * more than 128 MiB, where each element counts as 32 bytes in addition to its characters or bytes. An object
+ * that occurs twice is decoded as two objects.
  *
  * A result of `JSON.rawJSON` is refused in commands, queries and machines. In a result of `apply`, and in a
  * direct call of `encode`, it becomes an object with the property `rawJSON`, because a log must always replay

@@ -20,18 +20,20 @@ type RowOf<State, Name> = State extends unknown
 
 /**
  * Converts the data of a machine to the next version. Like a command, a migration is synchronous, has no side
- * effects, and may run more than once. If a later change to a row type makes an old migration fail to
- * compile, cast its result, but do not change what it does.
+ * effects, and may run more than once. Each step has the limits of a command, so convert a large table in
+ * pages, as in the example. Never rename a migration that has run, or change what it does.
+ *
+ * @remarks
+ * If a later change to a row type makes an old migration fail to compile, cast its result, but do not change
+ * what it does.
  *
  * The `name` must not be empty, and is stored with the data. A member whose code has another migration for
- * the same version refuses to start, so never rename a migration that has run. If two branches of the code
- * have used one version, the one that is deployed second needs the next version. After a rollback, the
- * version and the name are free again.
+ * the same version refuses to start. If two branches of the code have used one version, the one that is
+ * deployed second needs the next version. After a rollback, the version and the name are free again.
  *
- * Each step has the limits of a command, so convert a large table in pages, as in the example. The steps
- * change a copy of the data, which replaces the data after the last step, so the machine may need twice its
- * memory meanwhile. If the leader changes or a member is rolled back before then, the next attempt starts
- * from the old data, and again needs all members.
+ * The steps change a copy of the data, which replaces the data after the last step, so the machine may need
+ * twice its memory meanwhile. If the leader changes or a member is rolled back before then, the next attempt
+ * starts from the old data, and again needs all members.
  *
  * If the migration throws or exceeds the quota, the data stays as it was, and the machine's `problem` in
  * `node.metrics().machines` is `migration-failed`. If a step was only too slow, the leader tries again by
@@ -71,15 +73,19 @@ type RowOf<State, Name> = State extends unknown
  */
 export type Migration<State, Event = never> = {
   /**
-   * Converts an event of the previous version for a watcher, in the watcher's process, and returns the new
-   * event, as in `({ euros, ...rest }: OldEvent) => ({ ...rest, cents: 100 * euros })`. `'unchanged'`
-   * declares that the events keep their shape and unit. A watcher meets old events during the rollout, and
-   * when it resumes from an earlier position.
+   * Converts an event of the previous version for a watcher, and returns the new event, as in
+   * `({ euros, ...rest }: OldEvent) => ({ ...rest, cents: 100 * euros })`. `'unchanged'` declares that the
+   * events keep their shape and unit. Without this property, a watcher throws `incompatible-data` at an event
+   * from before this migration.
    *
-   * Without this property, a watcher throws `incompatible-data` at an event from before this migration. If
-   * its `minVersion` covers that event, it receives the event unconverted, and the item's `version`
-   * identifies the shape. A client that lacks this migration cannot convert later events back, so its
-   * watchers throw `outdated-client` at the first of them, unless this property is `'unchanged'`.
+   * @remarks
+   * The function runs in the watcher's process. A watcher meets old events during the rollout, and when it
+   * resumes from an earlier position.
+   *
+   * Without this property, a watcher whose `minVersion` covers an old event does not throw. It receives the
+   * event unconverted, and the item's `version` identifies the shape. A client that lacks this migration
+   * cannot convert later events back, so its watchers throw `outdated-client` at the first of them, unless
+   * this property is `'unchanged'`.
    *
    * The stored events stay as they are, so positions remain valid, `key` and `prefix` select by the original
    * key, and `events` may be added to a migration that has already run.

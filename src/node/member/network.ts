@@ -25,24 +25,28 @@ import type { ClientPermissions } from '../clients/permission-table.ts'
  */
 export interface NetworkOptions {
   /**
-   * The address to listen on. Use `0.0.0.0:7100` for all interfaces.
-   * @defaultValue the advertised address. If that address has a host name other than `localhost`, the
-   * advertised port on all interfaces, with IPv4 and IPv6, except with `insecure`. A node without any address
-   * opens no port, so neither clients nor the `quorate-raft` command can reach it, and it refuses `secret`
-   * and `tls`
+   * The address to listen on. Use `0.0.0.0:7100` for all interfaces. A node without any address opens no
+   * port, so neither clients nor the `quorate-raft` command can reach it.
+   * @defaultValue the advertised address, or for a host name, its port on all interfaces
+   *
+   * @remarks
+   * If the advertised address has a host name other than `localhost`, the default is the advertised port on
+   * all interfaces, with IPv4 and IPv6. That rule does not apply with `insecure`. A node without any address
+   * refuses `secret` and `tls`.
    */
   readonly listen?: string | undefined
   /**
-   * The address at which the other members reach this member. If the address has changed since the previous
-   * start, the member updates its address in the cluster.
+   * The address at which the other members reach this member. A member that listens on all interfaces needs
+   * this option unless it has `members` or `join`. If the address has changed since the previous start, the
+   * member updates its address in the cluster.
+   * @defaultValue `members[name]`, or else the address of `listen`
    *
-   * A member that listens on all interfaces needs this option unless it has `members` or `join`. Without the
-   * option, the first peer with a route decides the address. The member skips a peer that has the member's
-   * own port and whose name resolves to a loopback address, because that peer is the member itself. It does
-   * not skip `localhost`, and skips no peer if all peers resolve to loopback addresses. A member that finds
-   * no route to any peer at a restart refuses to start, instead of guessing.
-   * @defaultValue `members[name]`, or else `listen`. If `listen` stands for all interfaces, the IP address
-   * from which this server reaches its peers
+   * @remarks
+   * If `listen` stands for all interfaces, the default is the IP address from which this server reaches its
+   * peers. The first peer with a route decides the address. The member skips a peer that has the member's own
+   * port and whose name resolves to a loopback address, because that peer is the member itself. It does not
+   * skip `localhost`, and skips no peer if all peers resolve to loopback addresses. A member that finds no
+   * route to any peer at a restart refuses to start, instead of guessing.
    */
   readonly advertise?: string | undefined
   /**
@@ -70,17 +74,15 @@ export interface NetworkOptions {
   /** The files for mutual TLS, as an alternative to `secret`. The files are reloaded when they change. */
   readonly tls?: TlsFiles | undefined
   /**
-   * Limits each client to reading or writing certain machines, by the name in its certificate. A client that
-   * is not listed cannot connect to this member, and any other access fails with `ERR_PERMISSION_DENIED`.
-   * Members and operators are not affected.
-   *
-   * Below format level 2, the idempotency keys of a client must start with its name and a colon, unless it
-   * has `'*': 'write'` and no `'read'`. From that level on, the rule applies only to a key that is still
-   * stored from before the activation.
-   *
-   * The option requires `tls`. It may name only the machines of this member, and no client whose name has a
-   * colon. Each member enforces its own option, so nothing is protected until all members have it.
+   * Limits each client to reading or writing certain machines, by the name in its certificate. The option
+   * requires `tls`. Each member enforces its own option, so nothing is protected until all members have it.
    * @defaultValue every client may read and write every machine
+   *
+   * @remarks
+   * A client that is not listed cannot connect to this member, and any other access fails with
+   * `ERR_PERMISSION_DENIED`. Members and operators are not affected.
+   *
+   * The option may name only the machines of this member, and no client whose name has a colon.
    */
   readonly permissions?: ClientPermissions | undefined
   /**

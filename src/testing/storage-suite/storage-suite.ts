@@ -47,14 +47,19 @@ const cases: readonly StorageCase[] = [
 ]
 
 /**
- * Registers tests of the `Storage` or `AsyncStorage` contract. They cannot make a write fail, or verify that
- * a sync reaches the physical disk or that the storage syncs when it opens. They never open a storage twice
- * at once, so they cannot see a missing lock. They find a race between overlapping writes only by chance.
- * Without the crash hooks, they cannot see a missing transaction, sync or `await`.
+ * Registers tests of the `Storage` or `AsyncStorage` contract. They cannot verify that a sync reaches the
+ * physical disk. Without the crash hooks, they cannot see a missing transaction, sync or `await` either. A
+ * correct storage that syncs can take a minute, and can exceed Vitest's default timeout of 5 s, so pass
+ * `--testTimeout=120000` there.
+ * @throws OptionsError if an option is invalid, or a hook is omitted without a reason in `skip`
+ *
+ * @remarks
+ * The tests cannot make a write fail, or verify that the storage syncs when it opens. They never open a
+ * storage twice at once, so they cannot see a missing lock. They find a race between overlapping writes only
+ * by chance.
  *
  * The tests write entries of up to 4 MiB and batches of up to 10 MiB. If the storage has a cache with higher
- * limits, lower them for the suite. A correct storage that syncs can take a minute, and can exceed Vitest's
- * default timeout of 5 s, so pass `--testTimeout=120000` there.
+ * limits, lower them for the suite.
  *
  * @example
  * ```ts
@@ -68,8 +73,6 @@ const cases: readonly StorageCase[] = [
  *   skip: { reopen: 'it is not durable' },
  * })
  * ```
- *
- * @throws OptionsError if an option is invalid, or a hook is omitted without a reason in `skip`
  */
 export function storageSuite<S extends Storage | AsyncStorage>(options: StorageSuiteOptions<S>): void {
   assertKnownOptions('options', options, [

@@ -29,23 +29,26 @@ import { expireAttempt, jobCommands, type JobTable } from './table.ts'
  */
 export interface SchedulerClient {
   /**
-   * Runs `job` for each slot after this call, on one of the members that have scheduled this name, even if
-   * the cluster has no quorum until later. A run normally starts after a random delay of up to 250 ms, which
-   * spreads the runs over the processes. Slots run in order and one at a time, unless a run outlasts its
-   * timeout or its lease.
-   *
-   * A slot has completed when `job` returns, and is attempted again if `job` throws, so a slot may run more
-   * than once. The attempt has also failed if `job` has taken its `signal`, and returns after that was
-   * aborted, or if `job` returns an Observable, to which nothing would subscribe. Await its end instead.
-   *
-   * If the stored schedule differs, the new schedule replaces it and starts from the present, and a warning
-   * is logged. During a rollout, only the processes with the new schedule run the job. If they are rolled
-   * back or are all down, the old schedule takes effect again within about ten seconds.
+   * Runs `job` for each slot after this call, on one of the members that have scheduled this name. A slot is
+   * a time at which the job is due. It has completed when `job` returns, and is attempted again if `job`
+   * throws, so a slot may run more than once.
    * @param name - 1 to 256 characters
    * @returns a function after which this member starts no further run of the job. It does not end a run
    * @throws OptionsError if the schedule is invalid, or is a `Cron` without a time zone
    * @throws UsageError if this member has already scheduled the name, and has not cancelled it, or if `job`
    * is a generator or has a second parameter such as `done`
+   *
+   * @remarks
+   * The slots count from this call, even if the cluster has no quorum until later. A run normally starts
+   * after a random delay of up to 250 ms, which spreads the runs over the processes. Slots run in order and
+   * one at a time, unless a run outlasts its timeout or its lease.
+   *
+   * An attempt has also failed if `job` has taken its `signal`, and returns after that was aborted, or if
+   * `job` returns an Observable, to which nothing would subscribe. Await its end instead.
+   *
+   * If the stored schedule differs, the new schedule replaces it and starts from the present, and a warning
+   * is logged. During a rollout, only the processes with the new schedule run the job. If they are rolled
+   * back or are all down, the old schedule takes effect again within about ten seconds.
    */
   schedule(name: string, options: ScheduleOptions, job: (run: JobRun) => unknown): () => void
   /** Returns all jobs, in the order of their names. The method reads 100 jobs at a time. */
@@ -54,6 +57,7 @@ export interface SchedulerClient {
    * Starts no further attempt until `resume` or `trigger`, also across restarts. A running attempt continues.
    * A triggered run that has not started is cancelled.
    *
+   * @remarks
    * A slot or a triggered run counts as started once the leader has granted it to a process. Neither `missed`
    * nor `resume` skips it, and `pause` does not withdraw the grant. A process returns the grant without a run
    * if it is stopping, or if the grant took more than ten seconds to arrive. The slot can then be skipped
@@ -87,8 +91,10 @@ export interface SchedulerClient {
 }
 
 /**
- * Returns a machine that runs jobs on a schedule, each slot on one member, by the cluster's time.
+ * Returns a machine that runs jobs on a schedule, each slot on one member, by the cluster's time. A slot may
+ * run more than once, so make each job safe to repeat.
  *
+ * @remarks
  * Each process reads the state of each of its jobs about once per second, to notice a trigger, a pause or a
  * jump of the clocks. These reads write nothing. A member reads its own memory, but a client with 300 daily
  * jobs sends 300 queries per second.

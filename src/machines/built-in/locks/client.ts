@@ -66,8 +66,13 @@ export interface LockOptions {
    */
   readonly ifAvailable?: boolean | undefined
   /**
-   * The time after which the lock passes on if its holder stops renewing the lease, from 100 ms to one day.
-   * Raise it in these cases:
+   * The time in milliseconds after which the lock passes on if its holder stops renewing the lease, from 100
+   * ms to one day. A short time lets a pause cost a holder its lock. A long time lets a process that has died
+   * block the lock for longer.
+   * @defaultValue 10,000
+   *
+   * @remarks
+   * Raise the time in these cases:
    * - The holder blocks its event loop. In a healthy cluster, a holder keeps its lock through a pause of up
    *   to 60% of this time. Raise the time for every lock and job of that process.
    * - The holder is a client on an overloaded host. If its member is cut off, the client must find another
@@ -78,7 +83,6 @@ export interface LockOptions {
    * A waiting request has the same lease, so a process that dies can block the lock for this time even if it
    * was only waiting. If the cluster elects a new leader meanwhile, that can take twice as long.
    * {@link LocksClient.forceRelease} ends the wait.
-   * @defaultValue 10,000
    */
   readonly ttlMs?: number | undefined
 }
@@ -126,17 +130,20 @@ export interface LockSnapshot {
 export interface LocksClient {
   /**
    * Waits for the lock, also through outages, and holds it until `callback` has settled. Returns the
-   * callback's result. One warning is logged if the request waits a minute without a change of the holder.
-   * The candidates of an election do not warn.
-   *
-   * A callback that has taken its `signal` may have given up at an abort. One that never reads the property
-   * `signal` succeeds, as long as its process holds the lock until it returns.
+   * callback's result. The lock can be lost while the callback runs, which aborts the callback's `signal`.
    * @throws LockLostError if the lock was lost while the callback ran, or if the callback has taken its
    * `signal` and returns after a stop has aborted it. An error of the callback takes precedence. Also if
    * commands take too long for `ttlMs`
    * @throws UsageError if `callback` is a generator, or has a second parameter such as `done`
    * @throws RefusedError if the node stops before the lock is granted
    * @throws CommandRejectedError (`too-many-waiters`) if the lock already has 10,000 requests
+   *
+   * @remarks
+   * One warning is logged if the request waits a minute without a change of the holder. The candidates of an
+   * election do not warn.
+   *
+   * A callback that has taken its `signal` may have given up at an abort. One that never reads the property
+   * `signal` succeeds, as long as its process holds the lock until it returns.
    */
   request<T>(name: string, callback: (lock: Lock) => T | PromiseLike<T>): Promise<T>
   /** Requests a lock with options. */

@@ -18,7 +18,12 @@ import type { ObserveOptions } from './observe.ts'
 import type { Leader } from './table.ts'
 
 /**
- * The part of one process in an election, from {@link LocksClient.election}.
+ * The part of one process in an election, from {@link LocksClient.election}. The election makes one process
+ * the leader for a name, and another takes over about `ttlMs` after that leader fails. A paused leader may
+ * resume after its successor has started, so pass the fencing token with each write.
+ *
+ * @remarks
+ * Failures have these effects:
  *
  * - **The leader is killed.** Another process takes over after about `ttlMs`. A restart under the same name
  *   does not shorten the wait.
@@ -30,16 +35,16 @@ import type { Leader } from './table.ts'
  *   short outage. After a longer one, the next leader starts up to twice `ttlMs` after the majority has
  *   returned.
  *
- * An election differs from `RaftNode.whileLeader`, whose task runs on the cluster's one Raft leader,
- * and has the `term` as its fencing token. That task moves whenever the Raft leader changes, and is replaced
- * within a second or two, but may be aborted only after its successor has started. An election has one leader
- * for each name, whose work continues through a change of the Raft leader.
+ * An election differs from `RaftNode.whileLeader`, whose task runs on the cluster's one Raft leader, and has
+ * the `term` as its fencing token. That task moves whenever the Raft leader changes, and is replaced within a
+ * second or two, but may be aborted only after its successor has started. An election has one leader for each
+ * name, whose work continues through a change of the Raft leader.
  *
  * To test a failover in a test cluster, pass the leader's {@link Leader.member} to `cluster.network.isolate`,
  * and advance the clock by well over `ttlMs`. Do not take the name from `cluster.leader()`, which returns the
  * Raft leader.
  *
- * Any number of clients can take part, as in this program. The members need `locks` in their `machines`, but
+ * Any number of clients can take part, as in the example. The members need `locks` in their `machines`, but
  * need not run the election themselves.
  *
  * @example
@@ -70,9 +75,16 @@ import type { Leader } from './table.ts'
  */
 export interface Election<Value = unknown> {
   /**
-   * Takes part in the election, and calls `callback` each time this process becomes the leader. Resolves once
-   * the election's `signal` is aborted or `stop()` or `close()` is called, and the callback has finished.
+   * Takes part in the election, and calls `callback` each time this process becomes the leader. The callback
+   * must stop its work when its `signal` is aborted. The call resolves once the election's `signal` is
+   * aborted or `stop()` or `close()` is called, and the callback has finished.
+   * @throws UsageError if `callback` is not a function, is a generator or has a second parameter, or if
+   * `run` has been called before
+   * @throws RefusedError if the member is removed or shut out, or if the client can never work again. After
+   * a fatal error of the member, the reason is `stopped`, and the `cause` is that error
+   * @throws CommandRejectedError (`too-many-waiters`) if the lock already has 10,000 requests
    *
+   * @remarks
    * The callback gets a fencing `token`, which is higher for each later leader, and a `signal`, which is
    * aborted when the leadership ends. Reading `signal.aborted` checks the lease. If the callback returns, the
    * process remains the leader. If the callback throws, the error is logged, the leadership ends, and the
@@ -81,11 +93,6 @@ export interface Election<Value = unknown> {
    *
    * Once the signal is aborted, the lock passes on as soon as the callback has finished. Without a majority,
    * releasing the lock takes up to `ttlMs` more. A process cannot lead again until its callback has finished.
-   * @throws UsageError if `callback` is not a function, is a generator or has a second parameter, or if
-   * `run` has been called before
-   * @throws RefusedError if the member is removed or shut out, or if the client can never work again. After
-   * a fatal error of the member, the reason is `stopped`, and the `cause` is that error
-   * @throws CommandRejectedError (`too-many-waiters`) if the lock already has 10,000 requests
    */
   run(callback?: (leadership: Fence) => unknown): Promise<void>
   /**

@@ -81,25 +81,31 @@ export interface MapClient<Value> extends MapMethods<Value> {
    */
   with(options: MachineCallOptions): MapMethods<Value>
   /**
-   * Sets a key, and keeps it for as long as this process lives. Renewals cause no event. A stop of the node
-   * or the client deletes the key at once, before it waits for running jobs. If the key expires while the
-   * process is cut off, the process sets it again when it returns, even if someone has deleted it meanwhile.
-   * If the key exists by then, it has been taken over. If a process restarts and registers its key before
-   * that expires, the key is never missing, and watchers see one `set`.
-   *
-   * Any later write, deletion or registration of the key ends this registration. After a write by another
-   * process, this one logs a warning, because the key may now outlive it. For the same reason, until the
-   * registration ends, this node or client refuses to increment the key, or to write it without `ttlMs`, with
-   * `ERR_INVALID_ARGUMENT`.
-   * That includes a retry with an idempotency key. After a deletion with such a key, the registration ends
-   * only at its next renewal, so call `unregister` to write the key sooner.
-   *
-   * To change the value, call `register` again, with any `ttlMs`. If that call fails, the key has the old or
-   * the new value, and stays registered until the earlier registration ends.
-   *
-   * The call fails like `set`, or with a `RefusedError` (`stopped`) if a stop begins first. A key that
-   * was not registered before is then not kept.
+   * Sets a key, and keeps it for as long as this process lives, as for service discovery. A stop of the node
+   * or the client deletes the key. Any later write, deletion or registration of the key ends this
+   * registration. To change the value, call `register` again.
    * @throws OptionsError if an option is unknown or invalid
+   *
+   * @remarks
+   * Renewals cause no event. A stop deletes the key at once, before it waits for running jobs. If a process
+   * restarts and registers its key before that key expires, the key is never missing, and watchers see one
+   * `set`.
+   *
+   * If the key expires while the process is cut off, the process sets it again when it returns, even if
+   * someone has deleted it meanwhile. If the key exists by then, it counts as taken over, and the
+   * registration ends.
+   *
+   * Another write can make the key outlive this process. After a write by another process, this one therefore
+   * logs a warning. Until the registration ends, this node or client also refuses to increment the key, or to
+   * write it without `ttlMs`, with `ERR_INVALID_ARGUMENT`. That includes a retry with an idempotency key.
+   * After a deletion with an idempotency key, the registration ends only at its next renewal, so call
+   * `unregister` to write the key sooner.
+   *
+   * A second call of `register` may have any `ttlMs`. If that call fails, the key has the old or the new
+   * value, and stays registered until the earlier registration ends.
+   *
+   * The call fails like `set`, or with a `RefusedError` (`stopped`) if a stop begins first. A key that was
+   * not registered before is then not kept.
    *
    * @example
    * ```ts

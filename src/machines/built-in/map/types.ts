@@ -3,9 +3,11 @@
 /** Options of a write to a map. */
 export interface SetOptions {
   /**
-   * Deletes the key after this many milliseconds, never earlier. The time also passes while the cluster is
-   * down, and the age of a restored backup counts too. A later write replaces or removes the limit.
+   * Deletes the key after this many milliseconds, never earlier. By default, a key does not expire. A later
+   * write replaces or removes the limit. The time also passes while the cluster is down, and the age of a
+   * restored backup counts too.
    *
+   * @remarks
    * Each crash or change of the leader can delay the deletion by up to five seconds, plus the time without a
    * leader. To keep that bound, the log gets an entry at least every five seconds while such a key exists.
    *
