@@ -102,11 +102,11 @@ const transitions: ReadonlySet<unknown> = new Set(['auto', 'implicit', 'explicit
 const changeTypes: ReadonlySet<unknown> = new Set(['AddNode', 'RemoveNode', 'UpdateNode', 'AddLearnerNode'])
 
 /** Validates the shape of a configuration change, optionally requiring a specific version. */
-export function validateConfChange(value: unknown, requiredVersion?: 1 | 2): string | null {
+export function validateConfChange(value: unknown, expectedVersion?: 1 | 2): string | null {
   if (!isObject(value)) return 'the change is not an object'
   const { version, context, transition, changes } = value as Record<string, unknown>
-  if (requiredVersion !== undefined && version !== requiredVersion)
-    return `the change is not version ${requiredVersion}`
+  if (expectedVersion !== undefined && version !== expectedVersion)
+    return `the change is not version ${expectedVersion}`
   if (context !== null && !isBytes(context)) return 'the context is neither null nor a Uint8Array'
   if (version === 1) return validateConfChangeSingle(value)
   if (version !== 2) return 'the version is neither 1 nor 2'

@@ -18,7 +18,7 @@ export interface ClusterVersion {
   readonly formatLevel: number
 }
 
-export const firstClusterVersion: ClusterVersion = { version: 1, formatLevel: 1 }
+export const lowestClusterVersion: ClusterVersion = { version: 1, formatLevel: 1 }
 
 /**
  * The highest format level that this release reads.

@@ -62,14 +62,10 @@ export interface Effects {
 
 /**
  * The progress of migrations. With effects, a migration runs after its version has been activated, and the
- * activation can be reverted until a migration has completed. `state/version-changes.ts` defines the
- * versions.
+ * activation can be reverted until a migration has completed. `common/api/version-range.ts` defines the
+ * kinds of version.
  */
 export interface Upgrade {
-  /**
-   * The earliest release that may start: the first version of the cluster, or the version of the latest
-   * completed migration.
-   */
   readonly requiredVersion: number
   /** Raises `requiredVersion`, unless it is higher already. */
   require(version: number): void
@@ -79,11 +75,11 @@ export interface Upgrade {
    */
   confirmedVersion(term: Term): number
   /**
-   * Records the required version of the cluster in which the member is starting.
-   * @throws VersionError if the release lacks a migration for a version between `clusterVersion` and the
-   * version of the release
+   * Records the stored version with which the member is starting.
+   * @throws VersionError if the release lacks a migration for a version between `storedVersion` and the
+   * supported version
    */
-  start(clusterVersion: number): void
+  start(storedVersion: number): void
 }
 
 /**

@@ -88,7 +88,7 @@ export class Handshake {
       cluster: this.#identity.cluster,
       bootstrap: this.#identity.initialMembers,
       initialState: this.#initialState,
-      ...this.#identity.initialVersion,
+      ...this.#identity.allowedVersion,
       voterCount: this.#options.voterCount,
       recipient: {
         storageId: this.#storageIdOf(peer, membership),
@@ -241,12 +241,12 @@ export class Handshake {
 
   /** Derives the cluster from the agreement. It starts at the latest version that all members allow. */
   #newCluster(initialMembers: readonly InitialMember[]): Cluster {
-    const own = { ...this.#identity.initialVersion, storageId: this.#identity.storageId }
+    const own = { ...this.#identity.allowedVersion, storageId: this.#identity.storageId }
     const helloOf = ({ id }: InitialMember) =>
       id === this.#identity.id ? own : (this.#hellos.get(id) as Hello)
     const records = initialMembers.map((initial) => ({ storageId: helloOf(initial).storageId, ...initial }))
-    const version = lowestOf(...initialMembers.map(helloOf))
-    return newCluster(records, this.#initialState, version, this.#options.voterCount)
+    const firstVersion = lowestOf(...initialMembers.map(helloOf))
+    return newCluster(records, this.#initialState, firstVersion, this.#options.voterCount)
   }
 
   /** Returns the storage id to which this node's cluster binds a peer, if any. */

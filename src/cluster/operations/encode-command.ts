@@ -52,13 +52,13 @@ export function encodeCommand(
  * Returns the version of the application that a command needs.
  * @throws UsageError if `commandVersion` returns anything but a version that the state machine supports
  */
-export function versionOf(
+export function commandVersionOf(
   { stateMachine, version }: Config<'stateMachine' | 'version'>,
   command: unknown,
 ): number {
   if (stateMachine.commandVersion === undefined) return 1
-  const required = stateMachine.commandVersion(command)
-  if (Number.isInteger(required) && required >= 1 && required <= version) return required
+  const result = stateMachine.commandVersion(command)
+  if (Number.isInteger(result) && result >= 1 && result <= version) return result
   const expected = `an integer from 1 to ${version}`
-  throw unexpectedArgumentError('commandVersion()', expected, 'Check it against `version`', required)
+  throw unexpectedArgumentError('commandVersion()', expected, 'Check it against `version`', result)
 }

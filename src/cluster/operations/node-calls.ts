@@ -9,7 +9,7 @@ import type { Applied } from '../state/command-executor.ts'
 import { copyForRead } from '../state/copy-query.ts'
 import type { RequestId } from '../state/envelope.ts'
 import { beginRequest } from './call-options.ts'
-import { encodeCommand, versionOf } from './encode-command.ts'
+import { encodeCommand, commandVersionOf } from './encode-command.ts'
 import { checkRequestId } from './sessions.ts'
 import type { StartedNode } from './start.ts'
 
@@ -124,7 +124,7 @@ export function createCalls(node: StartedNode): NodeCalls {
         requestId,
         idempotencyKey: options.idempotencyKey ?? null,
         command: encodeCommand(config, command, details.condition, details.extraBytes),
-        version: versionOf(config, command),
+        version: commandVersionOf(config, command),
         caller: details.caller,
         condition: details.condition,
       } as const

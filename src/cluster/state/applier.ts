@@ -127,7 +127,6 @@ export class Applier {
     return this.#published.version
   }
 
-  /** The earliest version of the application that can run on the state. */
   get requiredVersion(): number {
     return this.versions.requiredVersion(this.#state)
   }
@@ -180,7 +179,7 @@ export class Applier {
   }
 
   /**
-   * Whether the version with which the cluster starts is in effect. Requests wait for that. The identity
+   * Whether the first version of the cluster is in effect. Requests wait for that. The identity
    * records that version before its activation is applied, so until then the identity is ahead of the state.
    */
   get isInitialized(): boolean {

@@ -1,23 +1,14 @@
 /**
  * Owns the versions of a node, and changes them on behalf of the applier. `cluster/versions/` decides when
- * such a change is appended to the log.
+ * such a change is appended to the log, and `common/api/version-range.ts` defines the kinds of version.
  *
- * A node deals with four versions of the application (ADR 0019):
- *
- * - The version in effect (`state.version`) is replicated state. Commands and queries run under it.
- * - The required version (`requiredVersion`) is the earliest version whose code can run on the state. It
- *   equals the version in effect, unless the state machine logs the effects of its commands, as machines do
- *   (`api/effects.ts`). Then it rises only when a migration completes, and until then the version in effect
- *   can be reverted.
- * - The stored version (`#identity.version`) is this node's durable record of the required version. It is
- *   kept outside the log, so that earlier code refuses to start without having to replay the log.
- * - The supported version (`supportedVersion`) is the version of the code that this process runs.
+ * A node stores a version with its identity, outside the log, so that earlier code can neither start nor
+ * join, and finds that out without replaying the log. The node does so before it applies the activation. If
+ * the state machine logs the effects of its commands, as machines do (`api/effects.ts`), the node waits until
+ * a migration has completed, because until then the activation can be reverted.
  *
  * The format level is a separate number, which describes quorate's own entries and snapshots. It also has a
  * value in effect, a stored value and a supported value, but it is never reverted.
- *
- * A node stores the version with its identity before it applies the activation, so earlier code can neither
- * start nor join.
  */
 
 import { callStateMachine } from '../../common/api/errors.ts'
@@ -29,16 +20,12 @@ import type { Config } from '../runtime/config.ts'
 import type { Activation } from './envelope.ts'
 import type { SystemState } from './system-state.ts'
 
-/**
- * The part of a node's identity that holds its stored version and format level. The stored version is the one
- * that the cluster is known to require, or the one with which the initial members have agreed to start.
- */
+/** The part of a node's identity that holds its stored version and format level. */
 export interface StoredVersion extends ClusterVersion {
   setVersion(version: ClusterVersion): Promise<void>
 }
 
 export class VersionChanges {
-  /** The version of the state machine's own state, before the node has a log. */
   readonly initialVersion: number
   readonly supportedVersion: number
   readonly #machine: AnyStateMachine
@@ -92,7 +79,7 @@ export class VersionChanges {
     await this.storeAndCheck(target)
     state.formatLevel = Math.max(state.formatLevel, target.formatLevel)
     while (state.version < target.version) await this.#enter(state, state.version + 1)
-    // Only the version with which the cluster starts has no `confIndex`. It can never be reverted.
+    // Only the activation of the first version has no `confIndex`. It can never be reverted.
     if (target.confIndex === null) this.#upgrade?.require(target.version)
   }
 

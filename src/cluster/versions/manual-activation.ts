@@ -14,7 +14,7 @@ import {
   type ClusterVersion,
   describeUpgrade,
   exceeds,
-  firstClusterVersion,
+  lowestClusterVersion,
   nextActivation,
 } from '../api/cluster-version.ts'
 import type { Liveness } from '../peers/health/liveness.ts'
@@ -53,7 +53,7 @@ export class ManualActivation {
     const members = memberIds(applier.membership.confState)
     return nextActivation(
       applier,
-      members.map((id) => reports.latest(id) ?? firstClusterVersion),
+      members.map((id) => reports.latest(id) ?? lowestClusterVersion),
     )
   }
 
@@ -68,7 +68,7 @@ export class ManualActivation {
     if (!exceeds(newest, applier)) return []
     const isDown = (id: NodeId): boolean => liveness.isDown(id, maxSilenceMs)
     const members = memberIds(applier.membership.confState)
-      .filter((id) => isDown(id) || exceeds(newest, reports.latest(id) ?? firstClusterVersion))
+      .filter((id) => isDown(id) || exceeds(newest, reports.latest(id) ?? lowestClusterVersion))
       .map((id) => peers.nameOf(id))
     // A joint configuration still has the old id of a rejoining member.
     return [...new Set([...members, ...rejoins.awaited()])]

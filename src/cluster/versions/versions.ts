@@ -1,9 +1,9 @@
 /**
  * Appends the changes of the application's version that need no operator. `state/version-changes.ts` applies
- * them, and defines the version in effect and the required version. There are three changes:
+ * them. There are three changes:
  *
- * - A new cluster activates the version and the format level that its initial members share. That needs no
- *   confirmation.
+ * - A new cluster activates its first version and format level, which its initial members share. That needs
+ *   no confirmation.
  * - The leader activates a later version once every member has confirmed that it runs it (`confirmation.ts`).
  * - The leader reverts a version whose confirmation no longer holds. That is possible only with machines, and
  *   only until their migration has completed.
@@ -13,7 +13,7 @@ import { packageVersion } from '../../base/package-version.ts'
 import { promiseTry } from '../../common/time/async.ts'
 import { memberIds } from '../../core/conf-state.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
-import { exceeds, firstClusterVersion, supportedFormatLevel } from '../api/cluster-version.ts'
+import { exceeds, lowestClusterVersion, supportedFormatLevel } from '../api/cluster-version.ts'
 import type { Reports } from '../peers/health/reports.ts'
 import type { Identity } from '../peers/identity/identity.ts'
 import type { Proposals } from '../requests/proposals.ts'
@@ -44,10 +44,10 @@ export class Versions {
   readonly #parts: Parts
   readonly #confirmation: Confirmation
   /** The version in effect at the latest update. */
-  #current = firstClusterVersion
+  #current = lowestClusterVersion
   /** The latest entry that this node has appended as the leader. */
   #appended: { readonly term: Term; readonly index: LogIndex } | null = null
-  /** Whether this follower's proposal of the initial version is in flight. */
+  /** Whether this follower's proposal of the first version is in flight. */
   #isProposing = false
 
   constructor(options: Options, parts: Parts) {
@@ -70,8 +70,8 @@ export class Versions {
     rejoins.update()
     this.#noteVersionInEffect()
     if (core.leader !== this.#options.id) return
-    const initial = this.#initialActivation()
-    if (initial !== null) this.#append(initial)
+    const first = this.#firstActivation()
+    if (first !== null) this.#append(first)
     this.#revertUnconfirmed()
     // A lone member needs no confirmation from others, so it activates at once. If it waited for its timer,
     // it would run the new release's commands on the old data meanwhile.
@@ -85,7 +85,7 @@ export class Versions {
     this.update()
     if (!this.#supportsLater() || core.leader === null) return
     if (core.leader === this.#options.id) this.#activateConfirmed()
-    else this.#proposeInitialAsFollower()
+    else this.#proposeFirstAsFollower()
   }
 
   /** Logs a change of the version in effect, which also makes a confirmation in progress obsolete. */
@@ -134,8 +134,8 @@ export class Versions {
     if (version < applier.version) this.#append({ type: 'revertVersion', version })
   }
 
-  /** Returns the activation of the version in the node's record of its cluster, unless that is in effect. */
-  #initialActivation(): Operation | null {
+  /** Returns the activation of the stored version, unless that is in effect. */
+  #firstActivation(): Operation | null {
     const { identity, applier } = this.#parts
     if (!exceeds(identity, applier)) return null
     // A state machine may start at a later version. If only the format level rises, the activation names
@@ -145,14 +145,14 @@ export class Versions {
   }
 
   /**
-   * Each initial member derives the initial version from the hellos that it has received, so a follower may
-   * have recorded a later one than the leader. The follower then proposes the activation itself.
+   * Each initial member derives the first version from the hellos that it has received, so a follower may
+   * have stored a later one than the leader. The follower then proposes the activation itself.
    */
-  #proposeInitialAsFollower(): void {
+  #proposeFirstAsFollower(): void {
     const { electionTimeoutMs } = this.#options
     const { tasks, core, applier, proposals } = this.#parts
     if (this.#isProposing || applier.isInitialized || applier.term < core.leaderTerm) return
-    const activation = this.#initialActivation()
+    const activation = this.#firstActivation()
     if (activation === null) return
     this.#isProposing = true
     promiseTry(() => proposals.propose(activation, tasks.backgroundContext(4 * electionTimeoutMs)))

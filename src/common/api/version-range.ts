@@ -1,3 +1,43 @@
+/**
+ * Defines each kind of version of the application (ADR 0019), and validates the options that name a version.
+ * All kinds are numbers in one sequence, which starts at 1. Format levels are a separate sequence
+ * (cluster/api/cluster-version.ts).
+ *
+ * | Name               | Of         | Definition                                                          |
+ * |--------------------|------------|---------------------------------------------------------------------|
+ * | `supportedVersion` | Release    | The latest version that the code can run (1)                        |
+ * | `allowedVersion`   | Member     | The supported version, limited by the option `holdVersion`          |
+ * | `storedVersion`    | Member     | The member's durable record of the required version (2)             |
+ * | first version      | Cluster    | The lowest allowed version of the initial members; never reverted   |
+ * | `activeVersion`    | Cluster    | The **version in effect**, under which commands and queries run (3) |
+ * | `requiredVersion`  | Cluster    | The earliest version whose code can run on the state (4)            |
+ * | `confirmedVersion` | Term       | The version up to which the leader may migrate the machines         |
+ * | `commandVersion`   | Command    | The version that must be in effect for the command to run           |
+ * | `initialVersion`   | Definition | The version of the state that the code creates, before any command  |
+ *
+ * Each of the `machines` has these in addition:
+ *
+ * | Name                | Of         | Definition                                                           |
+ * |---------------------|------------|----------------------------------------------------------------------|
+ * | `machine.version`   | Definition | The version of its latest migration, or 1                            |
+ * | `minVersion`        | Definition | The earliest data version that its code understands                  |
+ * | `dataVersion`       | Data       | The version of the latest migration that it has had, or 1 (5)        |
+ * | `reachedVersion`    | Data       | The version up to which it needs no migration, or 0 without data (6) |
+ * | `recordableVersion` | Data       | The limit for raising the reached version without a migration        |
+ * | `neededVersion`     | Call       | The data version without which it waits or fails                     |
+ *
+ * 1. It is `version` in a `StateMachine`, in the node's `Config` and in a member's report. With machines, it
+ *    is the highest `machine.version`.
+ * 2. It is `version` in the member's identity, and starts as the first version.
+ * 3. It is `version` in the `SystemState`, in the `Applier` and in the context of a `StateMachine`'s methods.
+ * 4. With machines, it is the first version, or that of the latest completed migration, and the version in
+ *    effect can be reverted to it. With any other state machine, it equals the version in effect.
+ * 5. Events and cached results carry it as their `version`.
+ * 6. It is `version` in the context of a machine's handlers. A machine has no migration for most versions: if
+ *    its latest migration is 3, and another machine has completed migration 5, then its data version is 3 and
+ *    its reached version becomes 5.
+ */
+
 import { OptionsError } from '../../base/errors.ts'
 
 /** The versions of a machine's data that one definition of it understands. */

@@ -6,7 +6,7 @@
 import type { Store, Write } from './store.ts'
 
 type RecordName =
-  /** The version that the data has reached. It exists once the machine has data (releases/migrations.ts). */
+  /** The reached version. It exists once the machine has data (releases/migrations.ts). */
   | 'version'
   /** The name of the migration that has run for this version (releases/migrations.ts). */
   | `migration/${number}`

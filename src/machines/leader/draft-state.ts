@@ -37,11 +37,11 @@ export class DraftState {
    */
   withInitialValues(
     instance: Instance,
-    { version, timestamp, elapsed }: ApplyContext,
+    { version: activeVersion, timestamp, elapsed }: ApplyContext,
     store: Store = this.rowsOf(instance).store,
   ): WithWrites {
     const { maxEffectBytes } = this.limits
-    return instance.withInitialValues(store, version, { timestamp, elapsed, maxEffectBytes })
+    return instance.withInitialValues(store, activeVersion, { timestamp, elapsed, maxEffectBytes })
   }
 
   /** Returns by how many bytes the data of all machines is below `factor` times the quota, or 0. */

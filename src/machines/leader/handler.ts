@@ -10,7 +10,7 @@ import type { CommandContext } from '../api/definition.ts'
 import { refusePromise } from '../api/synchronous.ts'
 import { Aliases } from '../data/aliases.ts'
 import { clearTimer, isDue, setTimer } from '../data/timers.ts'
-import { storedVersion } from '../releases/migrations.ts'
+import { reachedVersion } from '../releases/migrations.ts'
 import { toOutcome } from '../replica/effect.ts'
 import type { Instance } from '../replica/instance.ts'
 import { type EncodedEvent, encodeEvent } from '../watch/history.ts'
@@ -64,8 +64,8 @@ export function runHandler(
     revision,
     timestamp,
     elapsed,
-    // A handler sees the version that its data has reached, which may differ from the version in effect.
-    version: storedVersion(store),
+    // A handler sees the reached version, which may differ from the version in effect.
+    version: reachedVersion(store),
   }
   if (machine.isBuiltIn)
     Object.assign(context, { isOverdue: (key: string) => isDue(store, key, elapsed), maxEffectBytes })

@@ -1,7 +1,7 @@
 /**
  * Adds the initial values of a machine, the result of its `state()`, to a store. A field is initialized once,
  * when the leader's release first has it. Until then, replica/instance.ts adds the values to a copy of the
- * store. migrations.ts defines the versions and the records.
+ * store. common/api/version-range.ts defines the kinds of version.
  */
 
 import type { ResolvedMachine } from '../api/definition.ts'
@@ -11,7 +11,7 @@ import { Store, type Write } from '../data/store.ts'
 import type { TimerEntry } from '../data/timers.ts'
 import { fieldsOf, hasField, Transaction } from '../data/transaction.ts'
 import { hasInitialized, initializedWrite, usedInitialWrites } from './declarations.ts'
-import { dataVersion, hasData, storedVersion, versionWrites } from './migrations.ts'
+import { dataVersion, hasData, reachedVersion, versionWrites } from './migrations.ts'
 import { type Step, tryMigration } from './steps.ts'
 
 /** Takes the place of the log entry if the writes will not be stored. */
@@ -37,13 +37,11 @@ export function initialStore(name: string, machine: ResolvedMachine): Store {
  * For a machine without data, the copy is also migrated. Suppose that `initialVersion` is 2, version 3 is
  * active, and the machine has the migrations 2, 3 and 4. Migration 2 is then recorded without running,
  * because `state()` already has its result. Migration 3 runs now, and migration 4 waits for its activation.
- * @param recordableVersion - see `MachineUpgrade.recordableVersion`
  */
 export function addInitialValues(
   { name, machine, initial }: { name: string; machine: ResolvedMachine; initial: Store },
   stored: Store,
-  activeVersion: number,
-  recordableVersion: number,
+  { activeVersion, recordableVersion }: { activeVersion: number; recordableVersion: number },
   entry: TimerEntry,
 ): [copy: Store, writes: Write[]] {
   const fieldWrites = missingFieldWrites(stored, initial)
@@ -74,7 +72,7 @@ export function addInitialValues(
     steps.push(...migrated.steps)
   }
 
-  const endWrites = versionWrites(Math.max(storedVersion(store), recordableVersion))
+  const endWrites = versionWrites(Math.max(reachedVersion(store), recordableVersion))
   store.apply(endWrites)
   return [store, [...fieldWrites, ...startWrites, ...writesOf(steps), ...endWrites]]
 }

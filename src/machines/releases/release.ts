@@ -29,13 +29,12 @@ export interface Release {
 
 /**
  * Runs the application's `state()`, and tries its migrations on the result (initial-version.ts).
- * @param releaseVersion - the number of the latest migration of any machine
  * @throws OptionsError if the machine must declare `initialVersion`, or UsageError if `state()` is invalid
  */
 export function examineRelease(
   name: string,
   machine: ResolvedMachine,
-  releaseVersion: number,
+  supportedVersion: number,
   droppedNames: readonly string[],
 ): Release {
   const initial = initialStore(name, machine)
@@ -43,7 +42,7 @@ export function examineRelease(
 
   // Without a declared version, `findEarlyField` could not protect the data of an existing cluster. The
   // problem then concerns every cluster, and not only a new one.
-  const startProblem = findStartProblem(name, machine, initial, releaseVersion)
+  const startProblem = findStartProblem(name, machine, initial, supportedVersion)
   if (startProblem !== null && machine.initialVersion === undefined) throw startProblem
 
   return {

@@ -9,7 +9,7 @@ import type { ApplyContext } from '../../common/api/state-machine.ts'
 import type { VersionedMigration } from '../api/migration.ts'
 import type { MachineRows, Store, Write } from '../data/store.ts'
 import { hasCause, lacksInitialValues } from '../releases/assess.ts'
-import { failureOf, hasData, nextMigration, progressOf, storedVersion } from '../releases/migrations.ts'
+import { failureOf, hasData, nextMigration, progressOf, reachedVersion } from '../releases/migrations.ts'
 import type { Instance } from './instance.ts'
 
 type Rows = Readonly<MachineRows>
@@ -61,9 +61,9 @@ export function isMigrating(instance: Instance, rows: Rows, activeVersion: numbe
   return rows.staged !== null || dueMigration(instance, rows.store, activeVersion) !== null
 }
 
-/** Returns the migration, up to the `active` version, that this process would run now as the leader. */
-export function dueMigration(instance: Instance, store: Store, active: number): VersionedMigration | null {
-  const next = nextMigration(instance.machine, store, active)
+/** Returns the migration, up to `activeVersion`, that this process would run now as the leader. */
+export function dueMigration(instance: Instance, store: Store, activeVersion: number): VersionedMigration | null {
+  const next = nextMigration(instance.machine, store, activeVersion)
   if (next === null) return null
   if (!instance.isServable && hasCause(instance.assess(store), 'conflict', 'early-field')) return null
   const [version] = next
@@ -75,23 +75,23 @@ export function dueMigration(instance: Instance, store: Store, active: number): 
 }
 
 /**
- * Returns the version that the leader should store without running a migration, or `null`. Storing a version
+ * Returns the reached version that the leader should record without running a migration, or `null`. That
  * also deletes the record of a failed migration. There are two occasions:
  * - Another machine has completed the migration to version 3, for example, and this machine has no migration
- *   for that version. Its data then has version 3 as it is.
+ *   for that version. Its data has then reached version 3 as it is.
  * - A migration has failed, and its release has been rolled back, so the record of the failure is obsolete.
  */
 function versionToRecord({ name, machine, upgrade }: Instance, store: Store): number | null {
-  const stored = storedVersion(store)
-  const limit = upgrade.recordableVersion(name)
+  const reached = reachedVersion(store)
+  const recordable = upgrade.recordableVersion(name)
   // The data stays below the version of a migration that has not run.
-  const [pendingVersion] = nextMigration(machine, store, limit) ?? []
-  const reached = pendingVersion === undefined ? limit : pendingVersion - 1
+  const [pendingVersion] = nextMigration(machine, store, recordable) ?? []
+  const target = pendingVersion === undefined ? recordable : pendingVersion - 1
   const failure = failureOf(store)
-  if (failure === undefined) return hasData(store) && reached > stored ? reached : null
+  if (failure === undefined) return hasData(store) && target > reached ? target : null
 
   // A failed migration that this release lacks has been rolled back, unless it has the required version.
   // If the data reached that version without it, the members whose release has the migration would stop.
   const isRolledBack = !machine.migrations.has(failure.version) && failure.version !== upgrade.requiredVersion
-  return isRolledBack ? Math.max(stored, reached) : null
+  return isRolledBack ? Math.max(reached, target) : null
 }

@@ -10,13 +10,12 @@ import { refusePromise } from '../api/synchronous.ts'
 import { type LoggedTime, overdueTest } from '../data/expiry.ts'
 import type { Store } from '../data/store.ts'
 import { dueTime, remainingMs } from '../data/timers.ts'
-import { storedVersion } from '../releases/migrations.ts'
+import { reachedVersion } from '../releases/migrations.ts'
 import type { History } from '../watch/history.ts'
 import type { Instance } from './instance.ts'
 
 /**
  * Returns a copy of the result, which refers to the tables only if the machine borrows bytes.
- * @param version - the version in effect
  * @param logTime - the time by which timers are overdue. The default is this member's estimate
  * @throws RefusedError if the query must wait for `logTime`
  * @throws UsageError if a schema rejects an argument
@@ -27,7 +26,7 @@ export function runQuery(
   instance: Instance,
   method: string,
   input: unknown[],
-  version: number,
+  activeVersion: number,
   logTime?: LoggedTime,
 ): unknown {
   const { clock, maxCommandMs } = instance.host.limits
@@ -39,9 +38,9 @@ export function runQuery(
   const args = validateArguments(instance, 'schemas', method, input)
 
   try {
-    const store = instance.view(version)
+    const store = instance.view(activeVersion)
     const transaction = instance.begin(store, assertInTime)
-    const context = new LazyQueryContext(transaction.state, storedVersion(store), instance.history)
+    const context = new LazyQueryContext(transaction.state, reachedVersion(store), instance.history)
     if (instance.machine.isBuiltIn) Object.assign(context, readTimers(instance, store, logTime))
     try {
       const result = copyValue(refusePromise(query(context, ...args)), !instance.machine.borrowsBytes)
@@ -67,7 +66,7 @@ export function captureContext(instance: Instance): BuiltInQueryContext<unknown>
   const store = instance.view(upgrade.activeVersion).clone()
   return {
     state: instance.begin(store).state,
-    version: storedVersion(store),
+    version: reachedVersion(store),
     position: history.positionOf(history.last),
     ...readTimers(instance, store),
   }

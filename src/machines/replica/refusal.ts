@@ -9,18 +9,20 @@ import type { MachineRows } from '../data/store.ts'
 import { dataVersion, failureOf } from '../releases/migrations.ts'
 import type { Instance } from './instance.ts'
 
+type Versions = { readonly neededVersion: number; readonly activeVersion: number }
+
 /**
  * Returns why a call cannot run on the rows, or `null` if it can. With the reason `migrating`, the call
  * waits.
- * @param activeVersion - the version in effect in the cluster, up to which migrations may run
- * @param callerMinVersion - the earliest version that the caller's definition understands
+ * @param caller - the versions that the caller's definition understands
  */
 export function findRefusal(
   instance: Instance,
   rows: Readonly<MachineRows>,
   activeVersion: number,
-  callerMinVersion = 1,
+  caller?: VersionRange,
 ): RefusedError | null {
+  const callerMinVersion = caller?.minVersion ?? 1
   if (instance.isServable && callerMinVersion <= instance.machine.minVersion) return null
 
   const assessment = instance.assess(rows.store, callerMinVersion)
@@ -33,10 +35,10 @@ export function findRefusal(
       const [store] = instance.withInitialValues(rows.store, activeVersion)
       const neededVersion = Math.max(callerMinVersion, instance.machine.minVersion)
       if (dataVersion(store) >= neededVersion) return null
-      return refuseBehind(instance, { ...rows, store }, neededVersion, activeVersion)
+      return refuseBehind(instance, { ...rows, store }, { neededVersion, activeVersion })
     }
     case 'behind':
-      return refuseBehind(instance, rows, assessment.neededVersion, activeVersion)
+      return refuseBehind(instance, rows, { neededVersion: assessment.neededVersion, activeVersion })
     case 'incompatible': {
       const problem = `The machine ${instance.name} is paused, because ${assessment.problem}`
       return new RefusedError('incompatible-data', problem)
@@ -45,16 +47,11 @@ export function findRefusal(
 }
 
 /** The reason depends on whether the missing migration can run. */
-function refuseBehind(
-  instance: Instance,
-  rows: Readonly<MachineRows>,
-  neededVersion: number,
-  activeVersion: number,
-): RefusedError {
-  const problem = `The machine ${instance.name} is paused until its data has version ${neededVersion} instead of ${dataVersion(rows.store)}`
+function refuseBehind(instance: Instance, rows: Readonly<MachineRows>, versions: Versions): RefusedError {
+  const problem = `The machine ${instance.name} is paused until its data has version ${versions.neededVersion} instead of ${dataVersion(rows.store)}`
   const failure = describeFailure(instance, rows)
   if (failure !== null) return new RefusedError('incompatible-data', `${problem}, and ${failure}`)
-  const obstacle = describeObstacle(instance, neededVersion, activeVersion)
+  const obstacle = describeObstacle(instance, versions)
   if (obstacle !== null) return new RefusedError('version-not-active', problem + obstacle)
   return new RefusedError('migrating', problem)
 }
@@ -77,7 +74,7 @@ function hasFailed({ store, staged }: Readonly<MachineRows>): boolean {
 }
 
 /** Returns the end of the message if members block the version, or this release lacks its migration. */
-function describeObstacle(instance: Instance, neededVersion: number, activeVersion: number): string | null {
+function describeObstacle(instance: Instance, { neededVersion, activeVersion }: Versions): string | null {
   const blockers = activeVersion < neededVersion ? instance.host.blockers() : []
   if (blockers.length > 0) return `. These members are down or run an earlier release: ${blockers.join(', ')}`
   return neededVersion > instance.machine.version ? ", but the members' release lacks that migration" : null

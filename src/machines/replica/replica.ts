@@ -28,9 +28,9 @@ export class Replica {
   host: Host = noHost
   readonly #droppedNames: readonly string[]
 
-  constructor(machines: Machines, releaseVersion: number, droppedNames: readonly string[]) {
+  constructor(machines: Machines, supportedVersion: number, droppedNames: readonly string[]) {
     this.#droppedNames = droppedNames
-    this.upgrade = new MachineUpgrade(this.instances, releaseVersion)
+    this.upgrade = new MachineUpgrade(this.instances, supportedVersion)
     for (const [name, { resolved }] of Object.entries(machines).sort(byName))
       this.instances.set(name, this.findOrCreate(name, resolved))
   }
@@ -59,7 +59,7 @@ export class Replica {
   /** Also serves the effects and snapshots of a machine that this release lacks. */
   findOrCreate(name: string, machine: ResolvedMachine = unknownMachine): Instance {
     const create = (): Instance =>
-      new Instance(examineRelease(name, machine, this.upgrade.releaseVersion, this.#droppedNames), this)
+      new Instance(examineRelease(name, machine, this.upgrade.supportedVersion, this.#droppedNames), this)
     return this.allInstances.getOrInsertComputed(name, create)
   }
 

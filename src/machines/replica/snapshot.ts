@@ -3,9 +3,9 @@
  * its length as a big-endian uint32. A record is a JSON array (`SnapshotRecord`), followed by the values that
  * are encoded as bytes, which are its attachments (common/encoding/encoded.ts).
  *
- * `format` is the first record, and `end` the last. `required` is the earliest release that may start, if
- * that is below the version in effect. The `rows`, `staged` and `events` records belong to the `machine`
- * record before them. `staged` has the rows of the copy that a migration converts.
+ * `format` is the first record, and `end` the last. `required` is the required version, if that is below the
+ * version in effect. The `rows`, `staged` and `events` records belong to the `machine` record before them.
+ * `staged` has the rows of the copy that a migration converts.
  */
 
 import { describeValue, unsupportedFormatError } from '../../base/errors.ts'

@@ -11,6 +11,7 @@ import type { Watched } from '../api/watch.ts'
 
 /** The parts of a definition that determine which events its watchers understand. */
 export type EventVersions = Pick<ResolvedMachine, 'migrations' | 'minVersion' | 'version'>
+type Versioned = Pick<Watched<unknown>, 'version'>
 
 /**
  * Returns the item at the latest version that an unbroken series of conversions reaches.
@@ -53,16 +54,16 @@ function callConversion(convert: (event: never) => unknown, event: unknown, vers
  * @param machine - the member's definition, which has the migrations that the watcher lacks
  * @throws RefusedError if a migration after the watcher's version may have changed the event
  */
-export function assertKnownEvent(machine: EventVersions, watcherVersion: number, eventVersion: number): void {
-  if (eventVersion <= watcherVersion) return
-  const problem = `Cannot deliver an event of version ${eventVersion} to a watcher of version ${watcherVersion}`
-  if (eventVersion > machine.version) {
+export function assertKnownEvent(machine: EventVersions, watcherVersion: number, event: Versioned): void {
+  if (event.version <= watcherVersion) return
+  const problem = `Cannot deliver an event of version ${event.version} to a watcher of version ${watcherVersion}`
+  if (event.version > machine.version) {
     const cause = "the member's release lacks that migration"
     throw new RefusedError('incompatible-data', `${problem}, because ${cause}`)
   }
 
   for (const [version, { events }] of machine.migrations) {
-    if (version <= watcherVersion || version > eventVersion || events === 'unchanged') continue
+    if (version <= watcherVersion || version > event.version || events === 'unchanged') continue
     const cause = `migration ${version} does not declare \`events: 'unchanged'\``
     throw new RefusedError('outdated-client', `${problem}, because ${cause}`)
   }

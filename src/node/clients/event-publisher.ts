@@ -29,8 +29,8 @@ const itemLength = 24
 
 interface Watcher {
   readonly cursor: Cursor
-  /** @throws RefusedError if the client would misread an event of this version */
-  readonly checkVersion: (eventVersion: number) => void
+  /** @throws RefusedError if the client would misread the event */
+  readonly checkVersion: (event: StoredEvent) => void
 }
 
 export class EventPublisher {
@@ -88,7 +88,7 @@ export class EventPublisher {
     if (since !== undefined) cursor.resume(feed.history.firstSince(since, sequenceOf(options.after) ?? 0))
     // This may be a slow watcher that returns from a pause. At its next pause, it discards what is in flight.
     if (options.after !== undefined) this.#window.reset()
-    const checkVersion = (eventVersion: number): void => assertKnownEvent(feed.machine, version, eventVersion)
+    const checkVersion = (event: StoredEvent): void => assertKnownEvent(feed.machine, version, event)
     this.#watchers.set(id, { cursor, checkVersion })
     this.#feeds.add(feed)
     this.#bytes += sizeOf(cursor)
@@ -190,7 +190,7 @@ export class EventPublisher {
     this.#behind.delete(id)
     try {
       const sequence = cursor.take()
-      if (sequence !== null) checkVersion((cursor.feed.history.at(sequence) as StoredEvent).version)
+      if (sequence !== null) checkVersion(cursor.feed.history.at(sequence) as StoredEvent)
       if (!cursor.isWaiting) this.#behind.add(id)
       return sequence
     } catch (error) {

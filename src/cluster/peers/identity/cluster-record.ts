@@ -50,10 +50,7 @@ export interface Cluster {
   readonly initialMembers: readonly InitialMemberRecord[]
   /** The checksum of the initial members' initial state, or `null` if there is only one initial member. */
   readonly initialState: string | null
-  /**
-   * The version of the application that the initial members share, or a later version that cannot be rolled
-   * back. The default is 1.
-   */
+  /** The stored version (`common/api/version-range.ts`). The default is 1. */
   readonly version?: number | undefined
   /**
    * The format level that the initial members share, or a higher level that cannot be rolled back. The

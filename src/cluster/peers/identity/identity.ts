@@ -146,10 +146,8 @@ export class Identity {
     return this.#isAmong(initialMembers) ? initialMembers : null
   }
 
-  /**
-   * The latest version of the application and format level with which this node would bootstrap a cluster.
-   */
-  get initialVersion(): ClusterVersion {
+  /** The allowed version, and the highest format level with which this node would bootstrap a cluster. */
+  get allowedVersion(): ClusterVersion {
     return allowedBy(this.#options)
   }
 
@@ -200,6 +198,7 @@ export class Identity {
     return this.#write((current) => (current.clusterName === clusterName ? null : { clusterName }))
   }
 
+  /** The stored version. */
   get version(): number {
     return this.cluster?.version ?? 1
   }
