@@ -8,7 +8,16 @@
  * only by the estimate therefore waits for a command, which this member proposes.
  *
  * A command is dated by its proposal. Its time is as old as its commit was slow, so a command that has just
- * been applied may be too old for a query.
+ * been applied may be too old for a query. The command **serves** a query if it was proposed at most
+ * `sharedMs` before the query began. The first case that applies decides what such a query does:
+ *
+ * | The query is served by                                         | The query                     |
+ * |----------------------------------------------------------------|-------------------------------|
+ * | An applied command                                             | Continues                     |
+ * | A command that is in flight, or in the pause after its failure | Waits                         |
+ * | No command                                                     | Proposes a command, and waits |
+ *
+ * The node runs the waiting queries again when a command has been applied, or when the pause has ended.
  */
 
 import type { NodeEnvironment } from '../../cluster/raft-node.ts'
@@ -17,23 +26,29 @@ import { nextTurn } from '../../common/time/async.ts'
 import { fireTimers, type MachineCall, type MachineHandle } from '../api/call.ts'
 import type { LoggedTime } from '../data/expiry.ts'
 
-/** A command serves the queries that begin up to this long after its proposal. This bounds the writes. */
+/** The queries that begin within this time share one command, which bounds the writes. */
 const sharedMs = 1000
 /** The pause after a command that was refused or has an unknown outcome. */
 const retryMs = 100
+
+const serves = (proposedAt: number, queryBeganAt: number): boolean => proposedAt >= queryBeganAt - sharedMs
 
 export class LogTime {
   readonly #node: MachineHandle
   readonly #environment: NodeEnvironment
   /**
-   * When each query first needed a command. If each run of a query needed the time of that run, a list over
-   * keys that keep expiring would never end under slow commits.
+   * When each query first needed a command, by the monotonic clock. If each run of a query needed the time of
+   * that run, a list over keys that keep expiring would never end under slow commits.
    */
   readonly #beganAt = new WeakMap<MachineCall, number>()
-  /** When the latest command was proposed, unless it has failed. Like `#beganAt`, a monotonic time. */
-  #askedAt = -Infinity
-  /** When the latest applied command was proposed. The log has at least the leader's time of that moment. */
-  #answeredAt = -Infinity
+  /**
+   * When this member proposed two of its commands, by the same clock, or `-Infinity` if there is none:
+   * - `latest`: the latest command. If it fails, it is forgotten at the end of the pause.
+   * - `applied`: the latest command that has been applied. The log has at least the leader's time of that
+   *   moment.
+   */
+  readonly #proposedAt = { latest: -Infinity, applied: -Infinity }
+  /** Abandons the pause, so that the `#proposeCommand` that is in it never continues. */
   #cancelPause: (() => void) | null = null
 
   constructor(node: MachineHandle, environment: NodeEnvironment) {
@@ -55,36 +70,38 @@ export class LogTime {
   }
 
   /**
-   * Lets a query continue if a command that serves it has been applied. Otherwise proposes such a command,
-   * unless one is in flight.
+   * Returns only if an applied command serves the query. See the table above.
    * @throws RefusedError (`migrating`) if the query must wait. The node then runs it again, and clients retry
    * this reason in every release
    */
   #assertRecent(call: MachineCall): void {
-    const neededAt = this.#beganAt.getOrInsert(call, this.#environment.config.clock.now()) - sharedMs
-    if (this.#answeredAt >= neededAt) return
-    if (this.#askedAt < neededAt) void this.#ask()
+    const beganAt = this.#beganAt.getOrInsert(call, this.#environment.config.clock.now())
+    if (serves(this.#proposedAt.applied, beganAt)) return
+    if (!serves(this.#proposedAt.latest, beganAt)) void this.#proposeCommand()
     const problem = 'A key may have expired, but the leader has not committed a command with its time yet'
     const fix = "Retry once commands succeed. Until then, read with `consistency: 'local'`"
     throw new RefusedError('migrating', problem, { fix })
   }
 
-  async #ask(): Promise<void> {
+  /** Proposes a command that brings the leader's time into the log, and then wakes the waiting queries. */
+  async #proposeCommand(): Promise<void> {
     const { config, lifecycle, reads } = this.#environment
     const { clock } = config
-    const askedAt = clock.now()
-    this.#askedAt = askedAt
+    const proposedAt = clock.now()
+    this.#proposedAt.latest = proposedAt
+    // This command replaces a failed one. The end of that one's pause would reset `latest`.
     this.#cancelPause?.()
     // The proposal is deferred, because the query runs within a pass of the node.
     await nextTurn(clock)
     try {
       await this.#node.propose(fireTimers, { priority: 'high' })
-      this.#answeredAt = Math.max(this.#answeredAt, askedAt)
+      this.#proposedAt.applied = Math.max(this.#proposedAt.applied, proposedAt)
     } catch {
       // A later command serves the queries of this one too.
-      if (this.#askedAt !== askedAt || !lifecycle.isRunning) return
+      if (this.#proposedAt.latest !== proposedAt || !lifecycle.isRunning) return
       await new Promise<void>((resolve) => (this.#cancelPause = clock.setTimer(retryMs, resolve)))
-      this.#askedAt = -Infinity
+      // The first query that runs again proposes the next command.
+      this.#proposedAt.latest = -Infinity
     }
     reads.retryWaiting()
   }
