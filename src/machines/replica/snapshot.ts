@@ -119,7 +119,7 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<St
   const machines = new Map<string, StoredMachine>()
   let requiredVersion: number | null = null
   // The machine of the latest `machine` record, to which the following rows and events belong.
-  let machine: StoredMachine | undefined
+  let currentMachine: StoredMachine | null = null
 
   for (let isFirst = true; ; isFirst = false) {
     const length = await reader.readUint32()
@@ -128,30 +128,35 @@ export async function readSnapshot(chunks: Chunks, slice: TimeSlice): Promise<St
 
     const [text, attachments] = detach(bytes)
     const record = JSON.parse(text) as SnapshotRecord
-    if (isFirst) {
-      if (record[0] !== 'format') throw new RangeError('the snapshot was not written by `machines`')
-      assertFormatVersion('the snapshot of the machines', record[1], readableFormats)
-    } else if (record[0] === 'end') {
-      return { machines, requiredVersion }
-    } else if (record[0] === 'required') {
-      requiredVersion = record[1]
-    } else if (record[0] === 'machine') {
+    if (isFirst) assertFormat(record)
+    else if (record[0] === 'end') return { machines, requiredVersion }
+    else if (record[0] === 'required') requiredVersion = record[1]
+    else if (record[0] === 'machine') {
       const [, name, lastEvent] = record
-      machine = { store: new Store(), staged: null, events: [], lastEvent }
-      machines.set(name, machine)
-    } else if (machine !== undefined && (record[0] === 'rows' || record[0] === 'staged')) {
-      const [type, table, rows] = record
-      const store = type === 'rows' ? machine.store : (machine.staged ??= new Store())
-      store.apply(rows.map(([key, row]) => [table, key, fromReference(row, attachments)]))
-    } else if (machine !== undefined && record[0] === 'events') {
-      for (const event of record[1])
-        machine.events.push(convertData(event, (data) => fromReference(data, attachments)))
-    } else {
-      throw unsupportedFormatError(
-        `Cannot restore the machines: their snapshot has the unknown record ${describeValue(record[0])}`,
-      )
-    }
+      currentMachine = { store: new Store(), staged: null, events: [], lastEvent }
+      machines.set(name, currentMachine)
+    } else addRowsOrEvents(currentMachine, record, attachments)
 
     while (slice.isOver()) await slice.next()
+  }
+}
+
+function assertFormat(first: SnapshotRecord): void {
+  if (first[0] !== 'format') throw new RangeError('the snapshot was not written by `machines`')
+  assertFormatVersion('the snapshot of the machines', first[1], readableFormats)
+}
+
+/** @throws RaftError (`ERR_UNSUPPORTED_FORMAT`) if the record has another type, or there is no machine yet */
+function addRowsOrEvents(to: StoredMachine | null, record: SnapshotRecord, attachments: Uint8Array[]): void {
+  if (to !== null && (record[0] === 'rows' || record[0] === 'staged')) {
+    const [type, table, rows] = record
+    const store = type === 'rows' ? to.store : (to.staged ??= new Store())
+    store.apply(rows.map(([key, row]) => [table, key, fromReference(row, attachments)]))
+  } else if (to !== null && record[0] === 'events') {
+    for (const event of record[1])
+      to.events.push(convertData(event, (data) => fromReference(data, attachments)))
+  } else {
+    const type = describeValue(record[0])
+    throw unsupportedFormatError(`Cannot restore the machines: their snapshot has the unknown record ${type}`)
   }
 }
