@@ -17,11 +17,15 @@ export type Row = readonly [term: number, offsetMs: number, totalMs: number, ...
 /**
  * - `steppedMs` is the sum of the offset's changes that were no downtime. While it is negative, the clocks
  *   may be behind, and growth of the offset first counts as their correction.
- * - `doubtMs` is set if a timer may be from that time. Clocks that start behind hide the preceding outage
- *   until their correction, and that outage must not count for such a timer. This much more is therefore
- *   ignored.
+ * - `hiddenOutageMs` is subtracted from the next downtime, so that a timer does not fire early.
+ *
+ * Suppose that after an outage of 10 s, the members start with clocks that are 60 s behind. That looks like a
+ * step of -50 s, without downtime. A restart with corrected clocks adds 60 s to the offset, and only then do
+ * the 10 s appear as downtime. A timer that was set between the two starts would fire 10 s early. The length
+ * of such an outage is unknown, so a write that may set a timer while `steppedMs` is negative assumes that it
+ * is as long as the step, here 50 s.
  */
-type Steps = readonly [steppedMs?: number, doubtMs?: number]
+type Steps = readonly [steppedMs?: number, hiddenOutageMs?: number]
 type Reading = { readonly elapsed: number; readonly writes: readonly Write[] }
 
 /** What a process knows when it compares its clocks with the {@link Row}. */
@@ -38,14 +42,14 @@ export interface Observation {
 /**
  * The next {@link Row}, apart from its term and offset. The first case that applies decides:
  *
- * | Case        | Situation                                                | Adds downtime | Steps          |
- * |-------------|----------------------------------------------------------|---------------|----------------|
- * | `first`     | There is no row                                          | No            | None           |
- * | `current`   | The row has this term and offset, and needs no new doubt | No            | Not written    |
- * | `behind`    | In sum, the clocks have stepped back                     | No            | Sum and doubt  |
- * | `restarted` | The cluster may have stopped since the row               | Yes           | None           |
- * | `ahead`     | In sum, the clocks have stepped forward while it ran     | No            | Sum            |
- * | `level`     | The steps cancel out, or only the term has changed       | No            | None           |
+ * | Case        | Situation                                                | Adds downtime | Steps       |
+ * |-------------|----------------------------------------------------------|---------------|-------------|
+ * | `first`     | There is no row                                          | No            | None        |
+ * | `current`   | The row has this term and offset, and protects any timer | No            | Not written |
+ * | `behind`    | In sum, the clocks have stepped back                     | No            | Both        |
+ * | `restarted` | The cluster may have stopped since the row               | Yes           | None        |
+ * | `ahead`     | In sum, the clocks have stepped forward while it ran     | No            | `steppedMs` |
+ * | `level`     | The steps cancel out, or only the term has changed       | No            | None        |
  */
 export interface Decision {
   readonly case: 'first' | 'current' | 'behind' | 'restarted' | 'ahead' | 'level'
@@ -111,24 +115,24 @@ export class ExpiryClock {
 export function decideDowntime(row: Row | undefined, now: Observation): Decision {
   if (row === undefined) return { case: 'first', totalMs: 0, steps: [] }
 
-  const [recordedTerm, recordedOffsetMs, totalMs, steppedMs = 0, doubtMs = 0] = row
+  const [recordedTerm, recordedOffsetMs, totalMs, steppedMs = 0, hiddenOutageMs = 0] = row
   const changeMs = now.offsetMs - recordedOffsetMs
   const isSameTerm = recordedTerm === now.term
-  const needsDoubt = now.setsTimer && doubtMs < -steppedMs
-  if (isSameTerm && Math.abs(changeMs) <= toleranceMs && !needsDoubt)
+  const mayFireEarly = now.setsTimer && hiddenOutageMs < -steppedMs
+  if (isSameTerm && Math.abs(changeMs) <= toleranceMs && !mayFireEarly)
     return { case: 'current', totalMs, steps: [] }
 
   // A step back that undoes a step forward of the same term is a correction. Any other may be an error.
   const sumMs = (isSameTerm ? steppedMs : Math.min(0, steppedMs)) + changeMs
   if (sumMs < -toleranceMs)
-    return { case: 'behind', totalMs, steps: [sumMs, Math.max(doubtMs, now.setsTimer ? -sumMs : 0)] }
+    return { case: 'behind', totalMs, steps: [sumMs, Math.max(hiddenOutageMs, now.setsTimer ? -sumMs : 0)] }
 
   // This process knows the leader of the current term, even if `firstTerm` does not reflect that yet.
   const mayHaveStopped = Math.min(now.term, now.firstTerm) > recordedTerm
   // A key may have been written at an offset up to the tolerance above the recorded one. The tolerance is
   // subtracted, so that such a key does not expire early.
-  if (mayHaveStopped)
-    return { case: 'restarted', totalMs: totalMs + Math.max(0, sumMs - doubtMs - toleranceMs), steps: [] }
+  const downtimeMs = Math.max(0, sumMs - hiddenOutageMs - toleranceMs)
+  if (mayHaveStopped) return { case: 'restarted', totalMs: totalMs + downtimeMs, steps: [] }
 
   if (sumMs > toleranceMs) return { case: 'ahead', totalMs, steps: [sumMs] }
   return { case: 'level', totalMs, steps: [] }

@@ -7,7 +7,7 @@ import {
 } from '../../../src/machines/data/expiry.ts'
 
 /** Each row below is from term 5, with the offset 10,000 and 700 ms of downtime. */
-const row = (...steps: [steppedMs?: number, doubtMs?: number]): Row => [5, 10_000, 700, ...steps]
+const row = (...steps: [steppedMs?: number, hiddenOutageMs?: number]): Row => [5, 10_000, 700, ...steps]
 
 /** The observations of the row's leader, of a successor that has kept running, and after a restart. */
 const leader = (changeMs: number): Observation => ({
