@@ -24,6 +24,8 @@ const stalenessCheckMs = 500
 /** A batch of up to `eventWindow` arrives before even a fast consumer runs. */
 const maxQueuedCharacters = 2 * eventWindow
 
+type QueuedEvent = [event: PushedEvent, isLast: boolean]
+
 /** The parts of the client that its watchers use. */
 export interface RemoteSource {
   readonly clock: Clock
@@ -38,7 +40,7 @@ export class RemoteWatcher extends BaseWatcher<Watched<unknown>> {
   readonly #definition: EventVersions
   readonly #subscriber: Subscriber
   readonly #failsIfStale: boolean
-  readonly #queue: [event: PushedEvent, isLast: boolean][] = []
+  readonly #queue: QueuedEvent[] = []
   #queuedCharacters = 0
   #isPaused = false
   #position: string | undefined
@@ -114,27 +116,21 @@ export class RemoteWatcher extends BaseWatcher<Watched<unknown>> {
 
   /** Yields the first queued event, or waits for one. A failed conversion ends the stream before its event. */
   async next(): Promise<IteratorResult<Watched<unknown>>> {
-    while (!this.ended.aborted) {
-      const item = this.#queue.shift()
-      if (item === undefined) await this.#wait()
-      else {
-        const [event, isLast] = item
-        const [position, data, version, row] = event
-        this.#queuedCharacters -= lengthOf(event)
-        // A paused watcher resumes after the last event that it has received.
-        if (this.#isPaused && this.#queue.length === 0) this.#subscribe({ after: position })
-        try {
-          const revision = revisionAt(position)
-          const watched = { event: eventOf({ data, row }), position, revision, isLast, version }
-          const value = convertEvent(this.#definition, watched)
-          this.#position = this.#queue.length === 0 ? (this.#progress ?? position) : position
-          return { done: false, value }
-        } catch (error) {
-          this.end(error)
-        }
-      }
+    while (!this.ended.aborted && this.#queue.length === 0) await this.#wait()
+    if (this.ended.aborted) return this.finalResult()
+
+    const [[position, data, version, row], isLast] = this.#dequeue()
+    try {
+      const revision = revisionAt(position)
+      const watched = { event: eventOf({ data, row }), position, revision, isLast, version }
+      const value = convertEvent(this.#definition, watched)
+      // The position moves only after the conversion, so that it stays before an event that fails.
+      this.#position = this.#queue.length === 0 ? (this.#progress ?? position) : position
+      return { done: false, value }
+    } catch (error) {
+      this.end(error)
+      return this.finalResult()
     }
-    return this.finalResult()
   }
 
   #subscribe(start: Start): void {
@@ -152,6 +148,15 @@ export class RemoteWatcher extends BaseWatcher<Watched<unknown>> {
     this.#progress = null
     this.#queuedCharacters += lengthOf(event)
     this.notify()
+  }
+
+  /** Removes the first event. If no other is queued, a paused watcher subscribes again, after that event. */
+  #dequeue(): QueuedEvent {
+    const [event, isLast] = this.#queue.shift() as QueuedEvent
+    const [position] = event
+    this.#queuedCharacters -= lengthOf(event)
+    if (this.#isPaused && this.#queue.length === 0) this.#subscribe({ after: position })
+    return [event, isLast]
   }
 
   /** Waits for a change while the queue is empty, or ends the stream if the watcher has failed. */
