@@ -63,13 +63,9 @@ export function assertVersion(option: string, version: number): void {
     throw new OptionsError(option, `an integer from 1 to ${maxVersion}`, version, numberingFix)
 }
 
-/** @throws OptionsError unless the key of `migrations` is a version after the first */
+/** @throws OptionsError unless the key of `migrations` is a version above 1 */
 export function assertMigrationKey(key: string): void {
   if (isVersion(Number(key)) && Number(key) > 1) return
-  throw new OptionsError(
-    'migrations',
-    `an object whose keys are integers from 2 to ${maxVersion}`,
-    key,
-    numberingFix,
-  )
+  const expected = `an object whose keys are integers from 2 to ${maxVersion}`
+  throw new OptionsError('migrations', expected, key, numberingFix)
 }

@@ -62,7 +62,11 @@ export function isMigrating(instance: Instance, rows: Rows, activeVersion: numbe
 }
 
 /** Returns the migration, up to `activeVersion`, that this process would run now as the leader. */
-export function dueMigration(instance: Instance, store: Store, activeVersion: number): VersionedMigration | null {
+export function dueMigration(
+  instance: Instance,
+  store: Store,
+  activeVersion: number,
+): VersionedMigration | null {
   const next = nextMigration(instance.machine, store, activeVersion)
   if (next === null) return null
   if (!instance.isServable && hasCause(instance.assess(store), 'conflict', 'early-field')) return null
