@@ -179,8 +179,8 @@ export class Applier {
   }
 
   /**
-   * Whether the first version of the cluster is in effect. Requests wait for that. The identity
-   * records that version before its activation is applied, so until then the identity is ahead of the state.
+   * Whether the first version of the cluster is in effect. Requests wait for that. The identity stores that
+   * version before its activation is applied, so until then the identity is ahead of the state.
    */
   get isInitialized(): boolean {
     return !exceeds(this.#identity, this.#published)

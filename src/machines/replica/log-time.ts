@@ -89,7 +89,7 @@ export class LogTime {
     const { clock } = config
     const proposedAt = clock.now()
     this.#proposedAt.latest = proposedAt
-    // This command replaces a failed one. The end of that one's pause would reset `latest`.
+    // If an earlier command has failed, the end of its pause would reset `latest`.
     this.#cancelPause?.()
     // The proposal is deferred, because the query runs within a pass of the node.
     await nextTurn(clock)
