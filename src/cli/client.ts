@@ -15,7 +15,7 @@ import { addressesOf, parseAddress } from '../transport/tcp/address.ts'
 import { requestAdmin } from '../transport/tcp/admin-stream.ts'
 import { TransportContext } from '../transport/tcp/context.ts'
 import { connectionError } from '../transport/tcp/errors.ts'
-import { resolveTcpOptions } from '../transport/tcp/options.ts'
+import { defaultCluster, resolveTcpOptions } from '../transport/tcp/options.ts'
 import type { Values } from './command.ts'
 import { parseEndpoints, parseTimeoutMs, readCredentials, settingsOf } from './connection-settings.ts'
 import { CommandError, exitCodes, fromFailure, toCommandError, toReadError } from './errors.ts'
@@ -64,7 +64,7 @@ export class Client {
     this.#timeoutMs = parseTimeoutMs(setting('timeout'))
     this.#context = new TransportContext(
       resolveTcpOptions({
-        cluster: setting('cluster') ?? 'quorate',
+        cluster: setting('cluster') ?? defaultCluster,
         listen: { port: 0 },
         connectTimeoutMs: this.#timeoutMs ?? statusTimeoutMs,
         ...readCredentials(setting, env),

@@ -4,9 +4,10 @@ import { OptionsError, redacted } from '../../base/errors.ts'
 import { isObject } from '../../base/validate.ts'
 import type { Log } from '../../common/diagnostics/logger.ts'
 import type { ClusterTransport } from '../../transport/cluster-transport.ts'
+import { defaultCluster } from '../../transport/tcp/options.ts'
 import { TcpTransport } from '../../transport/tcp/tcp-transport.ts'
 import { TlsLoader } from '../../transport/tcp/tls-files.ts'
-import { defaultCluster, type DirectoryOptions, withAdvanced } from './directory.ts'
+import { type DirectoryOptions, withAdvanced } from './directory.ts'
 import {
   hasRemoteAddress,
   isRemoteAddress,

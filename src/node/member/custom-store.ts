@@ -12,8 +12,8 @@ import { type FileSteps, makeDirectory, runAsync } from '../../storage/fs/steps.
 import { toWalError } from '../../storage/fs/wal-error.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import { hasLog } from '../../storage/wal/adjacent-log.ts'
-import { checkCluster, checkName } from '../../transport/tcp/options.ts'
-import { defaultCluster, type DirectoryOptions } from './directory.ts'
+import { checkCluster, checkName, defaultCluster } from '../../transport/tcp/options.ts'
+import { type DirectoryOptions, logPathOf } from './directory.ts'
 import { checkDirectory, checkStorage } from './persistence.ts'
 import { replacedDataIn } from './replaced-data.ts'
 import type { MemberStore } from './store.ts'
@@ -77,7 +77,7 @@ function recordClusterName({ tasks, core, identity }: StartedNode, cluster: stri
 
 /** @throws OptionsError if the directory has a log, whose data the member would ignore */
 function* prepareDirectory(path: string): FileSteps {
-  if ((yield* hasLog(path)) || (yield* hasLog(`${path}/raft`))) {
+  if ((yield* hasLog(path)) || (yield* hasLog(logPathOf(path)))) {
     const fix = 'To continue on that log, omit `storage`. Otherwise pass another directory'
     throw new OptionsError('directory', 'a directory without a log, because `storage` is set', path, fix)
   }

@@ -5,8 +5,9 @@ import { OptionsError, redacted } from '../../base/errors.ts'
 import { isObject } from '../../base/validate.ts'
 import { withoutFix } from '../../common/api/errors.ts'
 import { WalError } from '../../storage/fs/wal-error.ts'
+import { logSubdirectory } from '../../storage/wal/adjacent-log.ts'
 import { type WalOptions, WalStorage } from '../../storage/wal/index.ts'
-import { checkCluster, checkName } from '../../transport/tcp/options.ts'
+import { checkCluster, checkName, defaultCluster } from '../../transport/tcp/options.ts'
 
 /** Identifies a member and its data. */
 export interface DirectoryOptions {
@@ -29,9 +30,12 @@ export interface DirectoryOptions {
   readonly wal?: Omit<WalOptions, 'directory' | 'cluster' | 'node' | 'onWarning'> | undefined
 }
 
-export const defaultCluster = 'quorate'
-
 export const directoryOptionNames: readonly string[] = ['name', 'directory', 'cluster', 'wal']
+
+/** Returns the directory of the log in the data directory of a member. */
+export function logPathOf(directory: string): string {
+  return join(directory, logSubdirectory)
+}
 
 /** Validates the options without accessing the disk. */
 export function toWalOptions({
@@ -49,7 +53,7 @@ export function toWalOptions({
       directory,
       "Pass the member's data directory, or a `storage`",
     )
-  return withAdvanced('wal', wal, { directory: join(resolve(directory), 'raft'), cluster, node: name })
+  return withAdvanced('wal', wal, { directory: logPathOf(resolve(directory)), cluster, node: name })
 }
 
 /** Adds advanced options to the derived ones, which they must not replace. */

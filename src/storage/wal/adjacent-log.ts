@@ -9,11 +9,14 @@ import { type FileSteps, listDirectory } from '../fs/steps.ts'
 import { errorCode, toWalError } from '../fs/wal-error.ts'
 import { parseSequence } from './format.ts'
 
+/** Where the log lies in the directory of a member. */
+export const logSubdirectory = 'raft'
+
 /** @throws OptionsError if `directory` has no log, but there is one a level above or below it */
 export function* assertNoAdjacentLog(directory: string): FileSteps {
   if (yield* hasLog(directory)) return
-  const parents = basename(directory) === 'raft' ? [dirname(directory)] : []
-  for (const other of [`${directory}/raft`, ...parents]) {
+  const parents = basename(directory) === logSubdirectory ? [dirname(directory)] : []
+  for (const other of [`${directory}/${logSubdirectory}`, ...parents]) {
     if (!(yield* hasLog(other))) continue
     throw new OptionsError(
       'directory',
