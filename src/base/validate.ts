@@ -95,6 +95,11 @@ export function withDefaults<
   return resolved as WithDefaults<Options, Defaults>
 }
 
+/** Returns the names of all `Options`. Unlike an array, `table` does not compile if it omits one. */
+export function namesOf<Options>(table: Record<keyof Options, true>): readonly string[] {
+  return Object.keys(table)
+}
+
 /** Throws unless `value` is an object whose properties are all among `names`. `path` names it in errors. */
 export function assertKnownOptions(path: string, value: unknown, names: readonly string[]): void {
   if (!isObject(value)) throw new OptionsError(path, 'an object', value)

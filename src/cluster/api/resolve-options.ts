@@ -8,6 +8,7 @@ import {
   assertMethods,
   assertPositive,
   missingMethods,
+  namesOf,
   withDefaults,
 } from '../../base/validate.ts'
 import { type AnyStateMachine, durableMethods } from '../../common/api/state-machine.ts'
@@ -97,10 +98,6 @@ const defaults = () => ({
   clock: systemClock,
   random: systemRandom,
 })
-
-export function nodeOptionNames(): readonly string[] {
-  return Object.keys(defaults())
-}
 
 /** Applies defaults and validates the options. Throws {@link OptionsError}. */
 export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
@@ -223,7 +220,7 @@ function assertVersions(machine: AnyStateMachine): void {
 }
 
 function resolveCodecs(codecs: Partial<Codecs<unknown, unknown>>): Codecs<unknown, unknown> {
-  assertKnownOptions('codecs', codecs, ['command', 'result'])
+  assertKnownOptions('codecs', codecs, namesOf<typeof codecs>({ command: true, result: true }))
   const { command = jsonCodec(), result = jsonCodec() } = codecs
   assertMethods('codecs.command', command, ['encode', 'decode'])
   assertMethods('codecs.result', result, ['encode', 'decode'])
@@ -278,18 +275,20 @@ function resolveSnapshotPolicy(input: SnapshotPolicy | false): Defined<SnapshotP
   return policy
 }
 
+const raftOptionNames = namesOf<NonNullable<AnyOptions['raft']>>({
+  preVote: true,
+  checkQuorum: true,
+  maxSizePerMsg: true,
+  maxInflightMsgs: true,
+  maxInflightBytes: true,
+  priority: true,
+  trace: true,
+  invariants: true,
+})
+
 /** Applies the defaults of the `raft` option. RawNode validates most of the values. */
 function resolveRaftOptions(raft: NonNullable<AnyOptions['raft']>, maxMessageBytes: number) {
-  assertKnownOptions('raft', raft, [
-    'preVote',
-    'checkQuorum',
-    'maxSizePerMsg',
-    'maxInflightMsgs',
-    'maxInflightBytes',
-    'priority',
-    'trace',
-    'invariants',
-  ])
+  assertKnownOptions('raft', raft, raftOptionNames)
   if (raft.trace !== undefined && typeof raft.trace !== 'function')
     throw new OptionsError('raft.trace', 'a function', raft.trace)
   const maxSizePerMsg = Math.min(raft.maxSizePerMsg ?? MIB, Math.floor(maxMessageBytes / 2))

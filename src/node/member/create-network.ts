@@ -8,13 +8,8 @@ import { defaultCluster } from '../../transport/tcp/options.ts'
 import { TcpTransport } from '../../transport/tcp/tcp-transport.ts'
 import { TlsLoader } from '../../transport/tcp/tls-files.ts'
 import { type DirectoryOptions, withAdvanced } from './directory.ts'
-import {
-  hasRemoteAddress,
-  isRemoteAddress,
-  type NetworkOptions,
-  resolveAddresses,
-  tcpOptionNames,
-} from './network.ts'
+import { hasRemoteAddress, isRemoteAddress, type NetworkOptions, resolveAddresses } from './network.ts'
+import { optionsOf } from './options.ts'
 import { PortlessTransport } from './portless-transport.ts'
 import type { MemberStore } from './store.ts'
 
@@ -46,9 +41,9 @@ export async function createNetwork(
     if (!isObject(custom)) throw new OptionsError('transport', 'a transport or a function', custom)
     // A port beside that transport would not learn which certificates the cluster has revoked.
     for (const option of listen === undefined
-      ? tcpOptionNames
+      ? optionsOf('tcp')
       : (['advertise', 'tls', 'permissions'] as const))
-      if (options[option] !== undefined)
+      if (Reflect.get(options, option) !== undefined)
         throw new OptionsError(option, 'omitted with `transport`', redacted, tcpOnlyFix)
     if (listen === undefined) return { transport: custom, isRemote: hasRemoteAddress(options, custom) }
   }

@@ -30,8 +30,6 @@ export interface DirectoryOptions {
   readonly wal?: Omit<WalOptions, 'directory' | 'cluster' | 'node' | 'onWarning'> | undefined
 }
 
-export const directoryOptionNames: readonly string[] = ['name', 'directory', 'cluster', 'wal']
-
 /** Returns the directory of the log in the data directory of a member. */
 export function logPathOf(directory: string): string {
   return join(directory, logSubdirectory)

@@ -124,18 +124,6 @@ export interface NetworkOptions {
   readonly transport?: ClusterTransport | ((tcp: ClusterTransport) => ClusterTransport) | undefined
 }
 
-/** The options that only the TCP transport uses. */
-export const tcpOptionNames = [
-  'listen',
-  'advertise',
-  'secret',
-  'tls',
-  'permissions',
-  'insecure',
-  'admin',
-  'tcp',
-] as const
-
 /** An address, with the option that it came from. */
 interface Setting extends PeerAddress {
   readonly option: string

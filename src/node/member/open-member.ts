@@ -1,19 +1,14 @@
 /** Opens the log and the transport of a node, and closes them when it stops or fails to start. */
 
-import { OptionsError, unknownOptionError, redacted } from '../../base/errors.ts'
+import { OptionsError } from '../../base/errors.ts'
 import { isObject } from '../../base/validate.ts'
-import { integrationOf } from '../../cluster/api/integration.ts'
-import { internalsOf, withInternals } from '../../cluster/api/internals.ts'
-import type { RaftNodeOptions } from '../../cluster/api/options.ts'
-import { nodeOptionNames, resolveNodeOptions } from '../../cluster/api/resolve-options.ts'
 import type { Embedding } from '../../cluster/operations/start.ts'
 import { RaftNode } from '../../cluster/raft-node.ts'
 import { isDurable } from '../../common/api/state-machine.ts'
 import { createLog, type Log } from '../../common/diagnostics/logger.ts'
 import { systemClock } from '../../common/time/clock.ts'
 import { machineNamesOf } from '../../machines/machine-set.ts'
-import { MemStorage } from '../../storage/mem-storage.ts'
-import type { ClusterTransport } from '../../transport/cluster-transport.ts'
+import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import { reportFailingLinks } from '../admin/failing-links.ts'
 import type { MemberHandle } from '../admin/member-handle.ts'
 import { AdminService } from '../admin/service.ts'
@@ -23,21 +18,8 @@ import { serveClients } from '../clients/serve-clients.ts'
 import { createNetwork } from './create-network.ts'
 import { customStore } from './custom-store.ts'
 import { directoryStore } from './directory-store.ts'
-import { type DirectoryOptions, directoryOptionNames } from './directory.ts'
-import { defaultMaxDataBytes } from './heap.ts'
-import { type NetworkOptions, tcpOptionNames } from './network.ts'
+import { checkOptionNames, type MemberOptions, toNodeOptions } from './options.ts'
 import type { MemberStore } from './store.ts'
-
-type NodeOptions = RaftNodeOptions<never, unknown, never, unknown>
-
-export type MemberOptions = DirectoryOptions &
-  NetworkOptions &
-  Omit<NodeOptions, 'storage' | 'transport'> & {
-    readonly storage?: NodeOptions['storage'] | undefined
-    readonly disposable?: boolean | undefined
-  }
-
-const excluded = new Set(['id', 'bootstrap', 'name', 'random'])
 
 export async function openMember(options: MemberOptions): Promise<RaftNode<never, unknown, never, unknown>> {
   checkOptionNames(options)
@@ -62,10 +44,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
   const { transport } = network
 
   // Invalid options must not leave a directory behind, so they are checked before the log is opened.
-  const startOptions = toStartOptions(options, transport)
-  const { effects } = integrationOf(options.stateMachine)
-  const maxDataBytes =
-    options.maxDataBytes ?? (effects === null ? undefined : defaultMaxDataBytes(effects.maxHistoryBytes()))
+  const nodeOptions = toNodeOptions(options, transport)
 
   if (typeof disposable !== 'boolean') throw new OptionsError('disposable', 'a boolean', disposable)
   const warning = disposable ? null : store.checkPersistence(network.isRemote)
@@ -91,7 +70,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     }
   }
 
-  const start = (storage: NodeOptions['storage'], ofStore: Embedding) => {
+  const start = (storage: AsyncStorage | Storage, ofStore: Embedding) => {
     const embedding: Embedding = {
       ...ofStore,
       startsRevisionsFromTime: true,
@@ -101,7 +80,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
         ofStore.onStarted(node)
       },
     }
-    return RaftNode.embed({ ...startOptions, maxDataBytes, storage, onStopped: closeAndNotify }, embedding)
+    return RaftNode.embed({ ...nodeOptions, storage, onStopped: closeAndNotify }, embedding)
   }
 
   network.watchTls?.(closing.signal)
@@ -126,72 +105,6 @@ function createStore(options: MemberOptions, log: Log): MemberStore {
   return directoryStore(options, { isInitialMember: Object.hasOwn(members ?? {}, name), hasOnDiskState }, log)
 }
 
-/**
- * Returns a copy that lets the caller reuse its object while the node is still starting. A spread would lose
- * the options that are inherited or are getters of a class, such as `secret`.
- */
-export function copyOptions(options: unknown): unknown {
-  if (!isObject(options)) return options
-  const values = options as Record<string, unknown>
-  const names = new Set(
-    [...memberOptionNames(), 'machines', 'droppedNames'].filter((name) => values[name] !== undefined),
-  )
-  // Unknown options are copied too, so that they are refused.
-  for (const name in options) names.add(name)
-  const copy = Object.fromEntries([...names].map((name) => [name, copyOption(name, values[name])]))
-  return { ...copy, ...withInternals(internalsOf(options)) }
-}
-
-/** The options that are objects of further options. Other objects, such as a logger, keep their identity. */
-const optionGroups = new Set([
-  'members',
-  'wal',
-  'tcp',
-  'tcp.backoff',
-  'autopilot',
-  'snapshots',
-  'codecs',
-  'raft',
-])
-
-/** The options that are lists. A state machine can be an array too, and must keep its identity. */
-const optionLists = new Set(['join', 'secret'])
-
-function copyOption(path: string, value: unknown): unknown {
-  if (optionLists.has(path) && Array.isArray(value)) return [...(value as unknown[])]
-  // A Map is left to be refused. Its copy would be an empty object, which is valid.
-  if (!optionGroups.has(path) || !isObject(value) || Symbol.iterator in value) return value
-
-  const copy: Record<string, unknown> = {}
-  for (let owner: object | null = value; owner !== null; owner = Reflect.getPrototypeOf(owner)) {
-    // The getters of Object.prototype are not options. Examples are `__proto__` and chai's `should`.
-    const isRoot = Reflect.getPrototypeOf(owner) === null
-    for (const [name, property] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
-      const isOption = property.enumerable === true || ('get' in property && !isRoot)
-      if (isOption) copy[name] = copyOption(`${path}.${name}`, Reflect.get(value, name))
-    }
-  }
-  return copy
-}
-
-function memberOptionNames(): readonly string[] {
-  return [
-    ...directoryOptionNames,
-    'disposable',
-    ...tcpOptionNames,
-    ...nodeOptionNames().filter((name) => !excluded.has(name)),
-  ]
-}
-
-function checkOptionNames(options: MemberOptions): void {
-  const optionNames = memberOptionNames()
-  if (!isObject(options))
-    throw new OptionsError('options', 'an object', options, 'Pass at least { name, directory, stateMachine }')
-  // The value is omitted because the option may be a misspelled `secret`.
-  for (const option in options)
-    if (!optionNames.includes(option)) throw unknownOptionError(option, optionNames, redacted)
-}
-
 /** @throws OptionsError if the option `permissions` is invalid, or would protect nothing */
 function toPermissionTable(options: MemberOptions): PermissionTable | null {
   const { permissions, tls, stateMachine, transport } = options
@@ -203,16 +116,4 @@ function toPermissionTable(options: MemberOptions): PermissionTable | null {
     throw new OptionsError('permissions', 'passed together with `tls`', permissions, fix)
   }
   return new PermissionTable(permissions, machineNamesOf(stateMachine))
-}
-
-/** Returns the options that are passed on to `RaftNode`, and throws if one of them is invalid. */
-function toStartOptions(options: MemberOptions, transport: ClusterTransport): Omit<NodeOptions, 'storage'> {
-  const shared = Object.entries(options).filter(([option]) => nodeOptionNames().includes(option))
-  const internals = withInternals(internalsOf(options))
-  const startOptions = { ...Object.fromEntries(shared), ...internals, transport } as Omit<
-    NodeOptions,
-    'storage'
-  >
-  resolveNodeOptions({ ...startOptions, storage: options.storage ?? new MemStorage() })
-  return startOptions
 }
