@@ -1,14 +1,20 @@
 /** Creates the transports of a member, without starting them. */
 
 import { OptionsError, redacted } from '../../base/errors.ts'
-import { isObject } from '../../base/validate.ts'
 import type { Log } from '../../common/diagnostics/logger.ts'
 import type { ClusterTransport } from '../../transport/cluster-transport.ts'
-import { defaultCluster } from '../../transport/tcp/options.ts'
+import { defaultCluster, type TcpOptions } from '../../transport/tcp/options.ts'
 import { TcpTransport } from '../../transport/tcp/tcp-transport.ts'
 import { TlsLoader } from '../../transport/tcp/tls-files.ts'
 import { type DirectoryOptions, withAdvanced } from './directory.ts'
-import { hasRemoteAddress, isRemoteAddress, type NetworkOptions, resolveAddresses } from './network.ts'
+import {
+  type Addresses,
+  hasRemoteAddress,
+  isRemoteAddress,
+  type NetworkOptions,
+  parseAdminAddress,
+  resolveAddresses,
+} from './network.ts'
 import { optionsOf } from './options.ts'
 import { PortlessTransport } from './portless-transport.ts'
 import type { MemberStore } from './store.ts'
@@ -28,25 +34,14 @@ interface Network {
   readonly watchTls?: (signal: AbortSignal) => void
 }
 
-export async function createNetwork(
-  options: NetworkOptions & Pick<DirectoryOptions, 'name' | 'cluster'>,
-  store: Pick<MemberStore, 'recordedPeers'>,
-  log: Log,
-  attachServices: (transport: TcpTransport) => void,
-): Promise<Network> {
-  const { name, cluster = defaultCluster } = options
-  const { members, listen, advertise, secret, tls, insecure, tcp = {}, transport: custom } = options
-  const isReplaced = custom !== undefined && typeof custom !== 'function'
-  if (isReplaced) {
-    if (!isObject(custom)) throw new OptionsError('transport', 'a transport or a function', custom)
-    // A port beside that transport would not learn which certificates the cluster has revoked.
-    for (const option of listen === undefined
-      ? optionsOf('tcp')
-      : (['advertise', 'tls', 'permissions'] as const))
-      if (Reflect.get(options, option) !== undefined)
-        throw new OptionsError(option, 'omitted with `transport`', redacted, tcpOnlyFix)
-    if (listen === undefined) return { transport: custom, isRemote: hasRemoteAddress(options, custom) }
-  }
+type Options = NetworkOptions & Pick<DirectoryOptions, 'name' | 'cluster'>
+type Store = Pick<MemberStore, 'recordedPeers'>
+
+/** Creates the network of a member that reaches its peers over TCP, which the option `transport` may wrap. */
+export async function tcpNetwork(options: Options, store: Store, log: Log): Promise<Network> {
+  const { name, cluster = defaultCluster, members, listen, advertise, secret, tls, transport: wrap } = options
+  if (wrap !== undefined && typeof wrap !== 'function')
+    throw new OptionsError('transport', 'a transport or a function', wrap)
 
   // Created before the first await, after which the caller may have changed `tls`.
   const tlsLoader = tls === undefined ? null : new TlsLoader(tls, cluster, name)
@@ -60,8 +55,50 @@ export async function createNetwork(
     )
   }
 
+  const tcp = createTcp(options, addresses, await tlsLoader?.load(), log)
+  // The addresses may have come from a missing environment variable, so that each server would run alone.
+  if (addresses === null && (secret ?? tls) !== undefined) {
+    const option = secret === undefined ? 'tls' : 'secret'
+    const fix = `Pass \`members\` or \`listen\`. For a node that runs alone and opens no port, omit \`${option}\``
+    throw new OptionsError(option, 'omitted on a node without any address', redacted, fix)
+  }
+  return {
+    transport: wrap === undefined ? tcp : wrap(tcp),
+    tcp,
+    isRemote: [addresses?.listen, addresses?.advertise].some(isRemoteAddress),
+    watchTls: (signal) => void tlsLoader?.watch((credentials) => tcp.setTls(credentials), log, signal),
+  }
+}
+
+/** Creates the network of a member whose `transport` replaces TCP. `listen` adds a port beside it. */
+export async function customNetwork(
+  transport: ClusterTransport,
+  options: Options,
+  store: Store,
+  log: Log,
+): Promise<Network> {
+  // A port beside that transport would not learn which certificates the cluster has revoked.
+  const refused = options.listen === undefined ? optionsOf('tcp') : ['advertise', 'tls', 'permissions']
+  const option = refused.find((name) => Reflect.get(options, name) !== undefined)
+  if (option !== undefined) throw new OptionsError(option, 'omitted with `transport`', redacted, tcpOnlyFix)
+  if (options.listen === undefined) return { transport, isRemote: hasRemoteAddress(options, transport) }
+
+  // As with TCP, the storage of another member is refused before the options of the port are checked.
+  await store.recordedPeers()
+  const listen = parseAdminAddress(options.listen)
+  const adminPort = createTcp(options, { listen }, undefined, log)
+  return { transport, adminPort, isRemote: isRemoteAddress(listen) || hasRemoteAddress(options, transport) }
+}
+
+function createTcp(
+  options: Options,
+  addresses: Addresses | null,
+  tls: TcpOptions['tls'],
+  log: Log,
+): TcpTransport {
+  const { name, cluster = defaultCluster, secret, insecure, tcp = {} } = options
   const Transport = addresses === null ? PortlessTransport : TcpTransport
-  const transport = new Transport({
+  return new Transport({
     // Nodes send snapshots in requests, so only a hostile peer would make the transport buffer a MsgSnap.
     maxSnapshotBytes: 0,
     ...withAdvanced('tcp', tcp, {
@@ -70,29 +107,8 @@ export async function createNetwork(
       name,
       secret,
       insecure,
-      tls: await tlsLoader?.load(),
+      tls,
       onError: (error: Error, peer: number | null) => void log('warn', error.message, { err: error, peer }),
     }),
   })
-  // The addresses may have come from a missing environment variable, so that each server would run alone.
-  if (addresses === null && (secret ?? tls) !== undefined) {
-    const option = secret === undefined ? 'tls' : 'secret'
-    const fix = `Pass \`members\` or \`listen\`. For a node that runs alone and opens no port, omit \`${option}\``
-    throw new OptionsError(option, 'omitted on a node without any address', redacted, fix)
-  }
-  attachServices(transport)
-
-  const isRemote = [addresses?.listen, addresses?.advertise].some(isRemoteAddress)
-  if (isReplaced)
-    return {
-      transport: custom,
-      adminPort: transport,
-      isRemote: isRemote || hasRemoteAddress(options, custom),
-    }
-  return {
-    transport: custom === undefined ? transport : custom(transport),
-    tcp: transport,
-    isRemote,
-    watchTls: (signal) => void tlsLoader?.watch((credentials) => transport.setTls(credentials), log, signal),
-  }
 }

@@ -124,6 +124,8 @@ export interface NetworkOptions {
   readonly transport?: ClusterTransport | ((tcp: ClusterTransport) => ClusterTransport) | undefined
 }
 
+export type Addresses = Pick<TcpOptions, 'listen' | 'advertise'>
+
 /** An address, with the option that it came from. */
 interface Setting extends PeerAddress {
   readonly option: string
@@ -140,10 +142,7 @@ export async function resolveAddresses(
   name: string,
   options: NetworkOptions,
   recordedPeers: readonly string[] | null,
-): Promise<Pick<TcpOptions, 'listen' | 'advertise'> | null> {
-  // The port for clients and the `quorate-raft` command is not published.
-  if (isObject(options.transport)) return { listen: bare(parse('listen', options.listen, false)) }
-
+): Promise<Addresses | null> {
   const peers = parsePeers(options)
   const givenAdvertise =
     options.advertise === undefined
@@ -176,6 +175,11 @@ export async function resolveAddresses(
   }
 
   return { listen: addressToBind(options, listen), advertise: advertise && bare(advertise) }
+}
+
+/** Parses the address of the port for clients and the command. It is not published, so port 0 is refused. */
+export function parseAdminAddress(listen: string): PeerAddress {
+  return bare(parse('listen', listen, false))
 }
 
 export function isRemoteAddress(address: TcpOptions['listen'] | undefined): boolean {

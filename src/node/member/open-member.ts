@@ -1,7 +1,6 @@
 /** Opens the log and the transport of a node, and closes them when it stops or fails to start. */
 
 import { OptionsError } from '../../base/errors.ts'
-import { isObject } from '../../base/validate.ts'
 import type { Embedding } from '../../cluster/operations/start.ts'
 import { RaftNode } from '../../cluster/raft-node.ts'
 import { isDurable } from '../../common/api/state-machine.ts'
@@ -15,7 +14,7 @@ import { AdminService } from '../admin/service.ts'
 import { PermissionTable } from '../clients/permission-table.ts'
 import { Permissions } from '../clients/permissions.ts'
 import { serveClients } from '../clients/serve-clients.ts'
-import { createNetwork } from './create-network.ts'
+import { customNetwork, tcpNetwork } from './create-network.ts'
 import { customStore } from './custom-store.ts'
 import { directoryStore } from './directory-store.ts'
 import { checkOptionNames, type MemberOptions, toNodeOptions } from './options.ts'
@@ -26,10 +25,12 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
   const { name, logger, clock = systemClock, disposable = false, onStopped } = options
   const log = createLog(name, clock, logger)
   const store = createStore(options, log)
-  const table = toPermissionTable(options)
+  const replacement = typeof options.transport === 'object' ? options.transport : null
+  const hasOwnTransport = replacement !== null
+  // `customNetwork` refuses `permissions` with better advice than to add `tls`, which it refuses too.
+  const table = hasOwnTransport ? null : toPermissionTable(options)
   const permissions = table === null ? null : new Permissions(table, name, clock, log)
   const handle: MemberHandle = { member: null, node: null }
-  const hasOwnTransport = isObject(options.transport)
   const settings = {
     permissions: table?.toJSON(),
     warnings: [] as string[],
@@ -37,11 +38,13 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     hasOwnTransport,
   }
   const admin = new AdminService(name, options.admin ?? true, handle, settings, log)
-  const network = await createNetwork(options, store, log, (tcp) => {
-    tcp.setAdminHandler(admin.handler)
-    tcp.setClientHandler(serveClients(handle, tcp, permissions, hasOwnTransport))
-  })
+  const network = await (hasOwnTransport
+    ? customNetwork(replacement, options, store, log)
+    : tcpNetwork(options, store, log))
   const { transport } = network
+  const port = network.tcp ?? network.adminPort
+  port?.setAdminHandler(admin.handler)
+  port?.setClientHandler(serveClients(handle, port, permissions, hasOwnTransport))
 
   // Invalid options must not leave a directory behind, so they are checked before the log is opened.
   const nodeOptions = toNodeOptions(options, transport)
@@ -106,10 +109,8 @@ function createStore(options: MemberOptions, log: Log): MemberStore {
 }
 
 /** @throws OptionsError if the option `permissions` is invalid, or would protect nothing */
-function toPermissionTable(options: MemberOptions): PermissionTable | null {
-  const { permissions, tls, stateMachine, transport } = options
-  // A transport object excludes `tls` too, so `createNetwork` refuses the option with better advice.
-  if (permissions === undefined || isObject(transport)) return null
+function toPermissionTable({ permissions, tls, stateMachine }: MemberOptions): PermissionTable | null {
+  if (permissions === undefined) return null
   if (tls === undefined) {
     const fix =
       'Only a certificate proves the name of a client. See quorate-raft/docs/guide/secure-a-cluster.md#permissions'
