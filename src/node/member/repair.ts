@@ -6,6 +6,12 @@
  * it must not continue under its id (thesis §3.8). It joins under a new one, which it stores beside the
  * directory. The leader commits the removal of the member with the same name before it admits the new one,
  * and only the admission changes the directory. Without a quorum, the data therefore stays where it is.
+ *
+ * Three files let a repair continue after a crash:
+ *
+ * - `raft/MEMBER`, the **record**, names the member's cluster and peers (member-record.ts).
+ * - `raft.repair` holds the record while the directory of the log is being replaced.
+ * - `raft.join` holds the metadata of the new member until its log does.
  */
 
 import { dirname } from 'node:path'
@@ -40,15 +46,26 @@ export interface DirectorySettings {
 /** Starts a node on a log, with `RaftNode.embed`. */
 export type StartNode<Node> = (storage: AsyncStorage, embedding: Embedding) => Promise<Node>
 
+/**
+ * What a log that opens without an error turns out to be:
+ *
+ * - `member`: it has a cluster, and the node resumes.
+ * - `new`: it has never had a cluster, and the node bootstraps or joins one.
+ * - `emptied`: it has no cluster, but a record shows that it had one. The node must not bootstrap another, so
+ *   it rejoins.
+ */
+type LogKind = 'member' | 'new' | 'emptied'
+
 /** The data directory of a member, for one start. The caller closes it, whether or not the start succeeds. */
 export class MemberDirectory {
   readonly #settings: DirectorySettings
-  /** Holds the record while the directory of the WAL is being replaced. */
   readonly #repairFile: string
-  /** Holds the metadata of the new member until its log does. */
   readonly #joinFile: string
+  /** The log that was opened last. A repair closes the corrupt log, and opens another. */
   #storage: Wal | null = null
+  /** The latest intact record. */
   #record: MemberRecord | null = null
+  /** The replacement of the log, for which `close` waits. */
   #replacing: Promise<unknown> = Promise.resolve()
   #hasRepairFile = false
   #hasStartedTransport = false
@@ -63,32 +80,35 @@ export class MemberDirectory {
    * @throws WalError `ERR_WAL_CORRUPT` if the data is corrupt, and the cluster does not replace this member
    */
   async start<Node>(startNode: StartNode<Node>): Promise<Node> {
-    const { name, open } = this.#settings
     const saved = await this.#run(readRecord<Metadata>(this.#joinFile))
-    const joining = typeof saved === 'object' && saved.name === name ? saved : null
-    let damage: unknown = null
+    const interruptedJoin = typeof saved === 'object' && saved.name === this.#settings.name ? saved : null
     try {
-      this.#storage = await open()
-      const metadata = readMetadata(this.#storage, { name })
-      const hasCluster = metadata !== null && metadata.cluster !== null
-      if (hasCluster && metadata.node === joining?.node) await this.#run(this.#finishJoin())
-      const hasRecord = await this.#run(this.#load())
-      // A member that has had a cluster must not bootstrap another, even if a crash has left it with an empty
-      // log.
-      if (hasCluster || !hasRecord) return await startNode(this.#storage, this.#embedding(null))
+      this.#storage = await this.#settings.open()
+      const kind = await this.#examine(this.#storage, interruptedJoin)
+      if (kind !== 'emptied') return await startNode(this.#storage, this.#embedding(null))
     } catch (error) {
       // A transport can start only once, so a node that has started its transport cannot rejoin now. The next
       // start finds the same damage before it starts the transport.
       if (!isCorruption(error) || this.#hasStartedTransport) throw error
-      damage = error
-      await this.#run(this.#load())
+      await this.#run(this.#loadRecord())
+      return this.#rejoin(startNode, interruptedJoin, error)
     }
-    return this.#rejoin(startNode, joining, damage)
+    return this.#rejoin(startNode, interruptedJoin, null)
   }
 
   async close(): Promise<void> {
     await this.#replacing.catch(() => {})
     await this.#storage?.close()
+  }
+
+  /** Classifies an open log, loads the record, and deletes the join file if the log shows the join's end. */
+  async #examine(storage: Wal, interruptedJoin: Metadata | null): Promise<LogKind> {
+    const metadata = readMetadata(storage, { name: this.#settings.name })
+    const hasCluster = metadata !== null && metadata.cluster !== null
+    if (hasCluster && metadata.node === interruptedJoin?.node) await this.#run(this.#deleteJoinFile())
+    const hasRecord = await this.#run(this.#loadRecord())
+    if (hasCluster) return 'member'
+    return hasRecord ? 'emptied' : 'new'
   }
 
   #embedding(rejoin: Rejoin | null): Embedding {
@@ -99,7 +119,7 @@ export class MemberDirectory {
         keepRecordCurrent(
           node,
           () => this.#record,
-          (record) => this.#run(this.#save(record)),
+          (record) => this.#run(this.#saveRecord(record)),
         )
       },
     }
@@ -107,10 +127,14 @@ export class MemberDirectory {
 
   /**
    * Starts the node under a new id.
-   * @param joining - the metadata of an interrupted attempt, if any
-   * @param damage - the error that shows the corruption, or `null` if the log is intact but empty
+   * @param interruptedJoin - the metadata of an earlier attempt, whose id the node keeps
+   * @param damage - the error that shows the corruption, or `null` if the log is `emptied`
    */
-  async #rejoin<Node>(startNode: StartNode<Node>, joining: Metadata | null, damage: unknown): Promise<Node> {
+  async #rejoin<Node>(
+    startNode: StartNode<Node>,
+    interruptedJoin: Metadata | null,
+    damage: unknown,
+  ): Promise<Node> {
     const { path, name, log } = this.#settings
     const record = this.#record
     if (record !== null && record.name !== name) {
@@ -122,14 +146,14 @@ export class MemberDirectory {
     const problem = damage === null ? 'the log is empty after a repair or a loss' : withoutFix(damage)
     log('warn', `rejoining the cluster under a new id: ${problem}`, { err: damage })
     const storage = await pendingLog({
-      metadata: joining,
+      metadata: interruptedJoin,
       save: (metadata) => this.#run(writeRecord(this.#joinFile, metadata)),
       create: (cluster) => {
-        const replaced = this.#replace(cluster, damage !== null)
+        const replaced = this.#replaceLog(cluster, damage !== null)
         this.#replacing = replaced
         return replaced
       },
-      finish: () => this.#run(this.#finishJoin()),
+      finish: () => this.#run(this.#deleteJoinFile()),
     })
 
     const embedding = this.#embedding({
@@ -151,7 +175,7 @@ export class MemberDirectory {
   }
 
   /** Returns the log of the new member, once the cluster has removed the old one. */
-  async #replace(cluster: Cluster, isCorrupt: boolean): Promise<AsyncStorage> {
+  async #replaceLog(cluster: Cluster, isCorrupt: boolean): Promise<AsyncStorage> {
     const { name, log, open } = this.#settings
     const record = { name, cluster, peers: this.#record?.peers ?? [], index: 0 }
     let storage = this.#storage
@@ -162,12 +186,12 @@ export class MemberDirectory {
       storage = await open()
       this.#storage = storage
     }
-    await this.#run(this.#save(record))
+    await this.#run(this.#saveRecord(record))
     return storage
   }
 
   /** Reads the record, and returns whether there is one, even if it is damaged. */
-  *#load(): FileSteps<boolean> {
+  *#loadRecord(): FileSteps<boolean> {
     const current = yield* readRecord(`${this.#settings.path}/${recordFile}`)
     const duringRepair = yield* readRecord(this.#repairFile)
     const records = [current, duringRepair]
@@ -176,13 +200,13 @@ export class MemberDirectory {
     return records.some((record) => record !== 'missing')
   }
 
-  *#save(record: MemberRecord): FileSteps {
+  *#saveRecord(record: MemberRecord): FileSteps {
     yield* writeRecord(`${this.#settings.path}/${recordFile}`, record)
     this.#record = record
     if (this.#hasRepairFile) yield* ignoreFailure({ op: 'remove', path: this.#repairFile })
   }
 
-  *#finishJoin(): FileSteps {
+  *#deleteJoinFile(): FileSteps {
     yield { op: 'remove', path: this.#joinFile }
     yield* syncDirectory(dirname(this.#joinFile))
   }
