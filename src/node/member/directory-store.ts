@@ -1,4 +1,7 @@
-/** Keeps the log of a member in a write-ahead log in its directory. */
+/**
+ * Keeps the log of a member in a write-ahead log in its directory. A failed start may delete a log that it
+ * has created itself. `shouldDeleteLog` has the rules.
+ */
 
 import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
@@ -9,6 +12,7 @@ import type { Log } from '../../common/diagnostics/logger.ts'
 import { nodeFileSystem } from '../../storage/fs/node-fs.ts'
 import { runAsync } from '../../storage/fs/steps.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
+import type { WalOptions, WalStorage } from '../../storage/wal/index.ts'
 import { type DirectoryOptions, openStorage, toWalOptions } from './directory.ts'
 import { readRecord, recordFile } from './member-record.ts'
 import { checkDirectory } from './persistence.ts'
@@ -18,6 +22,11 @@ import { hasOwnDisk } from './set-aside.ts'
 import type { MemberStore } from './store.ts'
 import { watchDirectory } from './watch-directory.ts'
 
+/** A log as the start has found it, just before the node could write to it. */
+interface FoundLog extends Pick<FailedStart, 'isNewDirectory' | 'wasBlank'> {
+  readonly storage: AsyncStorage
+}
+
 export function directoryStore(
   options: DirectoryOptions,
   member: Pick<FailedStart, 'isInitialMember' | 'hasOnDiskState'>,
@@ -25,27 +34,15 @@ export function directoryStore(
 ): MemberStore {
   const walOptions = toWalOptions(options)
   const { directory: path, fileSystem = nodeFileSystem } = walOptions
-  let isNewDirectory = false
-  // Not set by a rejoin, because its log replaces data that must be kept.
-  let opened: OpenedLog | null = null
-  // Reassigned at each open, because a repair opens another log.
-  let hasLostDirectory = (): boolean => false
+  const open = (): Promise<WalStorage> => openLog(walOptions, log)
+  const directory = new MemberDirectory({ path, name: options.name, fileSystem, hasOwnDisk, log, open })
 
-  const directory = new MemberDirectory({
-    path,
-    name: options.name,
-    fileSystem,
-    hasOwnDisk,
-    log,
-    async open() {
-      const onWarning = (err: Error): void => void log('warn', err.message, { err })
-      const storage = await openStorage({ ...walOptions, onWarning })
-      hasLostDirectory = () => storage.hasLostDirectory()
-      if (storage.torn !== null)
-        log('info', 'discarded an incomplete write at the end of the log', { ...storage.torn })
-      return storage
-    },
-  })
+  /**
+   * The only log that `abandon` may delete. It is `null` until a node starts on the log in the directory. A
+   * log that another process has locked, or that does not open, is therefore never deleted. Neither is the
+   * log of a node that rejoins at once, because that log replaces data that must be kept.
+   */
+  let found: FoundLog | null = null
 
   return {
     async recordedPeers() {
@@ -58,14 +55,15 @@ export function directoryStore(
       walOptions.fileSystem === undefined ? checkDirectory(options, path, isRemote) : null,
 
     start(startNode) {
-      isNewDirectory = !existsSync(path)
+      // Opening the log creates its directory.
+      const isNewDirectory = !existsSync(path)
       return directory.start((storage, { rejoin, onStarted }) => {
-        if (rejoin === null) opened = { storage, wasBlank: contentsOf(storage) === 'nothing' }
+        if (rejoin === null) found = { storage, isNewDirectory, wasBlank: contentsOf(storage) === 'nothing' }
         return startNode(storage, {
           rejoin,
           replacedData: replacedDataIn(dirname(path), fileSystem, log),
           onStarted(node) {
-            watchDirectory(node, path, () => hasLostDirectory())
+            watchDirectory(node, path, () => directory.hasLostDirectory())
             onStarted(node)
           },
         })
@@ -75,24 +73,20 @@ export function directoryStore(
     close: () => directory.close(),
 
     async abandon(error) {
-      const shouldDelete =
-        opened !== null &&
-        shouldDeleteLog({
-          ...member,
-          isNewDirectory,
-          wasBlank: opened.wasBlank,
-          contents: contentsOf(opened.storage),
-          hasFailedToListen: isRaftError(error) && error.code === 'ERR_TRANSPORT_LISTEN',
-        })
+      // The decision reads the log, so it precedes `close`.
+      const shouldDelete = found !== null && shouldDeleteLog({ ...member, ...describeFailure(found, error) })
       await directory.close()
       if (shouldDelete) await rm(path, { recursive: true })
     },
   }
 }
 
-interface OpenedLog {
-  readonly storage: AsyncStorage
-  readonly wasBlank: boolean
+async function openLog(options: WalOptions, log: Log): Promise<WalStorage> {
+  const onWarning = (err: Error): void => void log('warn', err.message, { err })
+  const storage = await openStorage({ ...options, onWarning })
+  if (storage.torn !== null)
+    log('info', 'discarded an incomplete write at the end of the log', { ...storage.torn })
+  return storage
 }
 
 /** A start that has opened the log, and has then failed. */
@@ -106,6 +100,11 @@ export interface FailedStart {
   readonly isInitialMember: boolean
   readonly hasOnDiskState: boolean
   readonly hasFailedToListen: boolean
+}
+
+function describeFailure({ storage, isNewDirectory, wasBlank }: FoundLog, error: unknown) {
+  const hasFailedToListen = isRaftError(error) && error.code === 'ERR_TRANSPORT_LISTEN'
+  return { isNewDirectory, wasBlank, contents: contentsOf(storage), hasFailedToListen }
 }
 
 function contentsOf(storage: AsyncStorage): FailedStart['contents'] {

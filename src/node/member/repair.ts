@@ -25,11 +25,12 @@ import type { FileSystem } from '../../storage/fs/file-system.ts'
 import { type FileSteps, ignoreFailure, runAsync, syncDirectory } from '../../storage/fs/steps.ts'
 import { toWalError, WalError } from '../../storage/fs/wal-error.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
+import type { WalStorage } from '../../storage/wal/wal-storage.ts'
 import { keepRecordCurrent, type MemberRecord, readRecord, recordFile, writeRecord } from './member-record.ts'
 import { pendingLog } from './pending-log.ts'
 import { moveLogFiles, renameLog } from './set-aside.ts'
 
-type Wal = AsyncStorage & { close(): Promise<void> }
+type Wal = AsyncStorage & Pick<WalStorage, 'close' | 'hasLostDirectory'>
 
 export interface DirectorySettings {
   /** The directory of the WAL. A repair also creates entries in its parent. */
@@ -94,6 +95,11 @@ export class MemberDirectory {
       return this.#rejoin(startNode, interruptedJoin, error)
     }
     return this.#rejoin(startNode, interruptedJoin, null)
+  }
+
+  /** Returns whether the directory of the open log has been deleted or moved. */
+  hasLostDirectory(): boolean {
+    return this.#storage?.hasLostDirectory() ?? false
   }
 
   async close(): Promise<void> {
