@@ -7,7 +7,7 @@ import { withoutFix } from '../common/api/errors.ts'
 
 interface Run {
   readonly name: string
-  readonly lifecycle: Lifecycle
+  readonly lifecycle: Pick<Lifecycle, 'failure'>
   isObserved: boolean
 }
 
@@ -21,7 +21,7 @@ export class NodeFailures {
    */
   track<Command, Result, Query, QueryResult>(
     node: RaftNode<Command, Result, Query, QueryResult>,
-    lifecycle: Lifecycle,
+    lifecycle: Pick<Lifecycle, 'failure'>,
   ): void {
     const run: Run = { name: node.name, lifecycle, isObserved: false }
     this.#runs.push(run)

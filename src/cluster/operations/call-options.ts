@@ -5,8 +5,8 @@ import { assertKnownOptions, assertPositive } from '../../base/validate.ts'
 import { checkSignal } from '../../common/time/async.ts'
 import { abortCancellation, refusalError, type RequestContext } from '../../common/time/waiters.ts'
 import type { CallOptions } from '../api/options.ts'
+import type { NodeParts } from './node-parts.ts'
 import { defaultWriteTimeoutMs } from './shutdown.ts'
-import type { StartedNode } from './start.ts'
 
 /** Options of {@link RaftNode.stop}. */
 export interface StopOptions {
@@ -50,7 +50,7 @@ export const callOptionNames: readonly string[] = ['signal', 'timeoutMs']
  * @throws RefusedError if the signal is aborted or the node does not accept requests
  */
 export function beginRequest(
-  { config, lifecycle, tasks }: Pick<StartedNode, 'config' | 'lifecycle' | 'tasks'>,
+  { config, lifecycle, tasks }: Pick<NodeParts, 'config' | 'lifecycle' | 'tasks'>,
   options: CallOptions,
   names: readonly string[] = callOptionNames,
   defaultTimeoutMs: number = config.timeoutMs,
@@ -62,7 +62,7 @@ export function beginRequest(
 
 /** Like {@link beginRequest}, for a request that a removed or shut-out node also accepts. */
 export function requestContext(
-  tasks: StartedNode['tasks'],
+  tasks: NodeParts['tasks'],
   options: CallOptions,
   names: readonly string[],
   defaultTimeoutMs: number,

@@ -9,7 +9,6 @@
 
 import { detached } from '../../common/work/async-context.ts'
 import type { ClusterTransportHandler } from '../../transport/cluster-transport.ts'
-import type { ReplacedData } from '../api/replaced-data.ts'
 import type { ResolvedNodeOptions } from '../api/resolve-options.ts'
 import { Driver } from '../driver/driver.ts'
 import { createParts } from '../driver/parts.ts'
@@ -22,8 +21,9 @@ import { Admin } from './admin.ts'
 import { Autopilot } from './autopilot.ts'
 import { catchUp } from './catch-up.ts'
 import { chooseId } from './choose-id.ts'
+import { type Embedding, toEmbeddedNode } from './embedding.ts'
 import { inviteEmptyNodes } from './invite.ts'
-import { joinAfterNewId, joinCluster, type Rejoin } from './join.ts'
+import { joinAfterNewId, joinCluster } from './join.ts'
 import { LeaderAdmin } from './leader-admin.ts'
 import type { NodeParts } from './node-parts.ts'
 import { assertNoOrphanedSnapshots } from './orphaned-snapshots.ts'
@@ -40,22 +40,6 @@ export interface StartedNode extends NodeParts {
   readonly autopilot: Autopilot
   readonly shutdown: Shutdown
 }
-
-/** What the owner of a node's storage, such as `openNode` or a test cluster, adds to the node's options. */
-export interface Embedding {
-  /** Set if the node replaces a member whose data was unusable. */
-  readonly rejoin: Rejoin | null
-  /** Lifts the limits of a standalone node (`formation/sole-member.ts`), as in a test cluster. */
-  readonly neverLosesStorage?: boolean
-  /** Set by `openNode`. See `NodeConfig`. */
-  readonly startsRevisionsFromTime?: boolean
-  /** Set by `openNode`. See `NodeConfig`. */
-  readonly replacedData?: ReplacedData
-  /** Called once the transport has started, before the node has joined. */
-  readonly onStarted: (node: StartedNode) => void
-}
-
-export const notEmbedded: Embedding = { rejoin: null, onStarted() {} }
 
 /** Starts a node that bootstraps or joins its cluster by itself. See `RaftNode.start`. */
 export async function startMember(
@@ -88,7 +72,7 @@ export async function startMember(
   // The id of a named node can change until the node has a cluster.
   identity.onIdChanged = (id) => (config.id = id)
   const node = await openAndListen(config, identity)
-  onStarted(node)
+  onStarted(toEmbeddedNode(node))
 
   try {
     // Two nodes that each create a cluster alone both pass the first check if they start at the same time.

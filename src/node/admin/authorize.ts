@@ -7,8 +7,7 @@
  */
 
 import type { CallOptions } from '../../cluster/api/options.ts'
-import { beginRequest } from '../../cluster/operations/call-options.ts'
-import type { StartedNode } from '../../cluster/operations/start.ts'
+import type { EmbeddedNode } from '../../cluster/operations/embedding.ts'
 import { RefusedError } from '../../common/api/errors.ts'
 import { revokedError } from '../../transport/tcp/errors.ts'
 
@@ -29,15 +28,15 @@ export type Access = 'quorum' | 'local' | 'query'
  * @throws RefusedError if this member cannot tell
  */
 export async function authorize(
-  node: StartedNode,
+  node: EmbeddedNode,
   names: readonly string[],
   access: Access,
   options: CallOptions,
 ): Promise<void> {
   if (names.length === 0) return
-  const { config, identity, reads, revocations } = node
-  if (access === 'quorum') await reads.barrier('linearizable', beginRequest(node, options))
-  else if (!revocations.areKnown && (access === 'local' || identity.cluster !== null))
+  const { config, revocations } = node
+  if (access === 'quorum') await node.barrier(options)
+  else if (!revocations.areKnown && (access === 'local' || node.clusterId() !== null))
     throw new RefusedError('starting', `${config.name} has not received the list of revoked names yet`)
   const revoked = names.find((name) => revocations.has(name))
   if (revoked !== undefined) throw revokedError(revoked)

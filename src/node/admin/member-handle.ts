@@ -1,4 +1,4 @@
-import type { StartedNode } from '../../cluster/operations/start.ts'
+import type { EmbeddedNode } from '../../cluster/operations/embedding.ts'
 import type { RaftNode } from '../../cluster/raft-node.ts'
 
 /**
@@ -8,6 +8,6 @@ import type { RaftNode } from '../../cluster/raft-node.ts'
 export interface MemberHandle {
   /** `null` until the member has started. */
   member: RaftNode<never, unknown, never, unknown> | null
-  /** The internal parts of `member`. They are set before `member`, once the transport has started. */
-  node: StartedNode | null
+  /** What `member` offers beyond its public API. It is set first, once the transport has started. */
+  node: EmbeddedNode | null
 }

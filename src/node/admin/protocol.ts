@@ -5,6 +5,7 @@
  */
 
 import type { ClusterStatus } from '../../cluster/operations/cluster-status.ts'
+import type { NodeFacts } from '../../cluster/operations/embedding.ts'
 import type { Health } from '../../common/api/health.ts'
 import type { JobMetrics } from '../../common/api/job-metrics.ts'
 import { attach, detach, toBytes } from '../../common/encoding/encoded.ts'
@@ -13,34 +14,11 @@ import type { RowPage, TableInfo } from '../../machines/data/rows.ts'
 import type { TableRange } from '../../machines/data/table.ts'
 import type { MachineStatus } from '../../machines/replica/status.ts'
 
-/** The names of a member, and of a peer to which its connection for entries and commands keeps failing. */
-export interface FailingLink {
-  readonly from: string
-  readonly to: string
-}
-
 /**
  * What only the `quorate-raft` command needs to know about a member. A new field must be optional; see
  * {@link MemberView}.
  */
-export interface LocalFacts {
-  readonly confIndex: number
-  /** The most voters that the cluster has had. */
-  readonly mostVoters: number
-  readonly lastIndex: number
-  readonly lastTerm: number
-  /** The timestamp of the last applied command, or 0. */
-  readonly lastWriteAt: number
-  /** The running voters that this member ignores, because their data was rolled back. */
-  readonly rolledBack: readonly string[]
-  /** The running members whose data directory was deleted or moved. */
-  readonly withoutDirectory: readonly string[]
-  /** Whether this member finds that commands are refused with `directory-lost`. */
-  readonly refusesCommands: boolean
-  readonly failingLinks: readonly FailingLink[]
-  /** The member's quota, or `null` if it is infinite. */
-  readonly maxDataBytes: number | null
-  readonly maxCommandBytes: number
+export interface LocalFacts extends NodeFacts {
   /** The member's option of this name, in sorted order. Absent if the member restricts no client. */
   readonly permissions?: object | undefined
   /** Whether the member has the option `storage`, so that no subcommand can open its log. */

@@ -5,20 +5,17 @@
 
 import { argumentError, describeValue, isRaftError, OptionsError } from '../../base/errors.ts'
 import type { CallOptions } from '../../cluster/api/options.ts'
-import type { StartedNode } from '../../cluster/operations/start.ts'
 import type { RaftNode } from '../../cluster/raft-node.ts'
 import { overloadedError, RefusedError, withoutFix } from '../../common/api/errors.ts'
 import type { Log } from '../../common/diagnostics/logger.ts'
 import { serialize, stringifyValue } from '../../common/encoding/codecs.ts'
 import { toBytes } from '../../common/encoding/encoded.ts'
-import { memberIds } from '../../core/conf-state.ts'
 import type { MachineAccess } from '../../machines/access.ts'
 import { listTables, readRows } from '../../machines/data/rows.ts'
 import { accessMachines } from '../../machines/machine-set.ts'
 import type { AdminCall, AdminHandler } from '../../transport/tcp/admin-call.ts'
 import { maxAdminConnections } from '../../transport/tcp/admin-stream.ts'
 import { type Access, authorize } from './authorize.ts'
-import { listFailingLinks } from './failing-links.ts'
 import { decodeCall, describeCall } from './machine-call.ts'
 import type { MemberHandle } from './member-handle.ts'
 import {
@@ -190,31 +187,6 @@ export class AdminService {
     }
   }
 
-  #facts(node: StartedNode): LocalFacts {
-    const { applier, config, directories, incarnations, liveness, reports, peers } = node
-    const { confIndex, confState, mostVoters = 0 } = applier.membership
-    const lastIndex = config.storage.lastIndex()
-    const lastTerm = config.storage.term(lastIndex) as number
-    return {
-      confIndex,
-      mostVoters,
-      lastIndex,
-      lastTerm,
-      lastWriteAt: applier.time.timestamp,
-      rolledBack: confState.voters
-        .filter((id) => incarnations.isRolledBack(id))
-        .map((id) => peers.nameOf(id)),
-      withoutDirectory: memberIds(confState)
-        .filter((id) => liveness.isAlive(id) && reports.latest(id)?.hasLostDirectory === true)
-        .map((id) => peers.nameOf(id)),
-      refusesCommands: directories.refusal() !== null,
-      failingLinks: listFailingLinks(node),
-      maxDataBytes: config.maxDataBytes === Infinity ? null : config.maxDataBytes,
-      maxCommandBytes: config.maxCommandBytes,
-      ...this.#settings,
-    }
-  }
-
   async #serve(call: AdminCall): Promise<AdminResponse<AdminType>> {
     const { request, caller, names, signal } = call
     let action: string | null = null
@@ -252,7 +224,7 @@ export class AdminService {
         member,
         args as never,
         { timeoutMs, signal },
-        { ...call, machines, facts: () => this.#facts(node) },
+        { ...call, machines, facts: () => ({ ...node.facts(), ...this.#settings }) },
       )
       if (action !== null) this.#log('info', `admin request succeeded: ${action}`, { type, caller })
       return { result }

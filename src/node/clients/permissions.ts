@@ -6,7 +6,7 @@
 import { argumentError, describeValue, RaftError } from '../../base/errors.ts'
 import type { Request } from '../../client/protocol.ts'
 import { digestFormatLevel } from '../../cluster/api/cluster-version.ts'
-import type { Applier } from '../../cluster/state/applier.ts'
+import type { EmbeddedNode } from '../../cluster/operations/embedding.ts'
 import { checkCallOptions } from '../../common/api/call-options.ts'
 import { RefusedError } from '../../common/api/errors.ts'
 import type { Log } from '../../common/diagnostics/logger.ts'
@@ -23,8 +23,7 @@ import type { Access, PermissionTable } from './permission-table.ts'
  */
 export type RequestCheck = (request: Request, argument: unknown) => void
 
-/** What the member's applied state tells about idempotency keys. */
-export type KeyState = Pick<Applier, 'formatLevel' | 'lacksDigest'>
+export type KeyState = EmbeddedNode['keys']
 
 /** A session needs no permission. Only its client knows its random id. */
 const neededAccess: Readonly<Record<Request['type'], Access | null>> = {

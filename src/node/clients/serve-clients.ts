@@ -21,16 +21,16 @@ export function serveClients(
     const machines = accessMachines(member, node.config.stateMachine)
     if (machines.instances.size === 0) return 'unsupported'
     // The holder of a member's certificate could get around any restriction by joining the cluster.
-    const checkRequest = isMember ? undefined : permissions?.admit(names, machines, node.applier)
+    const checkRequest = isMember ? undefined : permissions?.admit(names, machines, node.keys)
     if (checkRequest instanceof TransportError) return checkRequest
     const sources: ServingMember['sources'] = () =>
       transport.observedSources().flatMap(({ id, instanceId, ...source }) => {
-        const recorded = node.applier.membership.addresses.get(id)
-        const expected = { id, instanceId, clusterId: node.identity.clusterId }
+        const recorded = node.addressOf(id)
+        const expected = { id, instanceId, clusterId: node.clusterId() }
         return recorded === undefined ? [] : { address: formatAddress(source), recorded, expected }
       })
-    const { config, monitor } = node
-    const serving = { machines, node: member, config, clients: monitor.clients, sources, hasOwnTransport }
+    const { config, clients } = node
+    const serving = { machines, node: member, config, clients, sources, hasOwnTransport }
     return (channel) =>
       new ClientConnection(serving, channel, {
         name: caller,

@@ -17,7 +17,7 @@ import {
   type Request,
   resultError,
 } from '../../client/protocol.ts'
-import type { StartedNode } from '../../cluster/operations/start.ts'
+import type { EmbeddedNode } from '../../cluster/operations/embedding.ts'
 import type { RaftNode } from '../../cluster/raft-node.ts'
 import { overloadedError, withoutFix } from '../../common/api/errors.ts'
 import type { VersionRange } from '../../common/api/version-range.ts'
@@ -37,7 +37,7 @@ export interface ServingMember {
     RaftNode<never, unknown>,
     'name' | 'leader' | 'health' | 'members' | 'status' | 'sessions'
   >
-  readonly config: Pick<StartedNode['config'], 'clock' | 'log' | 'maxCommandBytes' | 'limits'>
+  readonly config: Pick<EmbeddedNode['config'], 'clock' | 'log' | 'maxCommandBytes' | 'limits'>
   /** The set to which each connection belongs while the connection is open. */
   readonly clients?: Set<object>
   readonly sources?: () => MemberStatus['sources']

@@ -4,7 +4,7 @@ import { resolve } from 'node:path'
 import { OptionsError, redacted } from '../../base/errors.ts'
 import { assertMethods } from '../../base/validate.ts'
 import { toStorageReader } from '../../cluster/api/storage-adapter.ts'
-import type { Embedding, StartedNode } from '../../cluster/operations/start.ts'
+import type { Embedding } from '../../cluster/operations/embedding.ts'
 import { readMetadata } from '../../cluster/peers/identity/metadata.ts'
 import type { Log } from '../../common/diagnostics/logger.ts'
 import { nodeFileSystem } from '../../storage/fs/node-fs.ts'
@@ -52,7 +52,7 @@ export function customStore(options: Options, hasOnDiskState: boolean, log: Log)
     async start(startNode) {
       // Refuses the storage of another cluster. The node itself does not know the name of its cluster.
       readMetadata(reader, { name, cluster })
-      const embedding: Embedding = { rejoin: null, onStarted: (node) => recordClusterName(node, cluster) }
+      const embedding: Embedding = { rejoin: null, onStarted: (node) => node.recordClusterName(cluster) }
       if (path === null) return startNode(storage, embedding)
       await runAsync(nodeFileSystem, prepareDirectory(path))
       return startNode(storage, { ...embedding, replacedData: replacedDataIn(path, nodeFileSystem, log) })
@@ -61,18 +61,6 @@ export function customStore(options: Options, hasOnDiskState: boolean, log: Log)
     async close() {},
     async abandon() {},
   }
-}
-
-/**
- * Records the name once the node knows a leader. A start with a mistyped name that fails, or that the peers
- * reject, can therefore be corrected.
- */
-function recordClusterName({ tasks, core, identity }: StartedNode, cluster: string): void {
-  tasks.pollAfterPasses(() => {
-    if (core.leader === null) return false
-    void tasks.spawn(identity.setClusterName(cluster))
-    return true
-  })
 }
 
 /** @throws OptionsError if the directory has a log, whose data the member would ignore */

@@ -1,14 +1,13 @@
 /** Opens the log and the transport of a node, and closes them when it stops or fails to start. */
 
 import { OptionsError } from '../../base/errors.ts'
-import type { Embedding } from '../../cluster/operations/start.ts'
+import type { Embedding } from '../../cluster/operations/embedding.ts'
 import { RaftNode } from '../../cluster/raft-node.ts'
 import { isDurable } from '../../common/api/state-machine.ts'
 import { createLog, type Log } from '../../common/diagnostics/logger.ts'
 import { systemClock } from '../../common/time/clock.ts'
 import { machineNamesOf } from '../../machines/machine-set.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
-import { reportFailingLinks } from '../admin/failing-links.ts'
 import type { MemberHandle } from '../admin/member-handle.ts'
 import { AdminService } from '../admin/service.ts'
 import { PermissionTable } from '../clients/permission-table.ts'
@@ -41,8 +40,8 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
   const network = await (hasOwnTransport
     ? customNetwork(replacement, options, store, log)
     : tcpNetwork(options, store, log))
-  const { transport } = network
-  const port = network.tcp ?? network.adminPort
+  const { transport, tcp } = network
+  const port = tcp ?? network.adminPort
   port?.setAdminHandler(admin.handler)
   port?.setClientHandler(serveClients(handle, port, permissions, hasOwnTransport))
 
@@ -79,7 +78,10 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
       startsRevisionsFromTime: true,
       onStarted(node) {
         handle.node = node
-        if (network.tcp !== undefined) reportFailingLinks(node, network.tcp)
+        if (tcp !== undefined)
+          node.reportFailingLinks(() =>
+            tcp.status().flatMap(({ id, isBulkFailing }) => (isBulkFailing ? id : [])),
+          )
         ofStore.onStarted(node)
       },
     }

@@ -1,5 +1,4 @@
 import { toAsyncStorage } from '../../cluster/api/storage-adapter.ts'
-import type { Cluster } from '../../cluster/peers/identity/cluster-record.ts'
 import { type Metadata, readMetadata, writeMetadata } from '../../cluster/peers/identity/metadata.ts'
 import { MemStorage } from '../../storage/mem-storage.ts'
 import type { SnapshotStore } from '../../storage/snapshot-store.ts'
@@ -11,7 +10,7 @@ export interface PendingJoin {
   readonly metadata: Metadata | null
   save(metadata: Metadata): Promise<void>
   /** Returns the real log. */
-  create(cluster: Cluster): Promise<AsyncStorage>
+  create(cluster: NonNullable<Metadata['cluster']>): Promise<AsyncStorage>
   /** Durably deletes the saved metadata. A later repair would otherwise reuse an id that has voted. */
   finish(): Promise<void>
 }

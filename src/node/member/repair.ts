@@ -15,9 +15,8 @@
  */
 
 import { dirname } from 'node:path'
-import type { Rejoin } from '../../cluster/operations/join.ts'
-import type { Embedding } from '../../cluster/operations/start.ts'
-import { type Cluster, isSameCluster } from '../../cluster/peers/identity/cluster-record.ts'
+import type { Embedding } from '../../cluster/operations/embedding.ts'
+import { type MemberRecord, rejoinWith } from '../../cluster/operations/member-record.ts'
 import { type Metadata, readMetadata } from '../../cluster/peers/identity/metadata.ts'
 import { isCorruption, JoinError, withoutFix } from '../../common/api/errors.ts'
 import type { Log } from '../../common/diagnostics/logger.ts'
@@ -26,7 +25,7 @@ import { type FileSteps, ignoreFailure, runAsync, syncDirectory } from '../../st
 import { toWalError, WalError } from '../../storage/fs/wal-error.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import type { WalStorage } from '../../storage/wal/wal-storage.ts'
-import { keepRecordCurrent, type MemberRecord, readRecord, recordFile, writeRecord } from './member-record.ts'
+import { readRecord, recordFile, writeRecord } from './member-record.ts'
 import { pendingLog } from './pending-log.ts'
 import { moveLogFiles, renameLog } from './set-aside.ts'
 
@@ -117,16 +116,13 @@ export class MemberDirectory {
     return hasRecord ? 'emptied' : 'new'
   }
 
-  #embedding(rejoin: Rejoin | null): Embedding {
+  #embedding(rejoin: Embedding['rejoin']): Embedding {
     return {
       rejoin,
       onStarted: (node) => {
         this.#hasStartedTransport = true
-        keepRecordCurrent(
-          node,
-          () => this.#record,
-          (record) => this.#run(this.#saveRecord(record)),
-        )
+        const save = (record: MemberRecord): Promise<void> => this.#run(this.#saveRecord(record))
+        node.keepRecordCurrent({ latest: () => this.#record, save })
       },
     }
   }
@@ -162,15 +158,8 @@ export class MemberDirectory {
       finish: () => this.#run(this.#deleteJoinFile()),
     })
 
-    const embedding = this.#embedding({
-      seeds: record?.peers ?? [],
-      isOwnCluster: ({ cluster, members }) =>
-        record === null
-          ? members.some((member) => member.name === name)
-          : isSameCluster(record.cluster, cluster),
-    })
     try {
-      return await startNode(storage, embedding)
+      return await startNode(storage, this.#embedding(rejoinWith(record, name)))
     } catch (error) {
       if (damage === null || !(error instanceof JoinError)) throw error
       const message = `${problem}. This member cannot be replaced with a new one. ${withoutFix(error)}`
@@ -181,7 +170,7 @@ export class MemberDirectory {
   }
 
   /** Returns the log of the new member, once the cluster has removed the old one. */
-  async #replaceLog(cluster: Cluster, isCorrupt: boolean): Promise<AsyncStorage> {
+  async #replaceLog(cluster: MemberRecord['cluster'], isCorrupt: boolean): Promise<AsyncStorage> {
     const { name, log, open } = this.#settings
     const record = { name, cluster, peers: this.#record?.peers ?? [], index: 0 }
     let storage = this.#storage

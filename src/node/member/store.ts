@@ -1,4 +1,4 @@
-import type { Embedding } from '../../cluster/operations/start.ts'
+import type { Embedding } from '../../cluster/operations/embedding.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 
 /** Where a member keeps its log, for one start. Creating a store validates its options and opens nothing. */

@@ -4,18 +4,18 @@
  * because its memory may hold the last copy of the data.
  */
 
-import type { StartedNode } from '../../cluster/operations/start.ts'
+import type { EmbeddedNode } from '../../cluster/operations/embedding.ts'
 
 const intervalMs = 2000
 
 /** Polls `isLost` until the node stops. */
-export function watchDirectory(node: StartedNode, path: string, isLost: () => boolean): void {
+export function watchDirectory(node: EmbeddedNode, path: string, isLost: () => boolean): void {
   if (node.lifecycle.hasStopped()) return
   const { clock, log } = node.config
   const message = `the directory ${path} or its lock file was deleted or moved, so a restart may lose this node's data; run \`quorate-raft status\` for advice`
   const check = (): void => {
     const hasLostDirectory = isLost()
-    node.directories.record(hasLostDirectory)
+    node.reportDirectory(hasLostDirectory)
     if (hasLostDirectory) log('error', message, { path })
     cancel = clock.setTimer(intervalMs, check)
   }

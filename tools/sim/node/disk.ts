@@ -4,7 +4,7 @@
  */
 
 import { isRaftError } from '../../../src/base/errors.ts'
-import { notEmbedded } from '../../../src/cluster/operations/start.ts'
+import { notEmbedded } from '../../../src/cluster/operations/embedding.ts'
 import type { Cluster } from '../../../src/cluster/peers/identity/cluster-record.ts'
 import { readMetadata } from '../../../src/cluster/peers/identity/metadata.ts'
 import { decodeText } from '../../../src/codec/bytes.ts'

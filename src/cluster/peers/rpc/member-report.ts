@@ -18,7 +18,7 @@ export interface MemberReport {
   /** Present while the member's data directory is missing. See `directories.ts`. */
   readonly hasLostDirectory?: true | undefined
   /**
-   * The members to which this member's bulk connection keeps failing. See `node/admin/failing-links.ts`.
+   * The members to which this member's bulk connection keeps failing. See `operations/embedding.ts`.
    * The field holds only ids and is absent if empty, because a report that needs a full packet would be lost
    * to the same wrong MTU, and would block the heartbeats behind it.
    */

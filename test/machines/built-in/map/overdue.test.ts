@@ -4,7 +4,7 @@ import { RaftNode } from 'quorate-raft/cluster'
 import { map, type MapClient } from 'quorate-raft/machines'
 import { expect, vi } from 'vitest'
 import { decodeMessage, encodeMessage } from '../../../../src/client/protocol.ts'
-import type { StartedNode } from '../../../../src/cluster/operations/start.ts'
+import type { EmbeddedNode } from '../../../../src/cluster/operations/embedding.ts'
 import type { Encoded } from '../../../../src/common/encoding/encoded.ts'
 import { fireTimers } from '../../../../src/machines/api/call.ts'
 import { ClientConnection } from '../../../../src/node/clients/service.ts'
@@ -35,11 +35,11 @@ for (const consistency of ['linearizable', 'lease'] as const)
 
 /** Starts three members that have stored an overdue key, and refuse all commands with `directory-lost`. */
 async function startRefusing(cluster: NodeCluster, keys = ['key']) {
-  const started: StartedNode[] = []
-  const embedding = { rejoin: null, onStarted: (node: StartedNode) => void started.push(node) }
+  const started: EmbeddedNode[] = []
+  const embedding = { rejoin: null, onStarted: (node: EmbeddedNode) => void started.push(node) }
   const release = { RaftNode: { start: (options: never) => RaftNode.embed(options, embedding) } }
   const on = await start(cluster, machines, { release: release as never })
-  const setLost = (isLost: boolean): void => started.forEach((node) => node.directories.record(isLost))
+  const setLost = (isLost: boolean): void => started.forEach((node) => node.reportDirectory(isLost))
 
   await on(1).values.set('permanent', 1)
   await on(1).values.set('later', 1, { ttlMs: 3_600_000 })
