@@ -189,6 +189,7 @@ export class AdminService {
 
   async #serve(call: AdminCall): Promise<AdminResponse<AdminType>> {
     const { request, caller, names, signal } = call
+    // How the log describes the request. It stays `null` for a query and a malformed request.
     let action: string | null = null
     try {
       const { type, timeoutMs, ...args } = parse(request)

@@ -150,7 +150,8 @@ export class EventPublisher {
     const indexes = new Map<StoredEvent, number>()
     const errors: Encoded[] = []
     let room = maxLength
-    let weightlessLength = 0
+    // The length of large events beyond `maxEventWeight`, which does not count as weight (event-window.ts).
+    let excessLength = 0
     // The iterator of a set also visits the ids that are added again.
     for (const id of this.#behind) {
       const watcher = this.#watchers.get(id) as Watcher
@@ -166,7 +167,7 @@ export class EventPublisher {
           batch.events.push(row === undefined ? pushed : [...pushed, toReference(row, attachments)])
           const length = data.length + (row?.length ?? 0)
           room -= itemLength + length
-          weightlessLength += Math.max(0, length - maxEventWeight)
+          excessLength += Math.max(0, length - maxEventWeight)
         }
         const index = indexes.get(event) as number
         batch.deliveries.push(cursor.isLast(event) ? [id, index] : [id, index, true])
@@ -176,7 +177,7 @@ export class EventPublisher {
     }
     if (batch.events.length > 0) {
       const value = attach(JSON.stringify(batch), attachments)
-      this.#window.recordSent(value.length, value.length - weightlessLength)
+      this.#window.recordSent(value.length, value.length - excessLength)
       this.#channel.send(encodeMessage({ type: 'events' }, value))
     }
     // The client drops the events of a watcher that has failed, so the errors follow the batch.

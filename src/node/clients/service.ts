@@ -180,6 +180,7 @@ export class ClientConnection implements ChannelListener {
   #complete(id: number, request: Request, outcome: Outcome, value: unknown): void {
     if (this.#state === 'closed') return
     const mayWait = !isUrgent(request)
+    // The client repeats a request that gets `busy`.
     if (mayWait && request.type !== 'command' && this.#isBusy) return this.#respond(id, 'busy', '')
     try {
       const text = checkLength(outcome === 'result' ? serialize(value) : encodeError(value))

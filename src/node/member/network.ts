@@ -223,15 +223,16 @@ async function deriveAdvertise(
   if (listen.port !== 0 && peers.length > 0) {
     const known = [...peers, ...(recordedPeers ?? []).map(parseAddress)]
     const resolved = await Promise.all(known.map(({ host }) => lookupAll(host).catch(() => [])))
-    // The names may have no records until the first node is up. The addresses for documentation select the
-    // default route, which is only a guess. A guess must not replace the address at which the members have
-    // reached this node before.
+    // The names may have no records until the first node is up. A route to an address that is reserved for
+    // documentation (RFC 5737, RFC 3849) is the default route, which is only a guess. A guess must not
+    // replace the address at which the members have reached this node before.
     const guesses = recordedPeers === null ? ['192.0.2.1', '2001:db8::1'] : []
     // A server's own name may resolve to a loopback address. With this node's port, it is this node itself.
     // A peer that is written as a loopback address still counts, because it shows a cluster on one server.
     const others = resolved.filter((hosts, i) => {
       const { host, port } = known[i] as PeerAddress
-      return port !== listen.port || isLoopback(host) || !hosts.some(isLoopback)
+      const isThisNode = port === listen.port && !isLoopback(host) && hosts.some(isLoopback)
+      return !isThisNode
     })
     const isOneServer = resolved.every((hosts) => hosts.some(isLoopback))
     const targets = (isOneServer ? resolved : others).flat()

@@ -51,6 +51,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
   if (typeof disposable !== 'boolean') throw new OptionsError('disposable', 'a boolean', disposable)
   const warning = disposable ? null : store.checkPersistence(network.isRemote)
   if (warning !== null) {
+    // The admin service keeps `settings`, so `status` shows the warning too.
     settings.warnings.push(warning)
     log('warn', warning)
   }
@@ -72,9 +73,9 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     }
   }
 
-  const start = (storage: AsyncStorage | Storage, ofStore: Embedding) => {
+  const start = (storage: AsyncStorage | Storage, storeEmbedding: Embedding) => {
     const embedding: Embedding = {
-      ...ofStore,
+      ...storeEmbedding,
       startsRevisionsFromTime: true,
       onStarted(node) {
         handle.node = node
@@ -82,7 +83,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
           node.reportFailingLinks(() =>
             tcp.status().flatMap(({ id, isBulkFailing }) => (isBulkFailing ? id : [])),
           )
-        ofStore.onStarted(node)
+        storeEmbedding.onStarted(node)
       },
     }
     return RaftNode.embed({ ...nodeOptions, storage, onStopped: closeAndNotify }, embedding)

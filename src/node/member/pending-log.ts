@@ -28,12 +28,18 @@ export async function pendingLog(join: PendingJoin): Promise<AsyncStorage> {
   const store = (): SnapshotStore => log.snapshotStore as SnapshotStore
   return {
     async writeMetadata(data) {
-      if (log !== memory) return log.writeMetadata(data)
+      const isAdmitted = log !== memory
+      if (isAdmitted) return log.writeMetadata(data)
       const metadata = readMetadata({ metadata: () => data }, {}) as Metadata
-      if (metadata.cluster === null) await join.save(metadata)
-      else log = await join.create(metadata.cluster)
+      if (metadata.cluster === null) {
+        await join.save(metadata)
+        await memory.writeMetadata(data)
+        return
+      }
+      // The first metadata with a cluster records the admission.
+      log = await join.create(metadata.cluster)
       await log.writeMetadata(data)
-      if (log !== memory) await join.finish()
+      await join.finish()
     },
     metadata: () => log.metadata(),
     hardState: () => log.hardState(),
