@@ -71,23 +71,12 @@ const handlers: Handlers = {
       }
     },
   },
-  removeMember: {
-    kind: 'change',
-    run: (member, { name }, options) => member.changeMembership({ remove: name }, options).then(() => null),
-  },
-  promote: {
-    kind: 'change',
-    run: (member, { name }, options) => member.changeMembership({ promote: name }, options).then(() => null),
-  },
-  setVoterCount: {
-    kind: 'change',
-    run: (member, { count }, options) =>
-      member.changeMembership({ voterCount: count }, options).then(() => null),
-  },
-  revoke: {
-    kind: 'change',
-    run: (member, { name }, options) => member.revoke(name, options).then(() => null),
-  },
+  removeMember: change((member, { name }, options) => member.changeMembership({ remove: name }, options)),
+  promote: change((member, { name }, options) => member.changeMembership({ promote: name }, options)),
+  setVoterCount: change((member, { count }, options) =>
+    member.changeMembership({ voterCount: count }, options),
+  ),
+  revoke: change((member, { name }, options) => member.revoke(name, options)),
   transferLeadership: {
     kind: 'change',
     run: (member, { name }, options) => member.transferLeadership(name, options),
@@ -128,6 +117,12 @@ const handlers: Handlers = {
 /** Returns whether a request of this type can change the cluster or its data. */
 export function isChange(type: AdminType): boolean {
   return handlers[type].kind === 'change'
+}
+
+/** Returns the handler of a change that has no result. */
+function change<Args>(call: (member: Node, args: Args, options: CallOptions) => Promise<unknown>) {
+  const run = (member: Node, args: Args, options: CallOptions) => call(member, args, options).then(() => null)
+  return { kind: 'change', run } as const
 }
 
 function methodHandler(kind: 'read' | 'change'): Handlers['queryMachine'] {
@@ -214,19 +209,16 @@ export class AdminService {
           `${this.#name} is still loading its data, or joining its cluster, which requires a quorum`,
         )
       }
-      await authorize(node, names, accessOf(handler.kind, args), { timeoutMs, signal })
+      const options = { timeoutMs, signal }
+      await authorize(node, names, accessOf(handler.kind, args), options)
       if (type === 'readMachine') this.#admitRead(call)
 
       // The default logger omits `info`.
       if (action !== null)
         this.#log(handler.kind === 'read' ? 'info' : 'warn', `admin request: ${action}`, { type, caller })
       const machines = accessMachines(member, node.config.stateMachine)
-      const result = await handler.run(
-        member,
-        args as never,
-        { timeoutMs, signal },
-        { ...call, machines, facts: () => ({ ...node.facts(), ...this.#settings }) },
-      )
+      const facts = (): LocalFacts => ({ ...node.facts(), ...this.#settings })
+      const result = await handler.run(member, args as never, options, { ...call, machines, facts })
       if (action !== null) this.#log('info', `admin request succeeded: ${action}`, { type, caller })
       return { result }
     } catch (err) {

@@ -3,18 +3,12 @@
 import { OptionsError, redacted } from '../../base/errors.ts'
 import type { Log } from '../../common/diagnostics/logger.ts'
 import type { ClusterTransport } from '../../transport/cluster-transport.ts'
+import { isAddress, isLoopback, parseAddress } from '../../transport/tcp/address.ts'
 import { defaultCluster, type TcpOptions } from '../../transport/tcp/options.ts'
 import { TcpTransport } from '../../transport/tcp/tcp-transport.ts'
 import { TlsLoader } from '../../transport/tcp/tls-files.ts'
 import { type DirectoryOptions, withAdvanced } from './directory.ts'
-import {
-  type Addresses,
-  hasRemoteAddress,
-  isRemoteAddress,
-  type NetworkOptions,
-  parseAdminAddress,
-  resolveAddresses,
-} from './network.ts'
+import { type Addresses, type NetworkOptions, parseAdminAddress, resolveAddresses } from './network.ts'
 import { optionsOf } from './options.ts'
 import { PortlessTransport } from './portless-transport.ts'
 import type { MemberStore } from './store.ts'
@@ -90,12 +84,7 @@ export async function customNetwork(
   return { transport, adminPort, isRemote: isRemoteAddress(listen) || hasRemoteAddress(options, transport) }
 }
 
-function createTcp(
-  options: Options,
-  addresses: Addresses | null,
-  tls: TcpOptions['tls'],
-  log: Log,
-): TcpTransport {
+function createTcp(options: Options, addresses: Addresses | null, tls: TcpOptions['tls'], log: Log) {
   const { name, cluster = defaultCluster, secret, insecure, tcp = {} } = options
   const Transport = addresses === null ? PortlessTransport : TcpTransport
   return new Transport({
@@ -111,4 +100,20 @@ function createTcp(
       onError: (error: Error, peer: number | null) => void log('warn', error.message, { err: error, peer }),
     }),
   })
+}
+
+function isRemoteAddress(address: TcpOptions['listen'] | undefined): boolean {
+  return address?.host !== undefined && !isLoopback(address.host)
+}
+
+/**
+ * Returns whether a transport that replaces TCP is used beyond loopback. Only addresses of the form
+ * `host:port` can tell. The transport may know its own address only once it has started, so those of the
+ * peers count too.
+ */
+function hasRemoteAddress({ members, join }: NetworkOptions, transport: ClusterTransport): boolean {
+  return [transport.advertisedAddress, Object.values(members ?? {}), join]
+    .flat()
+    .map((text) => parseAddress(String(text)))
+    .some((address) => isAddress(address, false) && isRemoteAddress(address))
 }

@@ -182,22 +182,6 @@ export function parseAdminAddress(listen: string): PeerAddress {
   return bare(parse('listen', listen, false))
 }
 
-export function isRemoteAddress(address: TcpOptions['listen'] | undefined): boolean {
-  return address?.host !== undefined && !isLoopback(address.host)
-}
-
-/**
- * Returns whether a transport that replaces TCP is used beyond loopback. Only addresses of the form
- * `host:port` can tell. The transport may know its own address only once it has started, so those of the
- * peers count too.
- */
-export function hasRemoteAddress({ members, join }: NetworkOptions, transport: ClusterTransport): boolean {
-  return [transport.advertisedAddress, Object.values(members ?? {}), join]
-    .flat()
-    .map((text) => parseAddress(String(text)))
-    .some((address) => isAddress(address, false) && isRemoteAddress(address))
-}
-
 /** Returns the addresses in `members` and `join`, which may include the address of this node. */
 function parsePeers({ members = {}, join = [] }: NetworkOptions): Setting[] {
   if (!isObject(members) || Array.isArray(members))

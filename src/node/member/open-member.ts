@@ -1,13 +1,12 @@
 /** Opens the log and the transport of a node, and closes them when it stops or fails to start. */
 
 import { OptionsError } from '../../base/errors.ts'
-import type { Embedding } from '../../cluster/operations/embedding.ts'
+import type { EmbeddedNode } from '../../cluster/operations/embedding.ts'
 import { RaftNode } from '../../cluster/raft-node.ts'
 import { isDurable } from '../../common/api/state-machine.ts'
 import { createLog, type Log } from '../../common/diagnostics/logger.ts'
 import { systemClock } from '../../common/time/clock.ts'
 import { machineNamesOf } from '../../machines/machine-set.ts'
-import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import type { MemberHandle } from '../admin/member-handle.ts'
 import { AdminService } from '../admin/service.ts'
 import { PermissionTable } from '../clients/permission-table.ts'
@@ -17,7 +16,7 @@ import { customNetwork, tcpNetwork } from './create-network.ts'
 import { customStore } from './custom-store.ts'
 import { directoryStore } from './directory-store.ts'
 import { checkOptionNames, type MemberOptions, toNodeOptions } from './options.ts'
-import type { MemberStore } from './store.ts'
+import type { MemberStore, StartOnStorage } from './store.ts'
 
 export async function openMember(options: MemberOptions): Promise<RaftNode<never, unknown, never, unknown>> {
   checkOptionNames(options)
@@ -73,20 +72,15 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     }
   }
 
-  const start = (storage: AsyncStorage | Storage, storeEmbedding: Embedding) => {
-    const embedding: Embedding = {
-      ...storeEmbedding,
-      startsRevisionsFromTime: true,
-      onStarted(node) {
-        handle.node = node
-        if (tcp !== undefined)
-          node.reportFailingLinks(() =>
-            tcp.status().flatMap(({ id, isBulkFailing }) => (isBulkFailing ? id : [])),
-          )
-        storeEmbedding.onStarted(node)
-      },
+  const start: StartOnStorage<RaftNode<never, unknown, never, unknown>> = (storage, embedding) => {
+    const onStarted = (node: EmbeddedNode): void => {
+      handle.node = node
+      if (tcp !== undefined)
+        node.reportFailingLinks(() => tcp.status().flatMap((peer) => (peer.isBulkFailing ? peer.id : [])))
+      embedding.onStarted(node)
     }
-    return RaftNode.embed({ ...nodeOptions, storage, onStopped: closeAndNotify }, embedding)
+    const allOptions = { ...nodeOptions, storage, onStopped: closeAndNotify }
+    return RaftNode.embed(allOptions, { ...embedding, startsRevisionsFromTime: true, onStarted })
   }
 
   network.watchTls?.(closing.signal)

@@ -1,6 +1,8 @@
 import type { Embedding } from '../../cluster/operations/embedding.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 
+export type StartOnStorage<Node> = (storage: AsyncStorage | Storage, embedding: Embedding) => Promise<Node>
+
 /** Where a member keeps its log, for one start. Creating a store validates its options and opens nothing. */
 export interface MemberStore {
   /** Returns the known addresses of the other members, or `null` for a new member. */
@@ -11,9 +13,7 @@ export interface MemberStore {
    */
   checkPersistence(isRemote: boolean): string | null
   /** Opens the log, and starts the node on it. */
-  start<Node>(
-    startNode: (storage: AsyncStorage | Storage, embedding: Embedding) => Promise<Node>,
-  ): Promise<Node>
+  start<Node>(startNode: StartOnStorage<Node>): Promise<Node>
   /** Releases the log after the node has stopped. */
   close(): Promise<void>
   /** Takes the place of `close` if the start has failed with `error`. */
