@@ -193,12 +193,9 @@ function assertStateMachine(machine: AnyStateMachine): void {
   const missing = missingMethods(machine, durableMethods)
   const found = durableMethods.length - missing.length
   if (missing.length > 0 && found >= (missing.includes('load') ? 4 : 3)) {
-    throw new OptionsError(
-      'stateMachine',
-      `a DurableStateMachine with a method ${missing[0]}()`,
-      machine,
-      `Implement ${missing.join('() and ')}(). If the state is in memory, rename its other methods among ${durableMethods.join(', ')}`,
-    )
+    const expected = `a DurableStateMachine with a method ${missing[0]}()`
+    const fix = `Implement ${missing.join('() and ')}(). If the state is in memory, rename its other methods among ${durableMethods.join(', ')}`
+    throw new OptionsError('stateMachine', expected, machine, fix)
   }
 }
 
@@ -210,12 +207,9 @@ function assertVersions(machine: AnyStateMachine): void {
   const hasMigrations = version > 1 && machine.migrate !== undefined
   const { initialVersion = hasMigrations ? undefined : 1 } = machine
   if (!isIntegerAtLeast(initialVersion, 1) || initialVersion > version) {
-    throw new OptionsError(
-      'stateMachine.initialVersion',
-      `the version of the initial state, from 1 to ${version}`,
-      initialVersion,
-      `Set it to ${version} if a new instance has the latest shape and units, or to 1 if a new cluster must call \`migrate\` for every version`,
-    )
+    const expected = `the version of the initial state, from 1 to ${version}`
+    const fix = `Set it to ${version} if a new instance has the latest shape and units, or to 1 if a new cluster must call \`migrate\` for every version`
+    throw new OptionsError('stateMachine.initialVersion', expected, initialVersion, fix)
   }
 }
 

@@ -38,12 +38,8 @@ export class PermissionTable {
       for (const [machine, access] of grants) {
         if (machine !== '*' && !machines.includes(machine)) {
           const fix = `The machines of this member are ${machines.join(', ') || 'none'}`
-          throw new OptionsError(
-            `permissions.${client}`,
-            'keyed by the names of machines or "*"',
-            machine,
-            fix,
-          )
+          const expected = 'keyed by the names of machines or "*"'
+          throw new OptionsError(`permissions.${client}`, expected, machine, fix)
         }
         if (access !== 'read' && access !== 'write')
           throw new OptionsError(`permissions.${client}.${machine}`, '"read" or "write"', access)

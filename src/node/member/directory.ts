@@ -44,13 +44,10 @@ export function toWalOptions({
 }: DirectoryOptions): WalOptions {
   checkName(name)
   checkCluster(cluster)
-  if (typeof directory !== 'string' || directory === '')
-    throw new OptionsError(
-      'directory',
-      'a path',
-      directory,
-      "Pass the member's data directory, or a `storage`",
-    )
+  if (typeof directory !== 'string' || directory === '') {
+    const fix = "Pass the member's data directory, or a `storage`"
+    throw new OptionsError('directory', 'a path', directory, fix)
+  }
   return withAdvanced('wal', wal, { directory: logPathOf(resolve(directory)), cluster, node: name })
 }
 

@@ -224,12 +224,9 @@ async function deriveAdvertise(
     if (host !== null) return { ...listen, host }
   }
 
-  throw new OptionsError(
-    'advertise',
-    `set, because \`listen\` is ${String(listen.text)} and peers cannot connect to that address`,
-    undefined,
-    `Pass this server's host name or IP address and the port, such as "${name}.internal:${listen.port}"`,
-  )
+  const expected = `set, because \`listen\` is ${String(listen.text)} and peers cannot connect to that address`
+  const fix = `Pass this server's host name or IP address and the port, such as "${name}.internal:${listen.port}"`
+  throw new OptionsError('advertise', expected, undefined, fix)
 }
 
 function assertAuthenticated({ secret, tls, insecure }: NetworkOptions, remote: Setting): void {
@@ -244,12 +241,8 @@ async function assertPeerIsLocal(peer: Setting, listen: Setting): Promise<void> 
     () => false,
   )
   if (!isLocal) {
-    throw new OptionsError(
-      'listen',
-      `an address that ${peer.host} can reach`,
-      listen.text,
-      'Listen on an address of this server, or pass `advertise` if a proxy forwards the connections',
-    )
+    const fix = 'Listen on an address of this server, or pass `advertise` if a proxy forwards the connections'
+    throw new OptionsError('listen', `an address that ${peer.host} can reach`, listen.text, fix)
   }
 }
 
@@ -290,12 +283,8 @@ function parse(option: string, text: unknown, allowAnyPort: boolean): Setting {
 function parseReachable(option: string, text: unknown): Setting {
   const setting = parse(option, text, false)
   if (!isWildcard(setting.host)) return setting
-  throw new OptionsError(
-    option,
-    'an address that peers can connect to',
-    text,
-    'Use a host name or a specific IP address',
-  )
+  const fix = 'Use a host name or a specific IP address'
+  throw new OptionsError(option, 'an address that peers can connect to', text, fix)
 }
 
 function bare({ host, port }: PeerAddress): PeerAddress {

@@ -29,12 +29,8 @@ export function checkDirectory(
   if (volatile === undefined) return null
   if (!isRemote)
     return `The directory of ${name}, ${directory}, is on ${volatile}. Put it on a persistent volume`
-  throw new OptionsError(
-    'directory',
-    'on a persistent volume',
-    directory,
-    `It is on ${volatile}. Mount a volume there, with any data that the directory already has. If the data may be lost, pass \`disposable: true\``,
-  )
+  const fix = `It is on ${volatile}. Mount a volume there, with any data that the directory already has. If the data may be lost, pass \`disposable: true\``
+  throw new OptionsError('directory', 'on a persistent volume', directory, fix)
 }
 
 /** Of all storages, only a `MemStorage` is known not to last. See `MemberStore.checkPersistence`. */
