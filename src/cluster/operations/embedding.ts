@@ -117,6 +117,7 @@ function factsOf(parts: NodeParts): NodeFacts {
   const { confIndex, confState, mostVoters = 0 } = applier.membership
   const lastIndex = config.storage.lastIndex()
   const lastTerm = config.storage.term(lastIndex) as number
+  const nameOf = (id: NodeId): string => peers.nameOf(id)
   const running = memberIds(confState).filter((id) => liveness.isAlive(id))
   return {
     confIndex,
@@ -124,14 +125,12 @@ function factsOf(parts: NodeParts): NodeFacts {
     lastIndex,
     lastTerm,
     lastWriteAt: applier.time.timestamp,
-    rolledBack: confState.voters.filter((id) => incarnations.isRolledBack(id)).map((id) => peers.nameOf(id)),
-    withoutDirectory: running
-      .filter((id) => reports.latest(id)?.hasLostDirectory === true)
-      .map((id) => peers.nameOf(id)),
+    rolledBack: confState.voters.filter((id) => incarnations.isRolledBack(id)).map(nameOf),
+    withoutDirectory: running.filter((id) => reports.latest(id)?.hasLostDirectory === true).map(nameOf),
     refusesCommands: directories.refusal() !== null,
     failingLinks: running.flatMap((from) => {
       const targets = reports.latest(from)?.failingLinks ?? []
-      return targets.map((to) => ({ from: peers.nameOf(from), to: peers.nameOf(to) }))
+      return targets.map((to) => ({ from: nameOf(from), to: nameOf(to) }))
     }),
     maxDataBytes: config.maxDataBytes === Infinity ? null : config.maxDataBytes,
     maxCommandBytes: config.maxCommandBytes,

@@ -29,10 +29,9 @@ interface Network {
 }
 
 type Options = NetworkOptions & Pick<DirectoryOptions, 'name' | 'cluster'>
-type Store = Pick<MemberStore, 'recordedPeers'>
 
 /** Creates the network of a member that reaches its peers over TCP, which the option `transport` may wrap. */
-export async function tcpNetwork(options: Options, store: Store, log: Log): Promise<Network> {
+export async function tcpNetwork(options: Options, store: MemberStore, log: Log): Promise<Network> {
   const { name, cluster = defaultCluster, members, listen, advertise, secret, tls, transport: wrap } = options
   if (wrap !== undefined && typeof wrap !== 'function')
     throw new OptionsError('transport', 'a transport or a function', wrap)
@@ -43,10 +42,8 @@ export async function tcpNetwork(options: Options, store: Store, log: Log): Prom
   const addresses = await resolveAddresses(name, options, await store.recordedPeers())
   const advertisedPort = addresses?.advertise?.port
   if (advertise === undefined && advertisedPort !== undefined && advertisedPort !== addresses?.listen.port) {
-    log(
-      'warn',
-      `listening on ${listen}, but peers dial ${members?.[name]} from \`members\`; pass \`advertise\` to confirm or change that address`,
-    )
+    const advice = 'pass `advertise` to confirm or change that address'
+    log('warn', `listening on ${listen}, but peers dial ${members?.[name]} from \`members\`; ${advice}`)
   }
 
   const tcp = createTcp(options, addresses, await tlsLoader?.load(), log)
@@ -68,7 +65,7 @@ export async function tcpNetwork(options: Options, store: Store, log: Log): Prom
 export async function customNetwork(
   transport: ClusterTransport,
   options: Options,
-  store: Store,
+  store: MemberStore,
   log: Log,
 ): Promise<Network> {
   // A port beside that transport would not learn which certificates the cluster has revoked.

@@ -73,10 +73,12 @@ export function directoryStore(
     close: () => directory.close(),
 
     async abandon(error) {
-      // The decision reads the log, so it precedes `close`.
-      const shouldDelete = found !== null && shouldDeleteLog({ ...member, ...describeFailure(found, error) })
+      if (found === null) return directory.close()
+      const hasFailedToListen = isRaftError(error) && error.code === 'ERR_TRANSPORT_LISTEN'
+      const contents = contentsOf(found.storage)
       await directory.close()
-      if (shouldDelete) await rm(path, { recursive: true })
+      if (shouldDeleteLog({ ...member, ...found, contents, hasFailedToListen }))
+        await rm(path, { recursive: true })
     },
   }
 }
@@ -100,11 +102,6 @@ export interface FailedStart {
   readonly isInitialMember: boolean
   readonly hasOnDiskState: boolean
   readonly hasFailedToListen: boolean
-}
-
-function describeFailure({ storage, isNewDirectory, wasBlank }: FoundLog, error: unknown) {
-  const hasFailedToListen = isRaftError(error) && error.code === 'ERR_TRANSPORT_LISTEN'
-  return { isNewDirectory, wasBlank, contents: contentsOf(storage), hasFailedToListen }
 }
 
 function contentsOf(storage: AsyncStorage): FailedStart['contents'] {

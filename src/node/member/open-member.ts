@@ -36,11 +36,10 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     hasOwnTransport,
   }
   const admin = new AdminService(name, options.admin ?? true, handle, settings, log)
-  const network = await (hasOwnTransport
-    ? customNetwork(replacement, options, store, log)
-    : tcpNetwork(options, store, log))
-  const { transport, tcp } = network
-  const port = tcp ?? network.adminPort
+  const { transport, tcp, adminPort, isRemote, watchTls } = hasOwnTransport
+    ? await customNetwork(replacement, options, store, log)
+    : await tcpNetwork(options, store, log)
+  const port = tcp ?? adminPort
   port?.setAdminHandler(admin.handler)
   port?.setClientHandler(serveClients(handle, port, permissions, hasOwnTransport))
 
@@ -48,7 +47,7 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
   const nodeOptions = toNodeOptions(options, transport)
 
   if (typeof disposable !== 'boolean') throw new OptionsError('disposable', 'a boolean', disposable)
-  const warning = disposable ? null : store.checkPersistence(network.isRemote)
+  const warning = disposable ? null : store.checkPersistence(isRemote)
   if (warning !== null) {
     // The admin service keeps `settings`, so `status` shows the warning too.
     settings.warnings.push(warning)
@@ -59,18 +58,12 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
   const close = async (releaseLog: () => Promise<void>): Promise<void> => {
     closing.abort()
     try {
-      await Promise.all([transport.stop(), network.adminPort?.stop()])
+      await Promise.all([transport.stop(), adminPort?.stop()])
     } finally {
       await releaseLog()
     }
   }
-  const closeAndNotify = async (): Promise<void> => {
-    try {
-      await close(() => store.close())
-    } finally {
-      await onStopped?.()
-    }
-  }
+  const closeAndNotify = (): Promise<void> => close(() => store.close()).finally(() => onStopped?.())
 
   const start: StartOnStorage<RaftNode<never, unknown, never, unknown>> = (storage, embedding) => {
     const onStarted = (node: EmbeddedNode): void => {
@@ -83,17 +76,15 @@ export async function openMember(options: MemberOptions): Promise<RaftNode<never
     return RaftNode.embed(allOptions, { ...embedding, startsRevisionsFromTime: true, onStarted })
   }
 
-  network.watchTls?.(closing.signal)
+  watchTls?.(closing.signal)
   try {
-    await network.adminPort?.startForAdmin()
+    await adminPort?.startForAdmin()
     handle.member = await store.start(start)
     return handle.member
   } catch (error) {
-    try {
-      await close(() => store.abandon(error))
-    } catch (err) {
-      log('warn', 'cannot clean up after the failed start', { err })
-    }
+    await close(() => store.abandon(error)).catch((err: unknown) =>
+      log('warn', 'cannot clean up after the failed start', { err }),
+    )
     throw error
   }
 }

@@ -12,13 +12,14 @@ import type { DirectoryOptions } from './directory.ts'
 import { defaultMaxDataBytes } from './heap.ts'
 import type { NetworkOptions } from './network.ts'
 
-type NodeOptions = Omit<RaftNodeOptions<never, unknown, never, unknown>, 'id' | 'bootstrap' | 'random'>
+type AllNodeOptions = RaftNodeOptions<never, unknown, never, unknown>
+type NodeOptions = Omit<AllNodeOptions, 'id' | 'bootstrap' | 'random' | 'storage'>
 
 /** The options of `openNode`, with a `stateMachine` in place of `machines`. */
 export type MemberOptions = DirectoryOptions &
   NetworkOptions &
-  Omit<NodeOptions, 'storage' | 'transport'> & {
-    readonly storage?: NodeOptions['storage'] | undefined
+  Omit<NodeOptions, 'transport'> & {
+    readonly storage?: AllNodeOptions['storage'] | undefined
     readonly disposable?: boolean | undefined
   }
 
@@ -126,17 +127,12 @@ export function checkOptionNames(options: MemberOptions): void {
 }
 
 /** Returns the options that are passed on to `RaftNode`, and throws if one of them is invalid. */
-export function toNodeOptions(
-  options: MemberOptions,
-  transport: ClusterTransport,
-): Omit<NodeOptions, 'storage'> {
+export function toNodeOptions(options: MemberOptions, transport: ClusterTransport): NodeOptions {
   const given = ['name', ...optionsOf('node')].map((name) => [name, Reflect.get(options, name)] as const)
   const internals = withInternals(internalsOf(options))
-  const shared = { ...Object.fromEntries(given), ...internals, transport } as Omit<NodeOptions, 'storage'>
-  const { effects } = resolveNodeOptions({
-    ...shared,
-    storage: options.storage ?? new MemStorage(),
-  }).integration
+  const shared = { ...Object.fromEntries(given), ...internals, transport } as NodeOptions
+  const storage = options.storage ?? new MemStorage()
+  const { effects } = resolveNodeOptions({ ...shared, storage }).integration
   if (effects === null) return shared
   return { ...shared, maxDataBytes: options.maxDataBytes ?? defaultMaxDataBytes(effects.maxHistoryBytes()) }
 }

@@ -28,8 +28,7 @@ export async function pendingLog(join: PendingJoin): Promise<AsyncStorage> {
   const store = (): SnapshotStore => log.snapshotStore as SnapshotStore
   return {
     async writeMetadata(data) {
-      const isAdmitted = log !== memory
-      if (isAdmitted) return log.writeMetadata(data)
+      if (log !== memory) return log.writeMetadata(data)
       const metadata = readMetadata({ metadata: () => data }, {}) as Metadata
       if (metadata.cluster === null) {
         await join.save(metadata)
