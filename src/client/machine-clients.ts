@@ -15,7 +15,8 @@ export function createMachineClients<M extends Machines>(
   const { calls } = source
   const clients: Record<string, unknown> = {}
   for (const [name, { resolved }] of Object.entries(machines)) {
-    const { minVersion, version, borrowsBytes } = resolved
+    const { minVersion, version, borrowsBytes, timerClock } = resolved
+    const queryTraits = { borrowsBytes, needsLogTime: timerClock === 'elapsed-with-downtime' }
     const caller = {
       async propose(call: MachineCall, given: MachineCallOptions, { condition }: CallDetails) {
         const { priority, idempotencyKey } = given
@@ -24,7 +25,7 @@ export function createMachineClients<M extends Machines>(
       },
       read(call: MachineCall, given: MachineCallOptions) {
         const request = { type: 'query', consistency: given.consistency, minVersion, version } as const
-        return calls.call(request, call, given, borrowsBytes)
+        return calls.call(request, call, given, queryTraits)
       },
     }
 
