@@ -43,8 +43,8 @@ export interface Capture {
 /** The consecutive failed transfers to one follower. */
 interface Failures {
   readonly count: number
-  /** How many of them failed because this node could not read the snapshot. */
-  readonly unreadable: number
+  /** How many of them failed because this node could not read its latest snapshot. */
+  readonly damaged: number
 }
 
 /** A refusal or two are normal while a follower restarts or the leadership changes. */
@@ -101,13 +101,14 @@ export class OutgoingSnapshots {
       const summary = `sent the snapshot at index ${index} to node ${peer}`
       logCompletion(this.#options, summary, { peer, index }, startedAt)
     } else if (result.type === 'failed' && this.#isNeeded(message)) {
-      const { count, unreadable } = this.#countFailedTransfer(to, result.isUnreadable)
-      await this.#sendFailed(snapshot, to, result, count >= failuresBeforeWarning)
+      // A snapshot that a newer one has replaced may be unreadable only because its data has been deleted.
+      const isDamaged = result.isUnreadable && snapshot.index >= (this.#snapshotter.latest?.index ?? 0)
+      const { count, damaged } = this.#countFailedTransfer(to, isDamaged)
+      const keepsFailing = count >= failuresBeforeWarning
+      await this.#sendFailed(snapshot, to, { error: result.error, isDamaged, keepsFailing })
       // The core would retry at the first heartbeat after the report, but the cause is likely to last longer.
-      // Each attempt after a failed read costs a whole new snapshot, so those attempts back off.
-      await tasks.sleep(
-        result.isUnreadable ? retryDelayMs(electionTimeoutMs, unreadable - 1) : electionTimeoutMs,
-      )
+      // Each attempt after damaged data costs a whole new snapshot, so those attempts back off.
+      await tasks.sleep(isDamaged ? retryDelayMs(electionTimeoutMs, damaged - 1) : electionTimeoutMs)
     }
     const status = result.type === 'sent' ? 'finish' : 'failure'
     if (this.#isNeeded(message)) core.request((raw) => raw.reportSnapshot(to, status))
@@ -152,8 +153,7 @@ export class OutgoingSnapshots {
   async #sendFailed(
     snapshot: Snapshot,
     follower: NodeId,
-    { error, isUnreadable }: Extract<SendResult, { type: 'failed' }>,
-    keepsFailing: boolean,
+    { error, isDamaged, keepsFailing }: { error: unknown; isDamaged: boolean; keepsFailing: boolean },
   ): Promise<void> {
     const { log } = this.#options
     const { core, peers } = this.#parts
@@ -163,8 +163,6 @@ export class OutgoingSnapshots {
     const problem = `could not send a snapshot to node ${peer}: ${withoutFix(error)}`
     const fields = { peer, index, err: error }
 
-    // A snapshot that a newer snapshot has replaced may be unreadable only because its data has been deleted.
-    const isDamaged = isUnreadable && index >= (this.#snapshotter.latest?.index ?? 0)
     if (!isDamaged && keepsFailing) return void log('warn', `${problem}; the transfer keeps failing`, fields)
     if (!isDamaged) return void log(error instanceof RefusedError ? 'info' : 'warn', problem, fields)
 
@@ -176,13 +174,13 @@ export class OutgoingSnapshots {
   }
 
   /** Records a failed transfer, and returns the failures since that follower's last success. */
-  #countFailedTransfer(follower: NodeId, isUnreadable: boolean): Failures {
+  #countFailedTransfer(follower: NodeId, isDamaged: boolean): Failures {
     const counts = this.#failedTransfers
     // The followers that have caught up or left are forgotten, so the map does not grow.
     for (const id of counts.keys()) if (!this.#mayNeedSnapshot(id)) counts.delete(id)
 
-    const { count, unreadable } = counts.get(follower) ?? { count: 0, unreadable: 0 }
-    const failures = { count: count + 1, unreadable: isUnreadable ? unreadable + 1 : unreadable }
+    const { count, damaged } = counts.get(follower) ?? { count: 0, damaged: 0 }
+    const failures = { count: count + 1, damaged: isDamaged ? damaged + 1 : damaged }
     counts.set(follower, failures)
     return failures
   }

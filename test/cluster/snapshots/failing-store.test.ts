@@ -42,6 +42,28 @@ describe('a leader that cannot read its snapshots', () => {
     expect(await cluster.converged()).toEqual([...range(20), 'last'])
   })
 
+  clusterTest('does not back off for snapshots that newer ones have replaced', async (cluster) => {
+    const leader = await cluster.bootstrap(3, options)
+    await leaveBehind(cluster, 3)
+    await cluster.sleep(3000)
+    await leader.propose('last')
+    await leader.snapshot()
+    const store = leaderStore(cluster)
+    const original = store.read.bind(store)
+    let reads = 0
+    vi.spyOn(store, 'read').mockImplementation(async function* (ref) {
+      if (++reads <= 6) {
+        await leader.propose(`during read ${reads}`)
+        await leader.snapshot()
+        throw new Error('deleted')
+      }
+      yield* original(ref)
+    })
+    await cluster.start(3)
+    await cluster.until(() => cluster.host(3).eventsOf('snapshotInstalled').length > 0, 15_000)
+    expect(reads).toBe(7)
+  })
+
   clusterTest('does not back off for the transfers that the network has failed', async (cluster) => {
     await cluster.bootstrap(3, { snapshots: { trailingEntries: 0 } })
     await leaveBehind(cluster, 3)
