@@ -6,6 +6,7 @@
 
 import { OptionsError } from '../../base/errors.ts'
 import { sleep } from '../../common/time/async.ts'
+import { storageFailure } from '../../core/errors.ts'
 import type { SnapshotStore } from '../../storage/snapshot-store.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import type { ResolvedNodeOptions } from '../api/resolve-options.ts'
@@ -20,7 +21,12 @@ export async function hasOrphanedSnapshots(
   storage: AsyncStorage,
   store: SnapshotStore | undefined,
 ): Promise<boolean> {
-  return isEmpty(storage) && !hasCluster(storage) && (await store?.isEmpty?.()) === false
+  if (!isEmpty(storage) || hasCluster(storage)) return false
+  try {
+    return (await store?.isEmpty?.()) === false
+  } catch (cause) {
+    throw storageFailure('snapshotStore.isEmpty()', cause)
+  }
 }
 
 export function orphanedSnapshotsError(): OptionsError {

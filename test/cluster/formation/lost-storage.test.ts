@@ -162,6 +162,12 @@ clusterTest('a snapshot store without `isEmpty` takes a restore and a start', as
   expect(await cluster.converged()).toEqual([])
 })
 
+clusterTest('an exception from `isEmpty` fails the start with a code', async (cluster) => {
+  const cause = new Error('access denied')
+  const storage = emptyStorage(Object.assign(new MapStore(), { isEmpty: () => Promise.reject(cause) }))
+  await expect(cluster.bootstrap(1, { storage })).rejects.toMatchObject({ code: 'ERR_STORAGE', cause })
+})
+
 numericIdTest(
   'a node restarts beside its own snapshots, but not beside those of another',
   async (cluster) => {
