@@ -7,6 +7,7 @@ import { isMember, memberIds } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { CallOptions } from '../api/options.ts'
 import type { ReplacedData } from '../api/replaced-data.ts'
+import { isEmpty } from '../peers/identity/metadata.ts'
 import type { Config } from '../runtime/config.ts'
 import { beginRequest } from './call-options.ts'
 import type { Rejoin } from './join.ts'
@@ -77,7 +78,8 @@ export interface EmbeddedNode {
   reportDirectory(isLost: boolean): void
   /**
    * Stores the name in the metadata once the node knows a leader. A start with a mistyped name that fails, or
-   * that the peers reject, can therefore be corrected.
+   * that the peers reject, can therefore be corrected. The name also waits for the first write to the log,
+   * because a start takes a name without a log for a lost log.
    */
   recordClusterName(name: string): void
   /** Saves a record whenever the node's cluster or peers differ from the latest, until the node stops. */
@@ -104,7 +106,7 @@ export function toEmbeddedNode(parts: NodeParts): EmbeddedNode {
     reportDirectory: (isLost) => parts.directories.record(isLost),
     recordClusterName: (name) =>
       tasks.pollAfterPasses(() => {
-        if (core.leader === null) return false
+        if (core.leader === null || isEmpty(parts.config.storage)) return false
         void tasks.spawn(identity.setClusterName(name))
         return true
       }),

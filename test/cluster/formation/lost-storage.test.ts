@@ -7,7 +7,6 @@ import { type AsyncStorage, MemStorage } from 'quorate-raft'
 import { recoverCluster, restoreBackup } from 'quorate-raft/node'
 import { expect, test } from 'vitest'
 import { toAsyncStorage } from '../../../src/cluster/api/storage-adapter.ts'
-import { readMetadata, writeMetadata } from '../../../src/cluster/peers/identity/metadata.ts'
 import { concatChunks } from '../../../src/common/encoding/chunks.ts'
 import type { SnapshotStore } from '../../../src/storage/snapshot-store.ts'
 import { clusterTest, type NodeCluster, numericIdTest } from '../../support/node-cluster.ts'
@@ -130,26 +129,6 @@ for (const step of range(6))
     await cluster.start(3, { storage })
     expect(await cluster.converged()).toEqual([])
   })
-
-clusterTest(
-  'a node that has recorded the name of its cluster before its first entry starts',
-  async (cluster) => {
-    await (await cluster.bootstrap(3)).propose('a')
-    const storage = emptyStorage()
-    cluster.host(4).options = { storage, join: ['host-1'] }
-    cluster.filter = ({ to }) => to <= 3
-    cluster.intercept = ({ type }, send) => (type === 'snapshot' ? Promise.reject(new Error('lost')) : send())
-    await cluster.start(4)
-    await cluster.stop(4)
-    expect(storage.lastIndex()).toBe(0)
-    await writeMetadata(storage, { ...readMetadata(storage, {})!, clusterName: 'prod' })
-
-    cluster.filter = () => true
-    cluster.intercept = (_, send) => send()
-    await cluster.start(4)
-    expect(await cluster.converged()).toEqual(['a'])
-  },
-)
 
 clusterTest('a snapshot store without `isEmpty` takes a restore and a start', async (cluster) => {
   const node = await cluster.bootstrap(1)

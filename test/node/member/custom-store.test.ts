@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { createReadStream, existsSync, readdirSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
 import { type AsyncStorage, MemNetwork, MemStorage, MemTransport } from 'quorate-raft'
 import { connect } from 'quorate-raft/client'
 import { RaftNode } from 'quorate-raft/cluster'
@@ -158,6 +159,39 @@ describe('the name of the cluster', () => {
       code: 'ERR_JOIN',
     })
     expect(await (await open(b, { ...joiner, cluster: 'prod' })).read(null)).toBe(5)
+  })
+
+  /** Starts a cluster of one with the value 5, which `joiner` may join. */
+  async function openForJoin(member: Member, joiner: Member): Promise<void> {
+    const storage = customStorage()
+    await (await open(member, { storage })).stop()
+    await (await open(member, { storage, join: [joiner.address] })).propose(5)
+  }
+
+  test('shows that a member that has joined has lost its log', async () => {
+    const [a, b, storage] = [await Member.create('a'), await Member.create('b'), customStorage()]
+    await openForJoin(a, b)
+    const joined = await open(b, { storage, join: [a.address] })
+    expect(await joined.read(null)).toBe(5)
+    await joined.stop()
+
+    const withoutLog = customStorage()
+    await withoutLog.writeMetadata(storage.metadata()!)
+    await expect(open(b, { storage: withoutLog, join: [a.address] })).rejects.toThrow('without its log')
+  })
+
+  test('is not recorded before the log, so a crash during a join does not look like a lost log', async () => {
+    const [a, b, fast] = [await Member.create('a'), await Member.create('b'), customStorage()]
+    await openForJoin(a, b)
+    const canWrite = Promise.withResolvers<void>()
+    const write = vi.fn<AsyncStorage['write']>((batch) => canWrite.promise.then(() => fast.write(batch)))
+    const joined = await open(b, { storage: { ...fast, write }, join: [a.address] })
+    await until(() => joined.status().leader !== null && write.mock.calls.length > 0, 'the first write')
+    await setTimeout(100)
+    const beforeLog = metadataOf(fast)['clusterName']
+    canWrite.resolve()
+    expect(beforeLog).toBeUndefined()
+    await until(() => metadataOf(fast)['clusterName'] !== undefined, 'the name')
   })
 
   test('is kept by `RaftNode.start`, and by the offline functions without `cluster`', async () => {

@@ -79,11 +79,9 @@ export class Identity {
         'Restore the backup again, or delete the data to start without it',
       )
     }
-    // An initial member with an empty log would bootstrap an empty cluster. The cluster's name shows that the
-    // member has had a log, because the name is recorded only once the member knows a leader. A node that has
-    // joined may have recorded the name before its first entry, but such a node never bootstraps.
-    const isInitial = metadata?.cluster?.initialMembers.some((member) => member.id === id) === true
-    if (isInitial && metadata?.clusterName !== undefined && isEmpty(storage)) {
+    // The cluster's name is recorded only after the first write to the log, so that log is lost. The member
+    // would vote without the entries that it has acknowledged (§5.4.1), or bootstrap an empty cluster.
+    if (metadata?.clusterName !== undefined && isEmpty(storage)) {
       throw new OptionsError(
         'storage',
         'complete',
