@@ -114,7 +114,7 @@ export class RemoteWatcher extends BaseWatcher<Watched<unknown>> {
     return this.#position
   }
 
-  /** Yields the first queued event, or waits for one. A failed conversion ends the stream before its event. */
+  /** Yields the first queued event, or waits for one. A failed conversion ends the stream there. */
   async next(): Promise<IteratorResult<Watched<unknown>>> {
     while (!this.ended.aborted && this.#queue.length === 0) await this.#wait()
     if (this.ended.aborted) return this.finalResult()

@@ -91,7 +91,7 @@ export async function joinCluster(parts: NodeParts, timeoutMs: number, rejoin?: 
       throw new JoinError(isReachable ? 'timeout' : 'unreachable', `${problem} (tried for ${timeoutMs} ms)`)
     log('warn', `cannot join the cluster yet; retrying: ${problem}`)
     await tasks.sleep(electionTimeoutMs / 2)
-    // A node may be admitted and then removed during the pause. It starts, as it would have without the pause.
+    // A node that is admitted and then removed during the pause starts, as it would have without the pause.
     if (!(isAdmitted() && lifecycle.isRemoved)) lifecycle.assertServing()
   }
 
