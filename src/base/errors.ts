@@ -197,12 +197,12 @@ export type RaftErrorCode =
    */
   | 'ERR_WAL_ID_MISMATCH'
   /**
-   * Stored data is damaged or unreadable. Keep it, and see
+   * Stored data is missing, damaged or unreadable. Keep it, check its path, and see
    * `quorate-raft/docs/guide/failures.md#corrupt-data`.
    *
-   * The class is `WalError`. It also reports missing data. `openNode` repairs the data, and rejects only if
-   * it cannot. The `cause` is then the `JoinError` or the I/O error, so retry once that has ended. With the
-   * option `storage`, replace the member's data if the other members have a quorum.
+   * The class is `WalError`. `openNode` repairs the data, and rejects only if it cannot. The `cause` is then
+   * the `JoinError` or the I/O error, so retry once that has ended. With the option `storage`, replace the
+   * member's data if the other members have a quorum.
    */
   | 'ERR_WAL_CORRUPT'
   /**

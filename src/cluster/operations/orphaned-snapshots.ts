@@ -50,7 +50,8 @@ export async function assertNoOrphanedSnapshots(options: ResolvedNodeOptions): P
   const deadline = clock.now() + options.joinTimeoutMs
   while (seeds.length > 0) {
     const { responses } = await discover(options, seeds)
-    if (responses.some(hasData)) return
+    if (responses.some(hasData))
+      return void log('warn', `found ${problem}; rejoining the running cluster, which replaces them`)
     if (clock.now() >= deadline) break
     log('warn', `found ${problem}; check its path. Waiting for a running cluster to rejoin`)
     await sleep(clock, options.electionTimeoutMs / 2)

@@ -63,6 +63,7 @@ clusterTest('a member with only its snapshots waits for the others, and rejoins'
   expect([...store.snapshots.keys()]).toEqual(old)
   expect(cluster.host(3).warnings).toContainEqual(expect.stringContaining('Waiting for a running cluster'))
   await Promise.all([started, cluster.start(1), cluster.start(2)])
+  expect(cluster.host(3).warnings).toContainEqual(expect.stringContaining('which replaces them'))
   expect(await cluster.converged()).toEqual(['a'])
 
   await cluster.stop(3)
