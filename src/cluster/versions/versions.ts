@@ -138,8 +138,9 @@ export class Versions {
   #firstActivation(): Operation | null {
     const { identity, applier } = this.#parts
     if (!exceeds(identity, applier)) return null
-    // A state machine may start at a later version. If only the format level rises, the activation names
-    // version 1, so that it does not set the cluster's time (`hasTime`).
+    // An activation never lowers the version, so one of version 1 raises only the format level. Naming a
+    // later version would also set the cluster's time, and in a new cluster a single wrong clock could decide
+    // that time (`hasTime` in `state/envelope.ts`).
     const version = identity.version > applier.version ? identity.version : 1
     return { type: 'activateVersion', version, formatLevel: identity.formatLevel, confIndex: null }
   }
