@@ -216,14 +216,15 @@ function wrapCalls<Value>(
   callOptions?: MachineCallOptions,
 ): AllCalls<Value> {
   const packer = (): CallPacker => new CallPacker(context.maxCallBytes())
+  // Read now, as for the calls themselves, because the caller may reuse its object.
+  const mayBeRetry = callOptions?.idempotencyKey !== undefined
   /** Sends a call that may take registered keys of this process. */
   function write<Result>(changes: readonly Change[], send: () => Promise<Result>): Promise<Result> {
     for (const { key, delete: isDeleted, ttlMs } of changes)
       if (isDeleted !== true && ttlMs === undefined) keys.get(key)?.refusePermanentWrite()
     const result = send()
     // The retry of an idempotency key returns an earlier result, and takes no key.
-    if (callOptions?.idempotencyKey === undefined)
-      for (const { key } of changes) keys.get(key)?.observeWrite(result)
+    if (!mayBeRetry) for (const { key } of changes) keys.get(key)?.observeWrite(result)
     return result
   }
   return {

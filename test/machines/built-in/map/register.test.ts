@@ -452,7 +452,11 @@ callerTest('keeps a registration that its own write has not taken', async (clust
 callerTest('keeps a registration through the retry of an earlier deletion', async (cluster, start) => {
   const [caller, other] = await start(machines)
   const { values } = caller.machines
-  const remove = () => values.with({ idempotencyKey: 'cleanup' }).delete('a')
+  const options: { idempotencyKey?: string } = { idempotencyKey: 'cleanup' }
+  const keyed = values.with(options)
+  // A later change of the object has no effect on the calls.
+  delete options.idempotencyKey
+  const remove = () => keyed.delete('a')
   await values.set('a', 0)
   await remove()
   const { signal } = await values.register('a', 1)
