@@ -71,7 +71,7 @@ export class KeyDialog {
       h('footer', {}, this.#remove, this.#save, this.#cancel, this.#confirm),
     )
     this.#element.id = 'key'
-    askBeforeDiscarding(this.#element, () => this.#isEdited)
+    askBeforeDiscarding(this.#element, this.#field, () => this.#isEdited)
     this.#show('idle')
   }
 

@@ -2,9 +2,13 @@
 
 /**
  * Asks the user before the dialog closes or the page is left, if `hasChanges` then returns `true`. If the user
- * declines, the dialog stays as it is.
+ * declines, the dialog stays open, and the user can continue to type in `field`.
  */
-export function askBeforeDiscarding(dialog: HTMLDialogElement, hasChanges: () => boolean): void {
+export function askBeforeDiscarding(
+  dialog: HTMLDialogElement,
+  field: HTMLElement,
+  hasChanges: () => boolean,
+): void {
   const listeners = new AbortController()
   const { signal } = listeners
   const discard = (): void => {
@@ -21,6 +25,8 @@ export function askBeforeDiscarding(dialog: HTMLDialogElement, hasChanges: () =>
       if (!hasChanges()) return listeners.abort()
       event.stopImmediatePropagation()
       dialog.showModal()
+      // `showModal` focuses Close, which the next space in the user's text would press.
+      field.focus()
       if (mayDiscard()) discard()
     },
     { signal, capture: true },

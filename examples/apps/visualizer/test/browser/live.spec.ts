@@ -623,6 +623,12 @@ describe('with one node', () => {
       await answer(page, 'dismiss', leave)
       expect([await valueField(page).inputValue(), page.url()]).toEqual(['new', address])
     }
+
+    // The user can type on, at the same place.
+    await page.keyboard.press('Home')
+    await answer(page, 'dismiss', escape)
+    await page.keyboard.type('a ')
+    expect(await valueField(page).inputValue()).toBe('a new')
     await answer(page, 'accept', close)
     await page.locator('dialog').waitFor({ state: 'detached' })
 
@@ -635,7 +641,8 @@ describe('with one node', () => {
     await answer(page, 'accept', back)
     await page.locator('dialog').waitFor({ state: 'detached' })
     await page.reload()
-    expect(questions).toEqual([...Array<string>(7).fill('confirm'), 'beforeunload', 'confirm', 'confirm'])
+    const confirms = (count: number) => Array<string>(count).fill('confirm')
+    expect(questions).toEqual([...confirms(7), 'beforeunload', ...confirms(3)])
     expect(await get('kept')).toBe('old')
   })
 
