@@ -108,7 +108,6 @@ export class FreePlay implements Panel {
     this.#save()
 
     if (this.#actionsOnlyIn(before).length > 0) this.#offerUndo(before, loss)
-    else hideNotice()
   }
 
   #save(): void {
@@ -121,8 +120,10 @@ export class FreePlay implements Panel {
   #offerUndo(replaced: Replaced, loss: string): void {
     const { recording, endTime } = replaced
     const actions = this.#actionsOnlyIn(replaced)
-    const undo = (): void =>
+    const undo = (): void => {
+      hideNotice()
       this.#replace(recording, { t: endTime, isPlaying: false }, 'The earlier run has replaced the newer one')
+    }
     showNotice(
       actions.length === 0 ? `${loss}.` : `${loss}, with ${formatActions(actions)}.`,
       h('button', { onclick: undo }, 'Undo'),

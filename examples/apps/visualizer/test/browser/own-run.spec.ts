@@ -216,6 +216,14 @@ test('Reset saves an empty run, and both Undo and Back return to the earlier one
   await expectInFreePlay([])
 })
 
+test('a second Reset leaves the Undo of the first', async () => {
+  await click('Reset')
+  await click('Reset')
+  await click('Undo')
+  await expectRun('own', ['own=1'])
+  expect(await page.locator('#notice').isVisible()).toBe(false)
+})
+
 test('a run that is too long for a link survives a reload in Free play, and a visit has a notice', async () => {
   const key = randomBytes(60_000).toString('base64')
   const readLongKey = `visualizer.act({ kind: 'read', node: 'leader', key: '${key}' }, document.body)`
