@@ -34,6 +34,7 @@ export class Stage {
   #area: Box = { x: 0, y: 0, width: 0, height: 0 }
   #bounds = this.#area
   #clientBox = this.#area
+  #toolsBox = this.#area
   #captionBox = this.#area
   #clientOrigin: Point = { x: 0, y: 0 }
   #lastInputs: readonly unknown[] = []
@@ -52,7 +53,7 @@ export class Stage {
       client.labels,
     )
     const observer = new ResizeObserver(() => (this.#lastInputs = []))
-    for (const element of [this.#element, byId('client')]) observer.observe(element)
+    for (const element of [this.#element, byId('client'), byId('tools')]) observer.observe(element)
   }
 
   draw(frame: Frame): void {
@@ -78,6 +79,7 @@ export class Stage {
     // majority, requests, and messages.
     const space = new LabelSpace(this.#bounds)
     space.reserve(this.#captionBox)
+    space.reserve(this.#toolsBox)
     if (scope.parts.has('client')) space.reserve(this.#clientBox)
 
     // A live feed does not report the tick, so assume that of a RaftNode with the default heartbeat interval.
@@ -101,13 +103,14 @@ export class Stage {
     const { width, height } = this.#element.getBoundingClientRect()
     const isWide = width >= wideStage
     this.#element.classList.toggle('wide', isWide)
-    const { offsetLeft, offsetTop, offsetWidth, offsetHeight } = byId('client')
+    const client = boxOf(byId('client'))
     this.#bounds = { x: 2, y: 2, width: width - 4, height: height - 4 }
-    this.#clientBox = { x: offsetLeft, y: offsetTop, width: offsetWidth, height: offsetHeight }
+    this.#clientBox = client
+    this.#toolsBox = boxOf(byId('tools'))
     this.#clientOrigin = isWide
-      ? { x: offsetLeft, y: offsetTop + offsetHeight / 2 }
-      : { x: offsetLeft + offsetWidth / 2, y: offsetTop + offsetHeight }
-    const [x, y] = isWide ? [width - offsetLeft + 16, 10] : [2, 42]
+      ? { x: client.x, y: client.y + client.height / 2 }
+      : { x: client.x + client.width / 2, y: client.y + client.height }
+    const [x, y] = isWide ? [width - client.x + 16, 10] : [2, 42]
     const captionHeight = byId('caption').offsetHeight
     this.#captionBox = { x: 0, y: height - captionHeight, width, height: captionHeight }
     this.#area = { x, y, width: width - 2 * x, height: height - y - Math.max(6, captionHeight) }
@@ -141,6 +144,10 @@ export class Stage {
     this.#layout =
       this.#move === null ? this.#target : interpolate(this.#move.from, this.#target, ease(fraction))
   }
+}
+
+function boxOf({ offsetLeft, offsetTop, offsetWidth, offsetHeight }: HTMLElement): Box {
+  return { x: offsetLeft, y: offsetTop, width: offsetWidth, height: offsetHeight }
 }
 
 function interpolate(from: Layout, to: Layout, fraction: number): Layout {

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import type { Page } from 'playwright-core'
 import { beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { advance, elected, isUncovered, navigate, readLogs, startAfresh, violations } from './site.ts'
+import { findStageFaults } from './stage-faults.ts'
 import { useSite } from './use-site.ts'
 
 /** A link in the format of 1.0.0-rc.5, to a run with seed 42 and the write `theirs=1`. */
@@ -252,4 +253,19 @@ test('on a very small phone, the way back and Undo are on the screen, and access
     await page.emulateMedia({ colorScheme })
     expect(await violations(page, '#visit, #notice')).toEqual([])
   }
+})
+
+test('on the small stage below a notice, labels keep clear of Add node', async () => {
+  await page.setViewportSize({ width: 320, height: 568 })
+  await navigate(page, theirLink)
+  await click('Reset')
+  await readNotice()
+  await advance(page, 0)
+  // The first election, in which two candidates ask for votes.
+  const faults = await page.evaluate<string[]>(`Array.from({ length: 30 }, (_, frame) => {
+    visualizer.seek(600_000 + 10_000 * frame)
+    visualizer.draw(performance.now())
+    return (${String(findStageFaults)})()
+  }).flat()`)
+  expect(faults.filter((fault) => fault.includes('Add node'))).toEqual([])
 })

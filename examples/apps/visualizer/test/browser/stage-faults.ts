@@ -1,7 +1,7 @@
 /**
  * Lists what cannot be read on the stage and in the logs: a label that covers a role, another label, the
- * caption or the note, a client's path that leaves the stage, and a membership change that its cell cuts
- * off. It runs in the page.
+ * caption, the note or a button, a highlight that covers another label, a client's path that leaves the
+ * stage, and a membership change that its cell cuts off. It runs in the page.
  */
 export function findStageFaults(): string[] {
   const shown = (selector: string): Element[] =>
@@ -26,6 +26,16 @@ export function findStageFaults(): string[] {
     }
   }
 
+  // A highlight is a stroke around its label. It may cover the padding of another label, but not its text.
+  for (const glow of shown('.message .glow') as SVGRectElement[]) {
+    const b = glow.getBoundingClientRect()
+    const spread = (parseFloat(getComputedStyle(glow).strokeWidth) * glow.getScreenCTM()!.a) / 2
+    for (const { text, box: a } of labels.filter(({ box }) => box.x !== b.x || box.y !== b.y)) {
+      const overlap = Math.min(a.right - b.left, b.right - a.left, a.bottom - b.top, b.bottom - a.top)
+      if (overlap + spread > 0.28 * a.height) faults.push(`a highlight covers "${text}"`)
+    }
+  }
+
   const caption = document.createRange()
   caption.selectNodeContents(document.getElementById('caption')!)
   for (const { text, box: a } of labels) {
@@ -34,7 +44,7 @@ export function findStageFaults(): string[] {
     if (overlap > 2) faults.push(`"${text}" covers the caption`)
   }
 
-  for (const note of shown('#backdrop .note')) {
+  for (const note of shown('#backdrop .note, #tools button')) {
     const b = note.getBoundingClientRect()
     for (const { text, box: a } of labels) {
       const overlap = Math.min(a.right - b.left, b.right - a.left, a.bottom - b.top, b.bottom - a.top)
