@@ -241,7 +241,8 @@ test('an operator follows "Undo a mistake" while a client follows the map', asyn
   let followed: ReadonlyMap<string, unknown> | undefined
   for await (const { entries, change } of states) {
     followed = entries
-    if (change?.type === 'set' && change.key === 'limit') break
+    // The import deletes last.
+    if (change?.type === 'delete' && change.key === 'stray') break
   }
   expect(Object.fromEntries(followed!)).toEqual({ ...original, worker: 'address' })
 })
