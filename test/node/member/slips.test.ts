@@ -159,6 +159,16 @@ const slips: Record<string, Slip> = {
     attempt: (place) => start(place),
     codes: incomplete,
   },
+  'a restore without the log': {
+    prepare: (place) => place.loseLog('kept'),
+    attempt: restore,
+    codes: incomplete,
+  },
+  'an inspection without the log': {
+    prepare: (place) => place.loseLog('kept'),
+    attempt: (place) => offline(place, inspectLog, owner),
+    codes: incomplete,
+  },
   'a recovery without the log': {
     prepare: (place) => place.loseLog('kept'),
     attempt: (place) => offline(place, recoverCluster, { ...owner, acceptDataLoss }),
@@ -205,18 +215,6 @@ describe.each([
   })
 })
 
-test('unlike a directory, a custom storage without its log can be inspected, and takes a restore', async () => {
-  const [directory, custom] = [inDirectory(), inCustomStorage()]
-  const [backup] = await Promise.all([fill(directory), fill(custom)])
-  for (const place of [directory, custom]) place.loseLog('kept')
-  await expect(offline(directory, inspectLog, owner)).rejects.toMatchObject({ code: 'ERR_WAL_CORRUPT' })
-  await expect(restore(directory, backup)).rejects.toMatchObject({ code: 'ERR_WAL_CORRUPT' })
-
-  expect(await offline(custom, inspectLog, owner)).toMatchObject({ lastIndex: 0 })
-  await restore(custom, backup)
-  expect(await valueIn(custom)).toBe(5)
-})
-
 describe('the advice for a custom storage', () => {
   test('with only its snapshots leads to a new start, or to a restore', async () => {
     const place = inCustomStorage()
@@ -231,6 +229,20 @@ describe('the advice for a custom storage', () => {
     moveAside(place.snapshots)
     await restore(place, backup)
     expect(await valueIn(place)).toBe(5)
+  })
+
+  test('that was restored and has then lost its log leads to a restore', async () => {
+    const place = inCustomStorage()
+    const backup = await fill(inCustomStorage())
+    await restore(place, backup)
+    expect(await valueIn(place)).toBe(5)
+    place.loseLog('kept')
+    const advice = 'To restore a backup, use an empty storage'
+    await expect(start(place)).rejects.toThrow(advice)
+    await expect(restore(place, backup)).rejects.toThrow(advice)
+    const empty = inCustomStorage()
+    await restore(empty, backup)
+    expect(await valueIn(empty)).toBe(5)
   })
 
   test('of another cluster renames that cluster', async () => {

@@ -17,6 +17,7 @@ import type { ResolvedNodeOptions } from '../../api/resolve-options.ts'
 import { type Cluster, fingerprintOf, formatClusterId } from './cluster-record.ts'
 import type { Incarnation, IncarnationList, Lineage } from './incarnation.ts'
 import {
+  assertLogNotLost,
   creationTime,
   isEmpty,
   type Metadata,
@@ -71,22 +72,13 @@ export class Identity {
         rawNodeAdvice,
       )
     }
+    assertLogNotLost(storage)
     if (metadata?.isFromBackup === true && isEmpty(storage)) {
       throw new OptionsError(
         'storage',
         'complete',
         'a failed or interrupted restore',
         'Restore the backup again, or delete the data to start without it',
-      )
-    }
-    // The cluster's name is recorded only after the first write to the log, so that log is lost. The member
-    // would vote without the entries that it has acknowledged (§5.4.1), or bootstrap an empty cluster.
-    if (metadata?.clusterName !== undefined && isEmpty(storage)) {
-      throw new OptionsError(
-        'storage',
-        'complete',
-        'the metadata of a member without its log',
-        'Nothing was changed. Check the path of the log. If the log is lost and the other members have a leader, delete the metadata too, and this member rejoins. Otherwise see quorate-raft/docs/guide/storage-and-transport.md#replacing-a-storage',
       )
     }
 

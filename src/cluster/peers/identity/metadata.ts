@@ -152,8 +152,25 @@ function parseMetadata(bytes: Uint8Array): Metadata | null {
 }
 
 /** Returns whether the storage has no Raft state. It may still have metadata. */
-export function isEmpty(storage: AsyncStorage): boolean {
+export function isEmpty(storage: Pick<AsyncStorage, 'lastIndex' | 'hardState'>): boolean {
   return storage.lastIndex() === 0 && storage.hardState() === null
+}
+
+/**
+ * A member records its cluster's name only after the first write to its log, so a name without a log means
+ * that the log is lost, or has another path. A start would vote without the entries that the member has
+ * acknowledged (§5.4.1), or bootstrap an empty cluster. A restore would replace its metadata and snapshots.
+ * @throws OptionsError if the storage has lost its log
+ */
+export function assertLogNotLost(storage: Pick<AsyncStorage, 'metadata' | 'lastIndex' | 'hardState'>): void {
+  const bytes = storage.metadata()
+  const metadata = bytes === null ? null : parseMetadata(bytes)
+  // A restore writes the name first, and may be repeated until a node has started on the storage.
+  const isUnusedRestore = metadata?.isFromBackup === true && metadata.incarnation === undefined
+  if (metadata?.clusterName === undefined || isUnusedRestore || !isEmpty(storage)) return
+  const fix =
+    'Nothing was changed. Check the path of the log. If the log is lost and the other members have a leader, delete the metadata too, and this member rejoins. To restore a backup, use an empty storage. See quorate-raft/docs/guide/storage-and-transport.md#replacing-a-storage'
+  throw new OptionsError('storage', 'complete', 'the metadata of a member without its log', fix)
 }
 
 export function writeMetadata(storage: AsyncStorage, metadata: Metadata): Promise<void> {
