@@ -1,7 +1,7 @@
 /** Covers what `storageSuite` cannot see. test/docs runs the suite on this storage, as the guide prints it. */
 
-import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { chmodSync, copyFileSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { batchOf, bytes, entriesOf, joint, snapshotAt } from '../../../src/testing/storage-suite/helpers.ts'
@@ -9,6 +9,7 @@ import { TestProcess } from '../../../tools/support/processes.ts'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { LevelStorage } from '../level-storage.ts'
 import { SqliteStorage } from '../sqlite-storage.ts'
+import { losses, modeOf } from './files.ts'
 
 const newPath = () => join(temporaryDirectory(), 'a')
 const hardState = { term: 2, vote: 3, commit: 4 }
@@ -113,7 +114,10 @@ test.each<[string, (storage: SqliteStorage) => unknown]>([
   expect(readAll(storage)).toEqual(before)
 })
 
-const corrupt = expect.objectContaining({ code: 'SQLITE_CORRUPT' }) as Error
+const corrupt = expect.objectContaining({
+  code: 'SQLITE_CORRUPT',
+  message: expect.stringContaining('Replace the storage') as string,
+}) as Error
 
 test.each(['"vote":3', 'identity', 'state at 3', '5@2'])('notices a flipped bit in %s', (text) => {
   const storage = openFilled()
@@ -151,9 +155,78 @@ test('refuses the directory of a LevelStorage, and the database of another progr
   await (await LevelStorage.open(directory)).close()
   expect(() => open(directory)).toThrow('unable to open database file')
 
-  using database = new DatabaseSync(file)
-  database.exec('CREATE TABLE orders (id)')
+  {
+    using database = new DatabaseSync(file)
+    database.exec('PRAGMA journal_mode = WAL; CREATE TABLE orders (id)')
+  }
   const before = readFileSync(file)
   expect(() => open(file)).toThrow('no such table')
   expect(readFileSync(file)).toEqual(before)
+})
+
+test('takes its own database out of WAL mode', () => {
+  const storage = openFilled()
+  const before = readAll(storage)
+  storage.close()
+  {
+    using database = new DatabaseSync(storage.path)
+    database.exec('PRAGMA journal_mode = WAL')
+  }
+  const reopened = open(storage.path)
+  expect(readAll(reopened)).toEqual(before)
+  expect(() => open(storage.path)).toThrow('database is locked')
+  reopened.close()
+  using database = new DatabaseSync(storage.path)
+  expect(database.prepare('PRAGMA journal_mode').get()).toEqual({ journal_mode: 'delete' })
+})
+
+test.each(losses)('refuses every write once its file is %s', (_, lose) => {
+  const storage = openFilled()
+  storage.createSnapshot(5, joint, bytes('five'))
+  lose(storage.path)
+  for (const [, act] of writes)
+    expect(() => act(storage)).toThrow(expect.objectContaining({ code: 'SQLITE_READONLY_DBMOVED' }))
+})
+
+test('keeps writing after the link through which it was opened is deleted, as with an old release', () => {
+  const [path, link] = [newPath(), newPath()]
+  symlinkSync(dirname(path), link, 'junction')
+  const storage = open(join(link, 'a'))
+  rmSync(link)
+  storage.saveMetadata(bytes('acknowledged'))
+  storage.close()
+  expect(open(path).metadata()).toEqual(bytes('acknowledged'))
+})
+
+test.each(['', ':memory:', 'file:a?mode=memory'])('refuses the path "%s", which names no file', (path) => {
+  expect(() => open(path)).toThrow(expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT' }))
+})
+
+test.runIf(process.platform !== 'win32')('keeps new files private, and existing modes (POSIX)', () => {
+  const path = join(newPath(), 'file:a') // Only the start of a path makes it a URI.
+  const storage = open(path)
+  storage.saveMetadata(bytes('secret'))
+  expect([dirname(path), path, `${path}-journal`].map(modeOf)).toEqual([0o700, 0o600, 0o600])
+  storage.close()
+
+  chmodSync(path, 0o640)
+  expect(open(path).metadata()).toEqual(bytes('secret'))
+  expect(modeOf(path)).toBe(0o640)
+
+  const [target, link] = [newPath(), newPath()]
+  symlinkSync(target, link)
+  open(link)
+  expect(modeOf(target)).toBe(0o600)
+})
+
+test('reads each snapshot only once, and returns the latest', () => {
+  const storage = openFilled()
+  const first = storage.snapshot()
+  storage.append(batchOf({ entries: entriesOf([2], 7) }))
+  expect(storage.snapshot()).toBe(first)
+
+  const created = storage.createSnapshot(5, joint, bytes('five'))
+  expect(storage.snapshot()).toEqual(created)
+  storage.append(batchOf({ snapshot: snapshotAt(9, 2) }))
+  expect(storage.snapshot()).toEqual(snapshotAt(9, 2))
 })
