@@ -1,4 +1,4 @@
-import { constants, existsSync } from 'node:fs'
+import { constants, existsSync, statSync } from 'node:fs'
 import { type FileHandle, mkdir, open, readFile, realpath, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
@@ -53,11 +53,25 @@ class Checksum {
 /**
  * The real paths of the open databases. LevelDB refuses a second open in one process too, but then closes a
  * descriptor of its lock file, which releases the POSIX lock that keeps other processes out.
+ * Each thread has its own set, so a second open in a worker thread still releases the lock. Open a directory
+ * in only one thread.
  */
 const openPaths = new Set<string>()
 
 /**
- * An `AsyncStorage` on LevelDB.
+ * Lets all databases compact one at a time. Each compaction holds one of the four threads of Node's pool,
+ * which the writes need too.
+ */
+let lastCompaction = Promise.resolve()
+
+const inodeOf = (path: string) => statSync(path, { bigint: true, throwIfNoEntry: false })?.ino
+
+/**
+ * An `AsyncStorage` on LevelDB. Once its directory is deleted, moved or replaced, every write rejects with
+ * the code `LEVEL_IO_ERROR`.
+ *
+ * `openNode` refuses the directory of another member. With a `RawNode`, nothing stops a node from starting on
+ * another node's directory, and the cluster can then lose writes.
  *
  * LevelDB skips damaged records of its log and does not verify its tables, and classic-level has no option to
  * change that. Each write therefore stores a checksum of the whole database. If the latest writes are lost,
@@ -66,6 +80,7 @@ const openPaths = new Set<string>()
 export class LevelStorage implements AsyncStorage {
   readonly #database: Database
   readonly #countFile: FileHandle
+  #countInode: bigint | undefined
   readonly #checksum = new Checksum()
   #writeCount = 0
   /** Serves the reads, which must be synchronous. It gets each write first, and so rejects an invalid one. */
@@ -74,6 +89,8 @@ export class LevelStorage implements AsyncStorage {
   #stored = { first: 1, last: 0 }
   /** Orders the writes, which LevelDB would run in parallel. After a failure, it rejects all later ones. */
   #lastWrite = Promise.resolve()
+  #compaction = Promise.resolve()
+  #isCompactionQueued = false
 
   private constructor(database: Database, countFile: FileHandle) {
     this.#database = database
@@ -81,13 +98,14 @@ export class LevelStorage implements AsyncStorage {
   }
 
   /**
-   * Opens or creates the database. LevelDB locks the directory, and syncs the writes that it recovers.
+   * Opens or creates the database. LevelDB locks the directory, and syncs the writes that it recovers. Only
+   * the owner can read a new directory. An existing one keeps its mode.
    * @throws an error with the code `LEVEL_CORRUPTION` if the database is damaged, also at every later call
    * @throws an error with the code `LEVEL_LOCKED` if this thread has the database open. If another process
    * has, that error is the `cause`
    */
   static async open(directory: string): Promise<LevelStorage> {
-    await mkdir(directory, { recursive: true })
+    await mkdir(directory, { recursive: true, mode: 0o700 })
     const path = await realpath(directory)
     if (openPaths.has(path))
       throw Object.assign(new Error(`Cannot open ${directory}: it is already open`), { code: 'LEVEL_LOCKED' })
@@ -149,6 +167,7 @@ export class LevelStorage implements AsyncStorage {
     try {
       await this.#lastWrite
     } finally {
+      await this.#compaction
       await Promise.all([this.#database.close(), this.#countFile.close()])
     }
   }
@@ -159,6 +178,7 @@ export class LevelStorage implements AsyncStorage {
     const remove = (index: number) => operations.push({ type: 'del', key: keyOf(index) })
     for (let index = first; index <= last && index < this.firstIndex(); index++) remove(index)
     for (let index = this.lastIndex() + 1; index <= last; index++) remove(index)
+    const deletesOldEntries = first <= last && first < this.firstIndex()
     this.#stored = { first: this.firstIndex(), last: this.lastIndex() }
 
     for (const operation of operations) this.#checksum.update(operation)
@@ -166,12 +186,36 @@ export class LevelStorage implements AsyncStorage {
     const checksum = this.#checksum.with(state)
     operations.push(put('state', Buffer.from(JSON.stringify({ ...state, checksum }))))
 
-    // Every write is synced, whatever its `mustSync`. LevelDB syncs only its current log file, so a later
-    // sync might not cover this write.
-    this.#lastWrite = this.#lastWrite
-      .then(() => this.#database.batch(operations, { sync: true }))
-      .then(() => this.#storeCount(state.writeCount))
+    this.#lastWrite = this.#lastWrite.then(async () => {
+      this.#checkDirectory()
+      // Every write is synced, whatever its `mustSync`. LevelDB syncs only its current log file, so a later
+      // sync might not cover this write.
+      await this.#database.batch(operations, { sync: true })
+      await this.#storeCount(state.writeCount)
+      if (deletesOldEntries) this.#queueCompaction()
+    })
     return this.#lastWrite
+  }
+
+  /** LevelDB would write to files that no start finds. It replaces its own files, but not `write-count`. */
+  #checkDirectory(): void {
+    const directory = this.#database.location
+    if (inodeOf(join(directory, 'write-count')) === this.#countInode) return
+    const message = `Cannot write to ${directory}: it or its file write-count was deleted, moved or replaced`
+    throw Object.assign(new Error(message), { code: 'LEVEL_IO_ERROR' })
+  }
+
+  /** Frees the space of deleted entries. With ascending keys, LevelDB rarely rewrites their files by itself. */
+  #queueCompaction(): void {
+    if (this.#isCompactionQueued) return
+    this.#isCompactionQueued = true
+    this.#compaction = lastCompaction
+      .then(() => {
+        this.#isCompactionQueued = false
+        return this.#database.compactRange(keyOf(0), keyOf(this.#stored.first))
+      })
+      .catch(() => {}) // No data depends on it, and the next compaction covers the same keys.
+    lastCompaction = this.#compaction
   }
 
   /** Overwrites the count in place. It lies within one sector, so a power loss cannot tear it. */
@@ -185,6 +229,8 @@ export class LevelStorage implements AsyncStorage {
     const state = await this.#verify(records)
     this.#writeCount = state?.writeCount ?? 0
     await this.#storeCount(this.#writeCount)
+    // Some file systems, such as FAT on macOS, give an empty file another inode at its first write.
+    this.#countInode = statSync(join(this.#database.location, 'write-count'), { bigint: true }).ino
     if (state === null) return
 
     const { compacted, hardState, configuration } = state
@@ -210,7 +256,9 @@ export class LevelStorage implements AsyncStorage {
     const marker = join(directory, 'damaged')
     const fail = async (cause: string): Promise<never> => {
       await writeFile(marker, '', { flush: true })
-      const message = `Cannot open ${directory}: the database is damaged, because ${cause}`
+      const message =
+        `Cannot open ${directory}: the database is damaged, because ${cause}. Replace the storage as ` +
+        'described in quorate-raft/docs/guide/storage-and-transport.md#replacing-a-storage'
       throw Object.assign(new Error(message), { code: 'LEVEL_CORRUPTION' })
     }
     if (existsSync(marker)) await fail('an earlier start has found damage')

@@ -1,5 +1,7 @@
+import { randomBytes } from 'node:crypto'
 import {
   appendFileSync,
+  chmodSync,
   readdirSync,
   readFileSync,
   rmSync,
@@ -17,6 +19,7 @@ import { entriesOf, fill, joint, write } from '../../../src/testing/storage-suit
 import { TestProcess } from '../../../tools/support/processes.ts'
 import { temporaryDirectory } from '../../../tools/support/temporary.ts'
 import { LevelStorage } from '../level-storage.ts'
+import { losses, modeOf } from './files.ts'
 
 async function open(directory = temporaryDirectory()) {
   return Object.assign(await LevelStorage.open(directory), { directory })
@@ -72,6 +75,108 @@ test('deletes compacted entries from the database', async () => {
   expect(keys).toEqual(['entry/0000000000000008', 'entry/0000000000000009', 'snapshot', 'state'])
 })
 
+test.each(losses)('refuses every write once its directory is %s', async (_, lose) => {
+  const storage = await open(join(temporaryDirectory(), 'a'))
+  await fill(storage)
+  lose(storage.directory)
+  const batch = spyOnBatch()
+  for (const act of [() => write(storage, {}), () => storage.writeConfState(joint, 7), () => storage.close()])
+    await expect(act()).rejects.toMatchObject({ code: 'LEVEL_IO_ERROR' })
+  expect(batch).not.toHaveBeenCalled()
+})
+
+test('keeps writing after the link through which it was opened is deleted, as with an old release', async () => {
+  const [directory, link] = [temporaryDirectory(), join(temporaryDirectory(), 'link')]
+  symlinkSync(directory, link, 'junction')
+  const storage = await open(link)
+  rmSync(link)
+  await fill(storage)
+  await storage.close()
+
+  const reopened = await open(directory)
+  expect(reopened.lastIndex()).toBe(storage.lastIndex())
+  await reopened.close()
+})
+
+test.runIf(process.platform !== 'win32')(
+  'keeps a new directory private, and an existing mode (POSIX)',
+  async () => {
+    const directory = join(temporaryDirectory(), 'a')
+    await (await open(directory)).close()
+    expect(modeOf(directory)).toBe(0o700)
+
+    chmodSync(directory, 0o750)
+    await (await open(directory)).close()
+    expect(modeOf(directory)).toBe(0o750)
+  },
+)
+
+/** Appends an entry with `data`, and deletes all earlier entries from the database. */
+async function replaceLog(storage: LevelStorage, data: Uint8Array = new Uint8Array(1)): Promise<void> {
+  const last = storage.lastIndex()
+  if (last > 0) await storage.writeSnapshot(last, joint, new Uint8Array())
+  storage.compact(last)
+  await write(storage, { entries: [{ ...entriesOf([1], last + 1)[0]!, data }] })
+}
+
+test('frees the space of deleted entries, and keeps the others', async () => {
+  const storage = await open()
+  const { directory } = storage
+  for (let round = 0; round < 3; round++) await replaceLog(storage, randomBytes(100_000))
+  await replaceLog(storage)
+  await storage.close()
+  const sizes = readdirSync(directory).map((name) => statSync(join(directory, name)).size)
+  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(50_000)
+
+  const reopened = await open(directory)
+  expect(reopened.entries(4, 5, Infinity)).toEqual(storage.entries(4, 5, Infinity))
+  await reopened.close()
+})
+
+function spyOnCompaction() {
+  const prototype = ClassicLevel.prototype as { compactRange(start: string, end: string): Promise<void> }
+  const compactRange = vi.spyOn(prototype, 'compactRange')
+  onTestFinished(() => compactRange.mockRestore())
+  return compactRange
+}
+
+test('runs one compaction at a time, for which `close` waits and writes do not', async () => {
+  const [storage, other] = [await open(), await open()]
+  const { promise, resolve } = Promise.withResolvers<void>()
+  onTestFinished(() => resolve())
+  const compactRange = spyOnCompaction().mockReturnValueOnce(promise)
+  for (let round = 0; round < 5; round++) await replaceLog(storage)
+  for (let round = 0; round < 2; round++) await replaceLog(other)
+  expect(compactRange).toHaveBeenCalledOnce()
+
+  const closeDatabase = vi.spyOn(ClassicLevel.prototype, 'close')
+  onTestFinished(() => closeDatabase.mockRestore())
+  const closed = Promise.all([storage.close(), other.close()])
+  await setImmediate()
+  expect(closeDatabase).not.toHaveBeenCalled()
+  resolve()
+  await closed
+  // One more compaction for each storage covers all that it has deleted meanwhile.
+  expect(compactRange.mock.calls.map(([, end]) => Number(end.slice('entry/'.length)))).toEqual([2, 5, 2])
+})
+
+test('keeps writing and compacting after a compaction has failed', async () => {
+  const storage = await open()
+  const compactRange = spyOnCompaction().mockRejectedValueOnce(new Error('Disk full'))
+  for (let round = 0; round < 3; round++) await replaceLog(storage)
+  await storage.close()
+  expect(compactRange).toHaveBeenCalledTimes(2)
+})
+
+test('starts no compaction for writes that delete no old entries', async () => {
+  const storage = await open()
+  const compactRange = spyOnCompaction()
+  await fill(storage)
+  await write(storage, { entries: entriesOf([5], 8) })
+  await storage.close()
+  expect(compactRange).not.toHaveBeenCalled()
+})
+
 function fileOf(directory: string, extension: string): string {
   return join(
     directory,
@@ -102,7 +207,10 @@ function damage(file: string, text: string): void {
 
 async function expectDamaged(directory: string): Promise<void> {
   for (let start = 0; start < 3; start++)
-    await expect(open(directory)).rejects.toMatchObject({ code: 'LEVEL_CORRUPTION' })
+    await expect(open(directory)).rejects.toMatchObject({
+      code: 'LEVEL_CORRUPTION',
+      message: expect.stringContaining('Replace the storage') as string,
+    })
 }
 
 /** Removes what an earlier version of the example did not write. */
