@@ -2,6 +2,7 @@
 # Creates certificates for a cluster in the directory `tls`, with OpenSSL or LibreSSL. The first run also
 # creates the CA. A role is `member`, `operator` or `client`, and no two processes may have the same name
 # unless they share the certificate. A run that fails adds no key or certificate, so you can repeat it.
+# A run that overlaps another in the same directory is refused.
 #
 #   sh make-certificates.sh CLUSTER ROLE:NAME...
 set -eu
@@ -28,6 +29,8 @@ issue() {
   (umask 077 && openssl ecparam -name prime256v1 -genkey -noout -out "$file.key")
   openssl req -new -sha256 -key "$file.key" -subj "/CN=$subject" -out "$file.csr"
   openssl x509 -req -sha256 -in "$file.csr" -extfile "$file.ext" -out "$file.crt" "$@"
+  # On a full disk, OpenSSL can succeed without having written the certificate.
+  openssl x509 -in "$file.crt" -noout
 }
 
 [ $# -ge 2 ] || fail 'Usage: sh make-certificates.sh CLUSTER ROLE:NAME...'
@@ -36,10 +39,13 @@ shift
 check_name "$cluster"
 mkdir -p tls
 
-# The new files stay in this directory until all are signed.
-staging=$(mktemp -d tls/staging.XXXXXX)
+# The new files stay in this directory until all are signed. It is also the lock, without which two first runs
+# would each create a CA. The trap comes after it, so that a refused run does not delete the lock of another.
+staging=tls/staging
+mkdir -m 700 "$staging" || fail "Cannot create $staging. If it exists, another run is in progress or was killed.
+Wait until no run is in progress, delete $staging if it is still there, and repeat this command"
 trap 'rm -rf "$staging"' EXIT
-trap 'exit 1' HUP INT TERM
+trap 'exit 1' HUP INT PIPE TERM
 issued='' ca=tls/ca
 
 # Each CA gets another subject, so that a peer can tell two of them apart during a rotation.
@@ -64,9 +70,11 @@ for argument; do
   [ ! -e "$staging/$name.crt" ] || fail "The name $name is given twice"
   # A common name has at most 64 characters. Only the URI identifies the process.
   issue "$name" "$(printf %.64s "$name")" "subjectAltName=URI:$scheme://$cluster/$name\nextendedKeyUsage=$usage" \
-    -CA "$ca.crt" -CAkey "$ca.key" -CAserial tls/ca.srl -CAcreateserial -days 365
+    -CA "$ca.crt" -CAkey "$ca.key" -CAserial "$staging/ca.srl" -CAcreateserial -days 365
 done
 
+# An interruption from here on would leave only some of the files, or half of the CA.
+trap '' HUP INT TERM
 for name in $issued; do
   mv "$staging/$name.key" "$staging/$name.crt" tls
 done

@@ -1,7 +1,7 @@
 /** Follows "Secure a cluster" with the `openssl` on the PATH. */
 
 import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { TestCa } from '../../tools/support/certificates.ts'
@@ -104,6 +104,65 @@ test.each(['voter:b', 'client:a'])('the script can be repeated after the later a
   expect(make(cwd, 'orders', 'member:a', 'member:.b').status).toBe(0)
   expectIssued(cwd, 'a')
   expectIssued(cwd, '.b')
+})
+
+/** Runs the script with a `program` on the PATH that runs the real one, and then the shell code `after`. */
+function makeWith(program: string, after: string, cwd: string, ...args: string[]) {
+  const bin = temporaryDirectory()
+  const code = `#!/bin/sh\nPATH=\${PATH#*:}\n${program} "$@" || exit\n${after}\nexit 0\n`
+  writeFileSync(join(bin, program), code, { mode: 0o755 })
+  const env = { ...process.env, PATH: `${bin}:${process.env['PATH']}`, SCRIPT: join(repository, script) }
+  return spawnSync('sh', [env.SCRIPT, ...args], { cwd, env, encoding: 'utf8' })
+}
+
+test('the script refuses a run that overlaps another, which is not disturbed', () => {
+  const cwd = temporaryDirectory()
+  const overlap = `[ "$1" = req ] && { sh "$SCRIPT" orders member:b; echo "status $?"; }`
+  const first = makeWith('openssl', overlap, cwd, 'orders', 'member:a')
+  expect(first).toMatchObject({ status: 0, stdout: 'status 2\nstatus 2\n' })
+  expect(first.stderr).toContain('another run is in progress')
+
+  expect(make(cwd, 'orders', 'member:b', 'member:staging').status).toBe(0)
+  for (const name of ['a', 'b', 'staging']) expectIssued(cwd, name)
+})
+
+test('the script says how to continue after a killed run, whose keys stay private', () => {
+  const cwd = temporaryDirectory()
+  const killed = makeWith('openssl', '[ "$1" = req ] && kill -KILL $PPID', cwd, 'orders', 'member:a')
+  expect(killed.signal).toBe('SIGKILL')
+  expect(statSync(join(cwd, 'tls/staging')).mode & 0o077).toBe(0)
+  expect(make(cwd, 'orders', 'member:a').stderr).toContain('delete tls/staging')
+
+  rmSync(join(cwd, 'tls/staging'), { recursive: true })
+  expect(make(cwd, 'orders', 'member:a').status).toBe(0)
+  expectIssued(cwd, 'a')
+})
+
+test.each([
+  ['no file if it is interrupted while it signs', 'openssl', '[ "$1" = req ] && kill $PPID', []],
+  [
+    'all files if it is interrupted while it moves them',
+    'mv',
+    'kill $PPID',
+    ['a.crt', 'a.key', 'ca.crt', 'ca.key'],
+  ],
+  // OpenSSL does not report that it has failed to write a certificate to a full disk.
+  ['no file if a certificate is empty', 'openssl', 'case $* in *-CAkey*) : >tls/staging/a.crt ;; esac', []],
+])('the script leaves %s', (_, program, after, files) => {
+  const cwd = temporaryDirectory()
+  const { status } = makeWith(program, after, cwd, 'orders', 'member:a')
+  expect(status).toBe(files.length === 0 ? 1 : 0)
+  expect(readdirSync(join(cwd, 'tls')).sort()).toEqual(files)
+})
+
+test('the script ignores the empty serial file that an earlier version has left on a full disk', () => {
+  const cwd = temporaryDirectory()
+  mkdirSync(join(cwd, 'tls'))
+  writeFileSync(join(cwd, 'tls/ca.srl'), '')
+  for (const names of [['member:a', 'member:b'], ['member:c']])
+    expect(make(cwd, 'orders', ...names).status).toBe(0)
+  const serials = ['a', 'b', 'c'].map((name) => new X509Certificate(read(cwd, `${name}.crt`)).serialNumber)
+  expect(new Set(serials).size).toBe(3)
 })
 
 // OpenSSL 1.1.1 adds no key identifiers, so only the subject tells the CAs apart during a rotation.
