@@ -97,6 +97,8 @@ export const nodeExemptions = [
 
   // A transport does not report which message was lost (see `TransportHandler.unreachable`).
   'load: backlog resent after a reported loss',
+  // A membership change waits twice for the commands before it (guide/requests.md#overload).
+  'load: revoke() retried behind a backlog',
 ] as const
 
 export const rawNodeExemptions = [

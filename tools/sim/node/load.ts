@@ -6,8 +6,8 @@
  * One run in ten has nearly default options and one of these loads. Writes must be fast again one request
  * timeout after the load.
  *
- * - `slowApply`: commands take 20 or 40 ms, and ten times too many arrive. Reads and `revoke` succeed
- *   meanwhile, and writes succeed at 80 % of the capacity.
+ * - `slowApply`: commands take 20 or 40 ms, and ten times too many arrive. Reads succeed meanwhile, and
+ *   writes succeed at 80 % of the capacity. `revoke` succeeds too, but may need one retry if reads are slow.
  * - `slowLink`: a follower returns over a link on which its backlog takes 2 or 12 seconds. It catches up, the
  *   backlog is sent less than 1.5 times, and the leader serves reads.
  * - `stalledDisk`: a follower's disk stalls during writes. The unwritten entries stay within their limit.
@@ -16,6 +16,7 @@
  * undisturbed, and once while one random packet is lost or its connection is reset.
  */
 
+import { OutcomeUnknownError, refusalReason } from '../../../src/common/api/errors.ts'
 import { type Clients, isCallFailure } from './clients.ts'
 import type { RunningProcess } from './computer.ts'
 import type { LoadKind } from './config.ts'
@@ -34,6 +35,7 @@ export class Load {
   readonly #world: World
   readonly #timeoutMs: number
   #succeeded = 0
+  #slowestReadMs = 0
 
   constructor(deployment: Deployment, clients: Clients) {
     this.#deployment = deployment
@@ -75,13 +77,10 @@ export class Load {
     const rng = root.fork('load')
     const { running, leaders } = this.#deployment
     const targets = rng.pick([running, leaders, [rng.pick(running)]])
-    const timeoutMs = this.#timeoutMs
     await Promise.all([
       this.#offer(config.applyMs / 10, () => this.#write(rng.pick(targets))),
       this.#offer(200, () => this.#read(rng.pick(running))),
-      this.#offer(loadMs / 2, (i) =>
-        this.#serve(rng.pick(running), 'revoke()', ({ node }) => node.revoke(`unused-${i}`, { timeoutMs })),
-      ),
+      this.#offer(loadMs / 2, (i) => this.#revoke(rng.pick(running), `unused-${i}`)),
     ])
     const capacity = Math.floor(loadMs / config.applyMs)
     this.#require(
@@ -158,8 +157,37 @@ export class Load {
     return isApplied
   }
 
-  #read(target: RunningProcess): Promise<void> {
-    return this.#serve(target, 'read()', ({ node }) => node.read({ query: probe, floors: new Map() }))
+  async #read(target: RunningProcess): Promise<void> {
+    const { time } = this.#world
+    const startedAt = time.now
+    await this.#serve(target, 'read()', ({ node }) => node.read({ query: probe, floors: new Map() }))
+    this.#slowestReadMs = Math.max(this.#slowestReadMs, time.now - startedAt)
+  }
+
+  /**
+   * A read waits for the backlog once. A membership change waits for it twice, before it is planned and
+   * after it is appended, and then for the voters. A timeout is accepted only if the reads explain it.
+   */
+  async #revoke(target: RunningProcess, name: string): Promise<void> {
+    const { time } = this.#world
+    const timeoutMs = this.#timeoutMs
+    const revoke = (): Promise<void> => target.node.revoke(name, { timeoutMs })
+    const startedAt = time.now
+    try {
+      await target.call('revoke()', timeoutMs, revoke)
+    } catch (error) {
+      if (!isCallFailure(error)) throw error
+      // The leader gives up on a forwarded change after 90 % of the timeout.
+      const hasTimedOut =
+        (error instanceof OutcomeUnknownError || refusalReason(error) === 'timeout') &&
+        time.now - startedAt >= 0.9 * timeoutMs
+      this.#require(
+        hasTimedOut && 3 * this.#slowestReadMs >= timeoutMs,
+        `revoke() on node ${target.number} failed, with reads of up to ${Math.round(this.#slowestReadMs)} ms: ${(error as Error).message}`,
+      )
+      this.#world.exempt('load: revoke() retried behind a backlog')
+      await this.#serve(target, 'the retry of revoke()', revoke)
+    }
   }
 
   async #serve(

@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { configOf, randomConfig } from '../config.ts'
+import { builtInApplication } from '../counters.ts'
+import { run } from '../run.ts'
 import { checkRun } from './seeds.ts'
 
 describe('a simulated cluster satisfies every invariant', () => {
@@ -15,6 +17,14 @@ describe('a simulated cluster satisfies every invariant', () => {
     expect(config.voters).toBeGreaterThanOrEqual(3)
     expect(faults.size).toBeGreaterThanOrEqual(3)
   })
+})
+
+test('a revocation that times out behind the backlog of five overloaded members succeeds when retried', async () => {
+  const config = configOf(3_012_522_675, 10)
+  expect(config).toMatchObject({ load: 'slowApply', voters: 5, applyMs: 40 })
+  const { failure, exemptions } = await run(config, builtInApplication(config))
+  expect(failure).toBeNull()
+  expect(exemptions).toContain('load: revoke() retried behind a backlog')
 })
 
 test.each([1, 5_001, 2 ** 31])(
