@@ -121,9 +121,13 @@ function copyOption(path: string, value: unknown): unknown {
 export function checkOptionNames(options: MemberOptions): void {
   if (!isObject(options))
     throw new OptionsError('options', 'an object', options, 'Pass at least { name, directory, stateMachine }')
-  const known: string[] = optionNames.filter((name) => optionTable[name].owner !== 'machines')
-  // The value is omitted because the option may be a misspelled `secret`.
-  for (const option in options) if (!known.includes(option)) throw unknownOptionError(option, known, redacted)
+  for (const option in options) {
+    // The value is omitted because the option may be a misspelled `secret`.
+    if (!Object.hasOwn(optionTable, option)) throw unknownOptionError(option, optionNames, redacted)
+    // With `machines`, `expandMachines` would have consumed the option.
+    if (option === 'droppedNames')
+      throw new OptionsError(option, 'omitted', Reflect.get(options, option), 'It needs `machines`')
+  }
 }
 
 /** Returns the options that are passed on to `RaftNode`, and throws if one of them is invalid. */
