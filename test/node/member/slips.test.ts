@@ -193,6 +193,15 @@ describe.each([
   ['a directory', inDirectory, 0],
   ['a custom storage', inCustomStorage, 1],
 ] as const)('%s', (_kind, createPlace, column) => {
+  test('advises a new place, and no deletion, if a failed start may have recorded a wrong name', async () => {
+    const place = createPlace()
+    await fill(place)
+    const { message } = (await start(place, otherMember).catch((error: unknown) => error)) as Error
+    expect(message).toMatch(/first start failed under a wrong name, use a new, empty (directory|storage)$/)
+    expect(message).not.toMatch(/delete|remove/i)
+    expect([await valueIn(createPlace(), otherMember), await valueIn(place)]).toEqual([0, 5])
+  })
+
   test.each(Object.entries(slips))(
     'refuses %s, and keeps the data',
     async (_, { prepare, attempt, codes }) => {
