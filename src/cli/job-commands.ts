@@ -83,9 +83,9 @@ export const jobCommands: Commands = {
   }),
 
   'job remove': change('remove', 'removed', {
-    summary: 'Delete a job and its history',
-    details: 'A member that still has the job in its code creates it anew at its next start.',
-    warning: 'will be deleted with its history, and a running attempt will be aborted',
+    summary: 'Delete a job, its history and its due slots',
+    details: 'A member or client that still has the job in its code creates it anew at its next start.',
+    warning: 'will be deleted with its history and its due slots, and a running attempt will be aborted',
   }),
 }
 

@@ -1,7 +1,8 @@
 /** The commands for jobs, and their reports in the status, against members on real sockets. */
 
+import { connect } from 'quorate-raft/client'
 import { type MachineNode, scheduler } from 'quorate-raft/machines'
-import { expect, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { systemClock } from '../../src/common/time/clock.ts'
 import { aborted } from '../machines/cluster.ts'
 import { Member } from '../node/nodes.ts'
@@ -24,6 +25,7 @@ async function open() {
       for (const text of texts) expect(out).toContain(text)
     }, waiting)
   return {
+    address: member.address,
     time,
     run,
     expectOutput,
@@ -82,12 +84,36 @@ test('the status names a failed job until it succeeds, and the member stays read
     'The job invoices has failed: invalid recipient',
     "Correct the cause, which the members' logs show.",
     'The next successful run clears this report; `quorate-raft job trigger invoices` starts one.',
-    'If no member schedules the job any more, run `quorate-raft job remove invoices`.',
+    'Only if you have deleted the job from the code of all members and clients, run `quorate-raft job remove invoices`, which drops its due slots.',
   )
   expect((await run('health')).code).toBe(0)
   isBroken = false
   await run('job trigger invoices')
   await expectOutput('status', 'HEALTHY')
+})
+
+test('the first advice for the overdue job of a stopped client runs every due slot', async () => {
+  const { address, jobs, time, expectOutput } = await open()
+  const slots: number[] = []
+  async function startClient() {
+    const client = await connect({ endpoints: [address], machines, logger: false })
+    onTestFinished(() => client.close())
+    client.machines.jobs.schedule(
+      'billing',
+      { ...yearly, missed: 'all' },
+      ({ slot }) => void slots.push(slot),
+    )
+    return client
+  }
+  const client = await startClient()
+  await vi.waitFor(async () => expect(await jobs.list()).toHaveLength(1), waiting)
+  await client.close()
+
+  time.offsetMs = 3 * yearly.everyMs
+  await expectOutput('status', 'is overdue. Next: Start the members or clients that schedule the job.')
+  await startClient()
+  await expectOutput('status', 'HEALTHY')
+  await vi.waitFor(() => expect(new Set(slots).size).toBe(3), waiting)
 })
 
 test('the status names overdue jobs until they are removed', async () => {
@@ -101,7 +127,7 @@ test('the status names overdue jobs until they are removed', async () => {
     'status',
     'The job old-0 is overdue.',
     '`quorate-raft job show old-0` shows whether a run is still in progress.',
-    'If no member schedules the job any more, run `quorate-raft job remove old-0`.',
+    'Only if you have deleted the job from the code of all members and clients, run `quorate-raft job remove old-0`, which drops its due slots.',
     'More jobs have failed or are overdue. Next: Run `quorate-raft job list`.',
   )
   await expectOutput('job show old-0', 'Next slot')

@@ -37,7 +37,7 @@ export interface NodeFacts {
   readonly mostVoters: number
   readonly lastIndex: number
   readonly lastTerm: number
-  /** The timestamp of the last applied command, or 0. */
+  /** The timestamp of the last applied command, which may be that of a timer or a lease, or 0. */
   readonly lastWriteAt: number
   /** The running voters that this member ignores, because their data was rolled back. */
   readonly rolledBack: readonly string[]
