@@ -15,6 +15,7 @@ import {
   measureOutage,
   measureRates,
   measureRegistered,
+  measureStart,
   measureWatch,
   type Plan,
 } from './services/measurements.ts'
@@ -26,11 +27,12 @@ const parts = {
   idle: measureIdle,
   registered: measureRegistered,
   outage: measureOutage,
+  start: measureStart,
 }
 export const servicesPartNames: readonly string[] = Object.keys(parts)
 
 export interface ServicesOptions {
-  readonly parts: readonly ('rates' | 'watch' | 'idle' | 'registered' | 'outage')[]
+  readonly parts: readonly ('rates' | 'watch' | 'idle' | 'registered' | 'outage' | 'start')[]
   /** Selects the workloads whose names contain one of these strings. */
   readonly rows?: readonly string[]
   /** Omits the workloads whose names contain this string. */

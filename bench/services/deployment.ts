@@ -27,6 +27,8 @@ export interface Deployment {
 }
 
 const timeoutMs = 60_000
+/** Short, because the measured restart of etcd includes the wait for its server. */
+const pollMs = 10
 
 /**
  * Builds the etcd server and returns its path.
@@ -139,6 +141,6 @@ async function waitFor(what: string, workers: Worker[], condition: () => Promise
   while (!(await condition())) {
     if (performance.now() > deadline)
       throw new WorkerError(`timed out waiting for ${what}\n${workers.map(({ stderr }) => stderr).join('')}`)
-    await sleep(100)
+    await sleep(pollMs)
   }
 }

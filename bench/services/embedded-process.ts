@@ -3,6 +3,7 @@
  * service.ts for the requests.
  */
 
+import { randomUUID } from 'node:crypto'
 import { connect } from 'quorate-raft/client'
 import { locks, map } from 'quorate-raft/machines'
 import { openNode } from 'quorate-raft/node'
@@ -29,6 +30,7 @@ async function fencedSet(): Promise<typeof values.set> {
 await serveApplication(versions, {
   isLeader: () => 'leader' in node && node.leader === node.name,
   set: values.set,
+  setKeyed: (key, value) => values.with({ idempotencyKey: randomUUID() }).set(key, value),
   setFenced: async (key, value) => (await (fenced ??= fencedSet()))(key, value),
   register: (key, value) => values.register(key, value),
   get: (key) => values.get(key),

@@ -82,6 +82,7 @@ await serveApplication(
   {
     isLeader: () => member.maintenance.status().then(({ leader, header }) => leader === header.member_id),
     set: (key, value) => put(key, value).exec(),
+    setKeyed: (key, value) => put(key, value).exec(),
     setFenced,
     register: (key, value) =>
       (registrations ??= client.lease(leaseSeconds)).put(key).value(JSON.stringify(value)).exec(),

@@ -171,6 +171,33 @@ export async function* measureOutage(clusters: Clusters, plan: Plan): AsyncGener
   yield { ...turns, maxRatio: 0.15 }
 }
 
+/** Each time runs from the start of the processes until their first write has succeeded. */
+export async function* measureStart(clusters: Clusters, plan: Plan): AsyncGenerator<Measurement> {
+  const oneWrite = 'set 0 1'
+  yield await alternate('restart of a follower, ms', ['member', 'etcd'], plan, async (side) => {
+    const cluster = clusterOf(clusters, side)
+    const { follower } = await roles(cluster)
+    await Promise.all(follower.processes.map((one) => one.kill()))
+    const startedAt = performance.now()
+    const restarted = await cluster.start(follower.name)
+    await runTurn(restarted.application, oneWrite)
+    const ms = Math.round(performance.now() - startedAt)
+    cluster.instances[cluster.instances.indexOf(follower)] = restarted
+    await sleep(rejoinMs)
+    return ms
+  })
+  yield await alternate('start of a client, ms', ['client', 'etcd'], plan, async (side) => {
+    const cluster = clusterOf(clusters, side)
+    const { follower } = await roles(cluster)
+    const startedAt = performance.now()
+    const client = await cluster.startClient(follower)
+    await runTurn(client, oneWrite)
+    const ms = Math.round(performance.now() - startedAt)
+    await client.kill()
+    return ms
+  })
+}
+
 async function alternate(
   name: string,
   sides: readonly Side[],

@@ -8,6 +8,8 @@ type Entry = readonly [key: string, value: string]
 /** Takes and returns JavaScript values, so each service pays for its own encoding. */
 export interface Store {
   set(key: string, value: Value): Promise<unknown>
+  /** Sets a key with a new idempotency key. etcd has no such keys, so its side makes a plain write. */
+  setKeyed(key: string, value: Value): Promise<unknown>
   /** Sets a key only if this process still holds its lock, which the first call acquires. */
   setFenced(key: string, value: Value): Promise<unknown>
   /** A linearizable read. etcd does not store the type of a value, so the caller passes `isBytes`. */
@@ -62,6 +64,9 @@ export const workloads: readonly Workload[] = [
     setting(label, value, 1),
     getting(label, value, 4),
   ]),
+  keyedSetting('2 kB text', randomText(2000)),
+  keyedSetting('16 KiB text', randomText(16 * 1024)),
+  keyedSetting('256 KiB text', randomText(256 * 1024)),
   ...[16, 1].map((inFlight) => ({
     name: `fenced write, ${inFlight} in flight`,
     inFlight,
@@ -95,6 +100,15 @@ function setting(label: string, value: Value, inFlight: number): Workload {
     name: `set ${label}, ${inFlight} in flight`,
     inFlight,
     run: (store) => store.set(`set/${serial % inFlight}`, variantOf(value)),
+  }
+}
+
+function keyedSetting(label: string, value: Value): Workload {
+  const inFlight = 16
+  return {
+    name: `keyed set ${label}, ${inFlight} in flight`,
+    inFlight,
+    run: (store) => store.setKeyed(`set/${serial % inFlight}`, variantOf(value)),
   }
 }
 
