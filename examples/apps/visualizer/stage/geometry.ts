@@ -73,11 +73,12 @@ export function layout(groups: readonly (readonly number[])[], area: Box, headin
   const scale = scales.find(
     (size) => (size <= maxScale || ids.length === 1) && fits(ids.length, area, size, margins),
   )
+  const gridScale = gridScales.find((size) => gridWidth(ids.length, area, size) <= area.width) ?? minScale
   const points =
-    scale === undefined ? grid(ids.length, area, minScale) : ellipse(ids.length, area, scale, margins)
+    scale === undefined ? grid(ids.length, area, gridScale) : ellipse(ids.length, area, scale, margins)
   const ring = {
     positions: new Map(ids.map((id, index) => [id, points[index] as Point])),
-    scale: scale ?? minScale,
+    scale: scale ?? gridScale,
     columns: [],
   }
   return groups.length < 2 ? ring : (sideBySide(groups, ring, area, headingHeight) ?? ring)
@@ -98,9 +99,7 @@ function sideBySide(
   const grids = gridScales.map((scale) => ({ scale, isGrid: true }))
   for (const { scale, isGrid } of [...attempts, ...grids]) {
     const widths = leftToRight.map(({ length }) =>
-      isGrid
-        ? (Math.ceil(length / maxGridRows(body, scale)) * nodeBox.width + wallClearance) * scale
-        : minColumnWidth(length, body, scale),
+      isGrid ? gridWidth(length, body, scale) : minColumnWidth(length, body, scale),
     )
     const spare = (area.width - sum(widths)) / groups.length
     if (!(spare >= 0)) continue
@@ -163,6 +162,10 @@ function ellipse(count: number, box: Box, scale: number, { top, bottom, side }: 
 
 function maxGridRows({ height }: Box, scale: number): number {
   return Math.max(1, Math.floor(height / (nodeBox.height * scale)))
+}
+
+function gridWidth(count: number, box: Box, scale: number): number {
+  return (Math.ceil(count / maxGridRows(box, scale)) * nodeBox.width + wallClearance) * scale
 }
 
 /** Places points in rows. It is the last resort, because messages cross the nodes between their endpoints. */

@@ -44,6 +44,7 @@ test('does not shrink nodes on a large stage', () => {
 
 test.each([
   [316, 212, 9],
+  [316, 120, 9],
   [386, 150, 5],
   [633, 190, 9],
   [764, 460, 9],
