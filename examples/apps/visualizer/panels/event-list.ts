@@ -53,6 +53,9 @@ export class EventList {
       ...ids.map((id) => h('option', { value: id, selected: String(id) === chosen }, nodeName(id))),
     ])
 
+    // A click is lost if its row moves or is replaced between the press and the release.
+    if (this.#list.matches(':active')) return
+
     const count = trace.countAt(t)
     const search = this.#searchUpTo(trace, count)
     const end = search.matches.findLastIndex((position) => position < count) + 1

@@ -281,6 +281,21 @@ test('lists old events, and keeps the focus on the one that is chosen', async ()
   await page.getByLabel('Filter by topic').selectOption('All but messages')
 })
 
+test('a click on an event counts, even if further events happen while the button is down', async () => {
+  await openTab('Events')
+  const row = page.locator('.event').first()
+  await row.hover()
+  const time = await row.locator('time').innerText()
+  await page.mouse.down()
+  await page.evaluate(`visualizer.act({ kind: 'crash', node: 'leader' }, document.body)`)
+  await advance(page, 2000)
+  await page.mouse.up()
+  await expect.poll(() => page.locator('.clock').innerText()).toBe(time)
+
+  await advance(page, 2000)
+  await page.locator('.event', { hasText: 'n4 is down' }).waitFor()
+})
+
 describe('one gesture performs one action', () => {
   const readActions = (): Promise<string[]> =>
     page.evaluate('visualizer.source.recording.script.map(({ action }) => action.value ?? action.kind)')
