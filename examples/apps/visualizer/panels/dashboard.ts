@@ -70,26 +70,20 @@ function replication({ view }: Frame): HTMLElement[] {
   const reference = referenceOf(view)
   if (reference === undefined) return []
 
-  const last = Math.max(1, ...view.nodes.map(({ log }) => log.last))
+  const rows = view.nodes.map((node) => ({ node, ...replicationOf(node, reference) }))
+  const longest = Math.max(1, ...rows.map(({ last }) => last))
   const segment = (className: string, index: number): HTMLElement =>
-    h('em', { class: className, style: `width: ${((100 * index) / last).toFixed(1)}%` })
+    h('em', { class: className, style: `width: ${((100 * index) / longest).toFixed(1)}%` })
 
-  const bars = view.nodes.map((node) => {
-    const { match, text } = replicationOf(node, reference)
-    return h(
+  const bars = rows.map(({ node, match, last, text }) =>
+    h(
       'div',
       { class: 'bar' },
       h('span', {}, nodeName(node.id)),
-      h(
-        'i',
-        {},
-        segment('differs', node.log.last),
-        segment('matches', match),
-        segment('commit', node.commit),
-      ),
+      h('i', {}, segment('differs', last), segment('matches', match), segment('commit', node.commit)),
       h('small', {}, node.isUp ? text : node.status === null ? 'not connected' : `down, ${text}`),
-    )
-  })
+    ),
+  )
 
   return [
     h('h3', {}, 'Replication', h('small', {}, `compared with ${nodeName(reference.id)}; solid is committed`)),

@@ -99,7 +99,7 @@ export class LiveNode {
       })
       this.#hasState = true
       this.#durable = firstIndex - 1 + entries.length
-    } else this.#handleAppended(entries, null)
+    } else this.#handleAppended(entries, null, entries.at(-1)?.index ?? 0)
     if (status === null) return
     this.#updateStatus({ ...status, leader: status.leaderId })
     this.#sink.emit({
@@ -174,6 +174,7 @@ export class LiveNode {
         return this.#handleAppended(
           (event as unknown as { entries?: readonly never[] }).entries?.map(decodeEntry) ?? [],
           event.truncatedFrom,
+          event.to,
         )
       case 'logCommitted':
         this.#emitTrace({ type: 'committed', from: this.#status.commit, to: event.index })
@@ -249,13 +250,13 @@ export class LiveNode {
     this.#updateStatus({ progress })
   }
 
-  #handleAppended(entries: readonly Entry[], truncatedFrom: number | null): void {
-    const last = entries.at(-1)
-    if (last === undefined) return
+  /** @param lastIndex - The end of the batch, of which the feed may have sent only the first entries. */
+  #handleAppended(entries: readonly Entry[], truncatedFrom: number | null, lastIndex: number): void {
+    if (entries.length === 0) return
     if (truncatedFrom !== null) this.#durable = Math.min(this.#durable, truncatedFrom - 1)
     this.#emitTrace({ type: 'entriesAppended', entries, truncatedFrom })
-    this.#updateStatus({ lastIndex: last.index })
-    this.#updateMatch(this.id, last.index)
+    this.#updateStatus({ lastIndex })
+    this.#updateMatch(this.id, lastIndex)
   }
 
   #initialProgress(): Status['progress'] {
