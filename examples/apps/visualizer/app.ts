@@ -6,6 +6,7 @@ import { electionHint } from './panels/election-hint.ts'
 import { initPresses } from './panels/presses.ts'
 import { type Refusal, RefusalMessage } from './panels/refusal.ts'
 import { Player } from './player.ts'
+import type { Position } from './session/position.ts'
 import { LiveSource } from './source/live.ts'
 import { runEnded, SimSource } from './source/simulated.ts'
 import { fullScope, type Scope } from './stage/scope.ts'
@@ -68,6 +69,11 @@ export class App {
     // A lesson or a failing run can be about a node that has been removed.
     const isFreePlay = scope === fullScope && !source.recording.checkRecovery
     return isFreePlay && view.violation === null ? withoutDepartedNodes(view) : view
+  }
+
+  get position(): Position {
+    const { t, isPlaying } = this.player
+    return { t, isPlaying, endTime: this.source.endTime }
   }
 
   /**

@@ -17,9 +17,11 @@ import { Sidebar } from './panels/sidebar.ts'
 import { restoreTheme } from './panels/theme.ts'
 import { Tools } from './panels/tools.ts'
 import { initTooltip } from './panels/tooltip.ts'
+import { confirmNavigation } from './panels/unsaved.ts'
 import { defaultRecording, defaultSeed, firstElectionTime } from './session/default-run.ts'
 import { parseRoute, type Route } from './session/link.ts'
-import { loadOwnPosition, loadOwnRun, type Position } from './session/own-run.ts'
+import { OwnRun } from './session/own-run.ts'
+import { type Position, toPosition } from './session/position.ts'
 import { LiveSource } from './source/live.ts'
 
 restoreTheme()
@@ -32,7 +34,8 @@ const sidebar = new Sidebar(app, {
   Dashboard: new Dashboard(),
   Safety: new SafetyPanel(app),
 })
-const freePlay = new FreePlay(app)
+const ownRun = new OwnRun()
+const freePlay = new FreePlay(app, ownRun)
 const controls = new Controls(app, () => freePlay.reset())
 app.panels.push(new Header(app), controls, new Tools(app), sidebar, freePlay)
 app.stage.onSelect = (node) => {
@@ -55,8 +58,10 @@ addEventListener('keydown', (event) => {
   // A held Space would switch between play and pause.
   if (key !== ' ' || !event.repeat) shortcuts[key]?.()
 })
-addEventListener('hashchange', () => void openCurrentUrl())
-// While the browser has cached this page, another one in the tab may have changed the stored run.
+addEventListener('hashchange', () => {
+  if (confirmNavigation()) void openCurrentUrl()
+})
+// While the browser has cached this page, another one may have changed the stored run.
 addEventListener('pageshow', ({ persisted }) => {
   if (persisted) void openCurrentUrl()
 })
@@ -85,7 +90,7 @@ async function openCurrentUrl(): Promise<void> {
     const route = await parseRoute(hash)
     // The user may have moved on while the link was decompressed.
     if (hash !== location.hash) return
-    openRoute(route, history.state as Position | null)
+    openRoute(route, toPosition(history.state))
   } catch (error) {
     showNotice(explain(error))
   }
@@ -105,24 +110,28 @@ function openRoute(route: Route, position: Position | null): void {
   lessonPanel.close()
   if (route.kind === 'live') return watchLive(route.hosts)
 
-  if (route.kind === 'own') return openRun(loadOwnRun(), loadOwnPosition())
+  if (route.kind === 'own') {
+    const stored = ownRun.load()
+    return openRun(stored.recording, stored.position)
+  }
   if (route.kind === 'seed') return openRun(defaultRecording(route.seed), position)
 
-  const isLoaded = replay({ ...route.run, at: position?.t ?? route.run.at })
+  const isLoaded = replay({ ...route.run, at: position?.t ?? route.run.at }, position?.endTime)
   if (isLoaded && position?.isPlaying === true) app.player.isPlaying = true
 }
 
 /** Opens a run at a position. Without one, plays it from its first election. */
 function openRun(recording: Recording, position: Position | null): void {
   const { t, isPlaying } = position ?? { t: firstElectionTime(recording), isPlaying: true }
-  if (replay({ recording, at: t })) app.player.isPlaying = isPlaying
+  if (replay({ recording, at: t }, position?.endTime)) app.player.isPlaying = isPlaying
 }
 
 /**
  * Opens a run, and returns whether it has reached the time to show. A link from `npm run sim` has
  * `checkRecovery` set and is expected to fail.
+ * @param endTime - How far the user has played the run before.
  */
-function replay({ recording, at }: SharedRun): boolean {
+function replay({ recording, at }: SharedRun, endTime = 0): boolean {
   app.open(recording, at)
   const { source, player } = app
   if (!source.isFinished && (at === null ? recording.checkRecovery : player.t < Math.floor(at))) {
@@ -132,8 +141,8 @@ function replay({ recording, at }: SharedRun): boolean {
   if (recording.checkRecovery && at === null && app.view.violation === null)
     showNotice('The failure no longer reproduces with this build of the library')
 
-  // The timeline of a rewound run also shows its later actions.
-  source.advance(recording.script.at(-1)?.at ?? 0)
+  // The timeline of a rewound run also shows its future.
+  source.advance(Math.max(endTime, recording.script.at(-1)?.at ?? 0))
   return true
 }
 

@@ -3,7 +3,7 @@
 import { LinkError, runLink } from '../../../../tools/sim/run-link.ts'
 import type { App, Frame } from '../app.ts'
 import { freePlayLink } from '../session/link.ts'
-import type { Position } from '../session/own-run.ts'
+import type { Position } from '../session/position.ts'
 import type { SimSource } from '../source/simulated.ts'
 
 /**
@@ -59,7 +59,8 @@ export class Address {
     if (saved === null || source.kind === 'live') return
 
     const hasNewRun = source !== saved.source || current.actionCount !== saved.actionCount
-    const hasMoved = current.t !== saved.t || current.isPlaying !== saved.isPlaying
+    const hasMoved =
+      current.t !== saved.t || current.isPlaying !== saved.isPlaying || current.endTime !== saved.endTime
     // A link from `npm run sim` stays as it is, so that a reload shows whether the run still fails.
     const isDue =
       hasMoved && !source.recording.checkRecovery && performance.now() - this.#savedAtMs >= intervalMs
@@ -72,9 +73,9 @@ export class Address {
   }
 
   #current(): Saved {
-    const { source, player } = this.#app
+    const { source, position } = this.#app
     const actionCount = source.kind === 'live' ? 0 : source.recording.script.length
-    return { source, actionCount, t: player.t, isPlaying: player.isPlaying }
+    return { source, actionCount, ...position }
   }
 
   async #saveRun(source: SimSource, saved: Saved): Promise<void> {
@@ -89,10 +90,11 @@ export class Address {
     }
   }
 
-  #write(hash: string, { t, isPlaying }: Saved): void {
+  #write(hash: string, { t, isPlaying, endTime }: Saved): void {
     // The address changes some time before the `hashchange` event.
     if (location.hash !== this.#hash) return
-    history.replaceState({ t, isPlaying } satisfies Position, '', hash)
+    const position: Position = { t, isPlaying, endTime }
+    history.replaceState({ ...(history.state as object | null), ...position }, '', hash)
     this.#hash = hash
   }
 }

@@ -73,7 +73,7 @@ export class Controls implements Panel {
     title: 'Stop the clock of every node, and hold the messages in flight',
   })
   readonly #hint = h('span', { class: 'faults-hint' }, faultsHint)
-  readonly #reset = h('button', { id: 'reset', title: 'Start a new run with the same seed' }, 'Reset')
+  readonly #reset = h('button', { id: 'reset', title: 'Start again with the same seed' }, 'Reset')
   readonly #recipient: Recipient
   readonly #timeline: Timeline
   /** The value of `x` in the command that the page suggests. */

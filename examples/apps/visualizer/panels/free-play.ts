@@ -1,20 +1,15 @@
 /**
  * Free play has one stored run. Each action in Free play saves it, and nothing else changes it. Every other
  * run is a visit, which shows the way back, and which replaces the stored run only if the user keeps it.
+ * Once another tab has changed the stored run, the run in this tab is a visit too.
  */
 
 import type { Recording, ScheduledAction } from '../../../../tools/sim/core/index.ts'
 import type { App, Panel } from '../app.ts'
 import { defaultRecording, firstElectionTime } from '../session/default-run.ts'
+import { currentExperiment, setCurrentExperiment } from '../session/experiment.ts'
 import { freePlayLink } from '../session/link.ts'
-import {
-  isOwnRun,
-  loadOwnPosition,
-  loadOwnRun,
-  type Position,
-  saveOwnPosition,
-  saveOwnRun,
-} from '../session/own-run.ts'
+import { isSameRun, type OwnRun } from '../session/own-run.ts'
 import { lookaheadStep, type SimSource } from '../source/simulated.ts'
 import { Address } from './address.ts'
 import { byId, h } from './dom.ts'
@@ -29,13 +24,15 @@ interface Replaced {
 
 export class FreePlay implements Panel {
   readonly #app: App
+  readonly #ownRun: OwnRun
   readonly #address: Address
   readonly #visit = byId('visit')
   /** What the page shows. A lesson has its own way back, and a live cluster is no run. */
   #mode: 'own' | 'visit' | 'elsewhere' = 'elsewhere'
 
-  constructor(app: App) {
+  constructor(app: App, ownRun: OwnRun) {
     this.#app = app
+    this.#ownRun = ownRun
     this.#address = new Address(app, () => this.#onRunTooLong())
     app.onAction = (before, t) => this.#onAction(before, t)
     this.#visit.append(
@@ -53,68 +50,89 @@ export class FreePlay implements Panel {
   /** Must be called as soon as the page has opened an address. */
   enter({ isLesson }: { readonly isLesson: boolean }): void {
     const { source } = this.#app
-    if (isLesson || source.kind === 'live') this.#mode = 'elsewhere'
-    else {
-      this.#mode = isOwnRun(source.recording) ? 'own' : 'visit'
-      this.#address.follow()
+    if (isLesson || source.kind === 'live') {
+      this.#mode = 'elsewhere'
+      return
     }
+
+    const { recording, position } = this.#ownRun.load()
+    this.#mode = isSameRun(source.recording, recording) ? 'own' : 'visit'
+    // A bookmark of the stored run does not tell how far it has been played.
+    if (this.#mode === 'own') source.advance(position?.endTime ?? 0)
+    this.#address.follow()
   }
 
-  /** Starts a new run with the same seed. */
+  /** Returns to the start of an experiment, or else starts a new run with the same seed. */
   reset(): void {
     const { source } = this.#app
     if (source.kind === 'live') return
-    const recording = defaultRecording(source.recording.config.seed)
-    this.#replace(
-      recording,
-      { t: firstElectionTime(recording), isPlaying: true },
-      'Reset has discarded the run',
-    )
+    const experiment = currentExperiment()
+    const recording = experiment?.recording ?? defaultRecording(source.recording.config.seed)
+    const t = experiment?.t ?? firstElectionTime(recording)
+    this.#replace(recording, { t, isPlaying: experiment === null }, 'Reset has discarded the run')
   }
 
   draw(): void {
+    this.#visitIfOutdated()
     this.#visit.hidden = this.#mode !== 'visit'
-    if (this.#mode === 'own') saveOwnPosition(this.#app.player)
+    if (this.#mode === 'own') this.#ownRun.savePosition(this.#app.position)
     this.#address.draw()
   }
 
   #onAction(before: SimSource, t: number): void {
     if (this.#mode === 'elsewhere') return
-    this.#save()
 
+    // Another tab may have played the stored run further.
+    const storedEnd = this.#mode === 'own' ? (this.#ownRun.position?.endTime ?? 0) : 0
+    const endTime = Math.max(before.endTime, storedEnd)
     // Next event simulates slightly beyond the time that it shows.
-    const hasDiscarded = before.endTime - t > lookaheadStep || this.#actionsOnlyIn(before).length > 0
-    if (!hasDiscarded) return
-    this.#address.branch()
-    this.#offerUndo(before, `Acting in the past has discarded the run after ${formatTime(t)}`)
+    if (endTime - t > lookaheadStep || this.#actionsOnlyIn(before).length > 0) {
+      this.#address.branch()
+      this.#offerUndo(
+        { recording: before.recording, endTime },
+        `Acting in the past has discarded the run after ${formatTime(t)}`,
+      )
+    }
+    this.#save()
   }
 
   #keep(): void {
-    const before = { recording: loadOwnRun(), endTime: loadOwnPosition()?.t ?? 0 }
+    const { recording, position } = this.#ownRun.load()
     this.#mode = 'own'
+    setCurrentExperiment(null)
+    hideNotice()
+    if (recording.script.length > 0)
+      this.#offerUndo(
+        { recording, endTime: position?.endTime ?? 0 },
+        'This run has replaced your earlier one',
+      )
     this.#save()
     this.#app.redraw()
-    if (before.recording.script.length > 0) this.#offerUndo(before, 'This run has replaced your earlier one')
   }
 
   /** Shows another run in the same mode. @param loss - The notice if that discards actions. */
-  #replace(recording: Recording, { t, isPlaying }: Position, loss: string): void {
+  #replace(recording: Recording, { t, isPlaying }: { t: number; isPlaying: boolean }, loss: string): void {
     const app = this.#app
     const before = app.source
     if (before.kind === 'live') return
     this.#address.branch()
     app.open(recording, t)
     app.player.isPlaying = isPlaying
-    this.#save()
 
     if (this.#actionsOnlyIn(before).length > 0) this.#offerUndo(before, loss)
+    this.#save()
   }
 
   #save(): void {
-    const { source, player } = this.#app
-    if (this.#mode !== 'own' || source.kind === 'live') return
-    saveOwnRun(source.recording)
-    saveOwnPosition(player)
+    this.#visitIfOutdated()
+    const { source, position } = this.#app
+    if (this.#mode === 'own' && source.kind === 'simulated') this.#ownRun.save(source.recording, position)
+  }
+
+  #visitIfOutdated(): void {
+    if (this.#mode !== 'own' || !this.#ownRun.isOutdated) return
+    this.#mode = 'visit'
+    showNotice('Your run has changed in another tab. This version is now a visit, and is not saved.')
   }
 
   #offerUndo(replaced: Replaced, loss: string): void {
@@ -130,11 +148,12 @@ export class FreePlay implements Panel {
     )
   }
 
-  /** Returns the actions that the run on the page lacks. A rewound run shares the objects of its past. */
+  /** Returns the actions that the run on the page lacks. */
   #actionsOnlyIn({ recording }: Replaced): readonly ScheduledAction[] {
     const { source } = this.#app
-    const kept = new Set(source.kind === 'live' ? [] : source.recording.script)
-    return recording.script.filter((scheduled) => !kept.has(scheduled))
+    const textOf = ({ at, action }: ScheduledAction): string => JSON.stringify([at, action])
+    const kept = new Set(source.kind === 'live' ? [] : source.recording.script.map(textOf))
+    return recording.script.filter((scheduled) => !kept.has(textOf(scheduled)))
   }
 
   #onRunTooLong(): void {

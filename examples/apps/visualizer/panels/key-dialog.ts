@@ -56,6 +56,10 @@ export class KeyDialog {
   /** `null` until the dialog shows a value. `version` is that of the newest value that it shows. */
   #loaded: { readonly version: ExpectedVersion; readonly isEditable: boolean } | null = null
   #isEdited = false
+  /** Whether a write is waiting for its outcome. */
+  #isPending = false
+  /** Whether the outcome of an earlier write is unknown, and the key has not been seen to change since. */
+  #mayTakeEffect = false
 
   constructor(source: LiveSource, key: string) {
     this.#source = source
@@ -71,7 +75,10 @@ export class KeyDialog {
       h('footer', {}, this.#remove, this.#save, this.#cancel, this.#confirm),
     )
     this.#element.id = 'key'
-    askBeforeDiscarding(this.#element, this.#field, () => this.#isEdited)
+    askBeforeDiscarding(this.#element, this.#field, () => this.#closingQuestion())
+    this.#element.addEventListener('close', () => {
+      if (this.#isPending) this.#notify('The write was sent, and may still take effect')
+    })
     this.#show('idle')
   }
 
@@ -90,6 +97,14 @@ export class KeyDialog {
     this.#field.value = text
     this.#loaded = { version: value.version, isEditable }
     this.#show('idle')
+  }
+
+  /** Closing cannot take back a write that has been sent, so the question must not suggest that. */
+  #closingQuestion(): string | null {
+    if (!this.#isEdited || this.#isPending) return null
+    return this.#mayTakeEffect
+      ? 'The write was sent, and may still take effect. Close without keeping your text?'
+      : 'Discard your changes to this value?'
   }
 
   #edit(): void {
@@ -115,28 +130,40 @@ export class KeyDialog {
 
     const result = this.#source.write(this.#key, value, this.#loaded.version)
     const failure =
-      typeof result === 'string' ? { text: `Refused: ${result}`, isConflict: false } : await result
-    if (failure === null) return this.#finish()
+      typeof result === 'string'
+        ? { text: `Refused: ${result}`, isConflict: false, mayTakeEffect: false }
+        : await result
+    const success = value === null ? 'Deleted' : 'Saved'
+    if (failure === null) return this.#finish(success)
+    if (failure.mayTakeEffect) this.#mayTakeEffect = true
     if (failure.isConflict) {
+      // An earlier write expects the same version, or an older one.
+      this.#mayTakeEffect = false
       // The other write may be the user's own, whose outcome was unknown.
       const current = await this.#source.read('leader', this.#key)
-      if (current === null && value === null) return this.#finish()
+      if (current === null && value === null) return this.#finish(success)
       const hasValue = current !== null && typeof current !== 'string'
       if (hasValue && value !== null && decodeText(current.bytes, false) === value)
-        return this.#showStored(current)
+        return this.#element.open ? this.#showStored(current) : this.#finish(success)
       this.#showCurrent(current, this.#loaded.isEditable)
     }
-    if (!this.#element.open)
-      return showNotice(`Key ${shorten(formatKey(this.#key), maxKeyWidth)}: ${failure.text}`)
+    if (!this.#element.open) return this.#finish(failure.text)
 
     this.#show('idle')
     setText(this.#problem, failure.text)
     this.#field.focus()
   }
 
-  #finish(): void {
+  /** Closes the dialog. If the user has already closed it, reports the outcome in a notice. */
+  #finish(outcome: string): void {
     this.#isEdited = false
-    this.#element.close()
+    this.#isPending = false
+    if (this.#element.open) this.#element.close()
+    else this.#notify(outcome)
+  }
+
+  #notify(text: string): void {
+    showNotice(`Key ${shorten(formatKey(this.#key), maxKeyWidth)}: ${text}`)
   }
 
   /** Shows that the leader has the user's text. */
@@ -165,6 +192,7 @@ export class KeyDialog {
 
   #show(state: State): void {
     const isPending = state === 'saving' || state === 'deleting'
+    this.#isPending = isPending
     setText(this.#status, statusTexts[state])
     this.#field.readOnly = isPending || state === 'confirming' || this.#loaded?.isEditable !== true
     this.#remove.disabled = isPending || this.#loaded === null || this.#loaded.version === null

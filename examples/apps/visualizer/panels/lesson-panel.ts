@@ -5,6 +5,7 @@ import type { App } from '../app.ts'
 import { lessons } from '../lessons/index.ts'
 import { type Lesson, type Pause, runLesson, scopeAt, type Step, textOf } from '../lessons/lesson.ts'
 import { defaultSlowdown } from '../player.ts'
+import { setCurrentExperiment } from '../session/experiment.ts'
 import { freePlayLink, lessonLink } from '../session/link.ts'
 import { fullScope } from '../stage/scope.ts'
 import { byId, h, render, setAttr, setText } from './dom.ts'
@@ -199,7 +200,9 @@ export class LessonPanel {
     if (source.kind === 'live') return
     const { t } = player
     const script = source.recording.script.filter(({ at }) => at <= t)
-    location.hash = await runLink({ ...source.recording, script }, t)
+    const recording = { ...source.recording, script }
+    location.hash = await runLink(recording, t)
+    setCurrentExperiment({ recording, t })
   }
 }
 

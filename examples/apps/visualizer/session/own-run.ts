@@ -1,45 +1,86 @@
-/** The one run of Free play. It is stored for this tab, so that it survives a visit and a reload. */
+/** The one run of Free play. It is stored for the browser, so all tabs share it, and it outlives them. */
 
-import type { Recording } from '../../../../tools/sim/core/index.ts'
+import { InteractiveSim, type Recording } from '../../../../tools/sim/core/index.ts'
 import { parseRun, serializeRun } from '../../../../tools/sim/run-link.ts'
 import { defaultRecording, defaultSeed } from './default-run.ts'
+import { type Position, toPosition } from './position.ts'
 
-/** The state of playback. It is no part of a run, which consists of a configuration and actions. */
-export interface Position {
-  readonly t: number
-  readonly isPlaying: boolean
+interface StoredRun {
+  readonly recording: Recording
+  /** Where the user has left the run, if the page has shown it. */
+  readonly position: Position | null
 }
 
 const runKey = 'quorate-own-run'
+/** It has its own key, so that playback in one tab can never overwrite an action in another. */
 const positionKey = 'quorate-own-position'
 
-/** What the browser has refused to store, because its storage is disabled or full. It lasts until a reload. */
-const unstored = new Map<string, string>()
+/** This tab's access to the stored run. */
+export class OwnRun {
+  /** What the browser held when this tab last loaded or saved the run. */
+  #knownText: string | null = null
+  /** The position that this tab has saved last. An idle tab must not overwrite that of an active one. */
+  #savedPosition = ''
+  /** What the browser has refused to store, because its storage is disabled or full. A reload loses it. */
+  readonly #unstored = new Map<string, string>()
 
-/** Returns the stored run, or else a new one. @throws LinkError if the stored run is invalid */
-export function loadOwnRun(): Recording {
-  return parseRun(JSON.parse(storedText())).recording
+  /** Whether the stored run is no longer the one that this tab has loaded or saved. */
+  get isOutdated(): boolean {
+    return readStorage(runKey) !== this.#knownText
+  }
+
+  /** Returns the stored run, or a new one if there is none or it is unreadable. */
+  load(): StoredRun {
+    if (this.isOutdated) this.#unstored.clear()
+    this.#knownText = readStorage(runKey)
+
+    const text = this.#read(runKey)
+    const recording = text === null ? defaultRecording(defaultSeed) : parseRecording(text)
+    // The position belongs to the unreadable run.
+    if (recording === null) this.#write(positionKey, 'null')
+    return { recording: recording ?? defaultRecording(defaultSeed), position: this.position }
+  }
+
+  get position(): Position | null {
+    try {
+      return toPosition(JSON.parse(this.#read(positionKey) ?? 'null'))
+    } catch {
+      return null
+    }
+  }
+
+  save(recording: Recording, position: Position): void {
+    this.#write(runKey, textOf(recording))
+    this.#knownText = readStorage(runKey)
+    this.#savedPosition = JSON.stringify(position)
+    this.#write(positionKey, this.#savedPosition)
+  }
+
+  savePosition(position: Position): void {
+    const text = JSON.stringify(position)
+    if (text === this.#savedPosition) return
+    this.#savedPosition = text
+    // Another tab may have played the same run further.
+    const endTime = Math.max(position.endTime, this.position?.endTime ?? 0)
+    this.#write(positionKey, JSON.stringify({ ...position, endTime }))
+  }
+
+  #read(key: string): string | null {
+    return this.#unstored.get(key) ?? readStorage(key)
+  }
+
+  #write(key: string, text: string): void {
+    try {
+      localStorage.setItem(key, text)
+      this.#unstored.delete(key)
+    } catch {
+      this.#unstored.set(key, text)
+    }
+  }
 }
 
-export function saveOwnRun(recording: Recording): void {
-  write(runKey, textOf(recording))
-}
-
-export function isOwnRun(recording: Recording): boolean {
-  return textOf(recording) === storedText()
-}
-
-/** Returns where the user has left the stored run, if the page has shown it. */
-export function loadOwnPosition(): Position | null {
-  return JSON.parse(read(positionKey) ?? 'null') as Position | null
-}
-
-export function saveOwnPosition({ t, isPlaying }: Position): void {
-  write(positionKey, JSON.stringify({ t, isPlaying }))
-}
-
-function storedText(): string {
-  return read(runKey) ?? textOf(defaultRecording(defaultSeed))
+export function isSameRun(a: Recording, b: Recording): boolean {
+  return textOf(a) === textOf(b)
 }
 
 /** Unlike a link, this text is available at once, so no navigation can come between an action and its save. */
@@ -47,19 +88,19 @@ function textOf(recording: Recording): string {
   return new TextDecoder().decode(serializeRun({ recording, at: null }))
 }
 
-function read(key: string): string | null {
+function parseRecording(text: string): Recording | null {
   try {
-    return unstored.get(key) ?? sessionStorage.getItem(key)
+    // Only the simulator validates the Raft options.
+    return new InteractiveSim(parseRun(JSON.parse(text)).recording, () => {}).recording
   } catch {
     return null
   }
 }
 
-function write(key: string, text: string): void {
+function readStorage(key: string): string | null {
   try {
-    sessionStorage.setItem(key, text)
-    unstored.delete(key)
+    return localStorage.getItem(key)
   } catch {
-    unstored.set(key, text)
+    return null
   }
 }

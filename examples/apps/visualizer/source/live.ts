@@ -53,6 +53,8 @@ export interface WriteFailure {
   readonly text: string
   /** Whether the key does not have the expected version. */
   readonly isConflict: boolean
+  /** Whether the outcome is unknown. */
+  readonly mayTakeEffect: boolean
 }
 
 export class LiveSource implements Source {
@@ -265,7 +267,11 @@ export class LiveSource implements Source {
     const outcome = await api.write(key, value, version)
     this.#emit({ type: 'responded', id, node, request, value: null, ...outcome })
     if (outcome.status === 'done') return null
-    return { text: formatFailure({ request, ...outcome }), isConflict: outcome.isConflict === true }
+    return {
+      text: formatFailure({ request, ...outcome }),
+      isConflict: outcome.isConflict === true,
+      mayTakeEffect: outcome.status === 'unknown',
+    }
   }
 
   async #pollFaults(feed: Feed): Promise<void> {

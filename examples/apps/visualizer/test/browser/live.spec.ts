@@ -12,6 +12,7 @@ import { freeBasePort } from '../../../../../tools/support/ports.ts'
 import { TestProcess } from '../../../../../tools/support/processes.ts'
 import { temporaryDirectory } from '../../../../../tools/support/temporary.ts'
 import { type Faults, type KeyPage, maxDelayMs } from '../../../kv/api.ts'
+import { toJson } from '../../../kv/feed/format.ts'
 import { bundle, eventually, TestCluster } from '../../../kv/test/support/cluster.ts'
 import { LiveApi } from '../../source/live-api.ts'
 import { isUncovered, pressEnterTwice, readHeader, readLogs, violations, waitForLeader } from './site.ts'
@@ -487,6 +488,22 @@ describe('with one node', () => {
     expect(await get('slow')).toBe('new')
   })
 
+  test('says that a pending write was sent when the dialog closes, and later reports its outcome', async () => {
+    await put('sent', 'old')
+    const page = await openLive(cluster.endpoints)
+    const questions: string[] = []
+    page.on('dialog', (question) => void (questions.push(question.message()), question.accept()))
+    const release = await holdWrites(page)
+    await edit(page, 'sent', 'new')
+    await button(page, 'Save').click()
+    await button(page, 'Close').click()
+
+    await textOf(page, '#notice span').toBe('Key sent: The write was sent, and may still take effect')
+    release()
+    await textOf(page, '#notice span').toBe('Key sent: Saved')
+    expect([await get('sent'), questions]).toEqual(['new', []])
+  })
+
   test('neither overwrites nor deletes a key that has changed since it was opened', async () => {
     const rejection = 'Rejected: This key has been changed or deleted since you opened it'
     await put('shared', 'old')
@@ -510,7 +527,7 @@ describe('with one node', () => {
     await cluster.request(1, 'DELETE', '/kv/shared')
     const release = await holdWrites(page)
     await button(page, 'Overwrite').click()
-    await answer(page, 'accept', () => button(page, 'Close').click())
+    await button(page, 'Close').click()
     release()
     await textOf(page, '#notice span').toBe(`Key shared: ${rejection}`)
     expect(await get('shared')).toContain('ERR_NOT_FOUND')
@@ -544,6 +561,10 @@ describe('with one node', () => {
       'new',
       true,
     ])
+
+    const question = page.waitForEvent('dialog')
+    await answer(page, 'accept', () => button(page, 'Close').click())
+    expect((await question).message()).toContain('may still take effect')
   })
 
   test('reports a text as already stored if an earlier write of it has taken effect', async () => {
@@ -604,10 +625,12 @@ describe('with one node', () => {
 
     const close = () => button(page, 'Close').click()
     const escape = () => page.keyboard.press('Escape')
-    const back = () =>
-      valueField(page)
-        .click()
-        .then(() => page.evaluate('history.back()'))
+    // Unlike `history.back()`, this counts as a press of the browser's button.
+    const session = await page.context().newCDPSession(page)
+    const back = async (): Promise<void> => {
+      const { entries, currentIndex } = await session.send('Page.getNavigationHistory')
+      await session.send('Page.navigateToHistoryEntry', { entryId: entries[currentIndex - 1]!.id })
+    }
     const waysOut = [
       close,
       // A page cannot cancel a repeated Escape.
@@ -617,11 +640,15 @@ describe('with one node', () => {
       () => page.mouse.click(4, 4),
       () => page.evaluate('document.querySelector("dialog").requestClose()'),
       back,
+      back,
       () => page.evaluate('location.reload()'),
     ]
     for (const leave of waysOut) {
       await answer(page, 'dismiss', leave)
-      expect([await valueField(page).inputValue(), page.url()]).toEqual(['new', address])
+      expect([await valueField(page).inputValue(), await page.evaluate('location.href')]).toEqual([
+        'new',
+        address,
+      ])
     }
 
     // The user can type on, at the same place.
@@ -642,7 +669,7 @@ describe('with one node', () => {
     await page.locator('dialog').waitFor({ state: 'detached' })
     await page.reload()
     const confirms = (count: number) => Array<string>(count).fill('confirm')
-    expect(questions).toEqual([...confirms(7), 'beforeunload', ...confirms(3)])
+    expect(questions).toEqual([...confirms(8), 'beforeunload', ...confirms(3)])
     expect(await get('kept')).toBe('old')
   })
 
@@ -698,19 +725,67 @@ test('marks an unreachable feed as stale', async () => {
   await expect.poll(() => page.locator('#caption').innerText()).toMatch(/No node has responded yet/)
 })
 
-/** Opens live mode on a fake node whose feed sends `lines`. Its HTTP routes all return `null`. */
-async function openFeed(lines: readonly string[]): Promise<Page> {
-  const server = createServer((_, response) => {
-    response.writeHead(200, { 'access-control-allow-origin': '*' }).end('null')
+/** Opens live mode on one fake node for each list of feed lines. Their HTTP routes all return `null`. */
+async function openFeed(...feeds: (readonly string[])[]): Promise<Page> {
+  const hosts = feeds.map(async (lines) => {
+    const server = createServer((_, response) => {
+      response.writeHead(200, { 'access-control-allow-origin': '*' }).end('null')
+    })
+    new WebSocketServer({ server }).on('connection', (socket) => {
+      for (const line of lines) socket.send(line)
+    })
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    onTestFinished(() => void server.close())
+    return `127.0.0.1:${(server.address() as AddressInfo).port}`
   })
-  new WebSocketServer({ server }).on('connection', (socket) => {
-    for (const line of lines) socket.send(line)
-  })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  const page = await openLive(`127.0.0.1:${(server.address() as AddressInfo).port}`)
-  onTestFinished(() => void server.close())
-  return page
+  return openLive((await Promise.all(hosts)).join())
 }
+
+test('shows a follower as up to date if its feed is ahead, or has shortened a batch', async () => {
+  const confState = {
+    voters: [1, 2, 3, 4],
+    votersOutgoing: [],
+    learners: [],
+    learnersNext: [],
+    autoLeave: false,
+  }
+  const election = { term: 2, vote: 1, leaderId: 1, electionElapsed: 0, randomizedElectionTimeout: 9 }
+  const log = { commit: 0, applied: 0, firstIndex: 1, lastIndex: 0 }
+  const feedOf = (node: number, batches: readonly (readonly [from: number, to: number])[]): string[] => {
+    const role = node === 1 ? 'leader' : 'follower'
+    const status = { role, ...election, ...log, confState, votes: [], progress: [] }
+    const appends = batches.map(([from, to]) => {
+      const entries = Array.from({ length: to - from + 1 }, (_, i) => ({
+        type: 'EntryNormal',
+        term: 2,
+        index: from + i,
+        data: null,
+      }))
+      return toJson({ type: 'logAppended', from, to, truncatedFrom: null, entries })
+    })
+    return [
+      { type: 'hello', incarnation: `run ${node}`, resumed: false },
+      { type: 'state', status, entries: [] },
+      ...appends,
+    ].map((line, sequence) => JSON.stringify({ v: 1, node, sequence, at: 1, ...line }))
+  }
+  const page = await openFeed(
+    feedOf(1, [
+      [1, 50],
+      [51, 100],
+    ]),
+    feedOf(2, [
+      [1, 60],
+      [61, 110],
+    ]),
+    feedOf(3, [[1, 100]]),
+    feedOf(4, [[1, 60]]),
+  )
+  await page.getByRole('tab', { name: 'Dashboard' }).click()
+  await expect
+    .poll(() => page.locator('.bar small').allTextContents())
+    .toEqual(['up to date', 'up to date', 'up to date', '40 behind'])
+})
 
 test('shows unknown, malformed and newer-version feed lines as raw text', async () => {
   const lines = [

@@ -85,16 +85,6 @@ describe('the run stays as it is', () => {
     expect(await readRun()).toEqual(run)
   })
 
-  test('after actions and a reset in an experiment', async () => {
-    await experiment()
-    await submit('tried=1')
-    await page.reload()
-    await expectRun('visit', ['tried=1'])
-    await click('Reset')
-    await expectRun('visit', [])
-    await expectStored(['own=1'])
-  })
-
   test('after the plain address is opened in the same tab', async () => {
     await expectStored(['own=1'])
     await submit('own=2')
@@ -135,6 +125,102 @@ describe('the run stays as it is', () => {
     await submit('own=2')
     await expectStored(['own=1', 'own=2'])
   })
+})
+
+describe('the run belongs to the browser', () => {
+  /** Runs `steps` with `page` set to a new tab, and closes that tab. */
+  async function inNewTab(hash: string, steps: () => Promise<void>): Promise<void> {
+    const first = page
+    page = await site.openTab(first.context(), hash)
+    try {
+      await steps()
+    } finally {
+      await page.close()
+      page = first
+    }
+  }
+
+  test('so it outlives its tab, and a link in a new tab leads back to it', async () => {
+    await navigate(page, '#lesson=election')
+    await inNewTab('', async () => {
+      await expectInFreePlay(['own=1'])
+      await submit('own=2')
+    })
+    await inNewTab(theirLink, async () => {
+      await expectRun('visit', ['theirs=1'])
+      await expectInFreePlay(['own=1', 'own=2'])
+    })
+  })
+
+  test('so a tab saves nothing once another has changed the run, until the user keeps its version', async () => {
+    const first = page
+    await inNewTab('#play', async () => {
+      await expectRun('own', ['own=1'])
+      await settle()
+      expect(await first.locator('#notice, #visit').filter({ visible: true }).count()).toBe(0)
+      await submit('other=1')
+    })
+    expect(await readNotice()).toContain('Your run has changed in another tab')
+    await expectRun('visit', ['own=1'])
+
+    await page.evaluate(`{
+      globalThis.saves = 0
+      const { setItem } = Storage.prototype
+      Storage.prototype.setItem = function (...args) { saves++; setItem.apply(this, args) }
+    }`)
+    await submit('own=2')
+    expect(await page.evaluate('saves')).toBe(0)
+
+    await click('Keep as my run')
+    await expectRun('own', ['own=1', 'own=2'])
+    expect(await readNotice()).toBe('This run has replaced your earlier one, with 1 write.')
+    await click('Undo')
+    await expectStored(['own=1', 'other=1'])
+  })
+
+  test('so an action does not overwrite a change that the tab has not yet shown', async () => {
+    await page.evaluate(`{
+      localStorage.setItem('quorate-own-run', localStorage.getItem('quorate-own-run').replace('"own"', '"other"'))
+      visualizer.act({ kind: 'crash', node: 1 }, document.body)
+    }`)
+    expect(await readNotice()).toContain('Your run has changed in another tab')
+    await expectInFreePlay(['other=1'])
+  })
+
+  test.each([
+    ['no JSON', '{"seed'],
+    ['no run', '[]'],
+    ['invalid options', '{"seed":7,"base":"faultFree","overrides":{"raft":{"electionTick":0}}}'],
+  ])('and counts as none if it has %s', async (_, text) => {
+    await navigate(page, '#lesson=election')
+    await page.evaluate((run) => localStorage.setItem('quorate-own-run', run), text)
+    await navigate(page, elected)
+    await expectRun('own', [])
+    await submit('new=1')
+    expect(await page.locator('#notice').isVisible()).toBe(false)
+    await expectStored(['new=1'])
+  })
+
+  test('and opens even if its position is unreadable', async () => {
+    await navigate(page, '#lesson=election')
+    await page.evaluate(() => localStorage.setItem('quorate-own-position', '{"t":"soon"}'))
+    await navigate(page, '#play')
+    await advance(page, 1000)
+    await expectRun('own', ['own=1'])
+  })
+})
+
+test('Reset returns to the start of an experiment, even after a reload', async () => {
+  const readRun = (): Promise<unknown> => page.evaluate('[visualizer.source.recording, visualizer.position]')
+  await experiment()
+  const start = await readRun()
+  await submit('tried=1')
+  await page.reload()
+  await expectRun('visit', ['tried=1'])
+  await click('Reset')
+  expect(await readNotice()).toBe('Reset has discarded the run, with 1 write.')
+  expect(await readRun()).toEqual(start)
+  await expectStored(['own=1'])
 })
 
 test('a visit becomes the run when the user keeps it, and Undo restores the earlier run', async () => {
@@ -181,6 +267,25 @@ describe('an action in the past', () => {
     await advance(page, -290)
     await click('Crash')
     expect(await readNotice()).toMatch(/^Acting in the past has discarded the run after [\d.]+ s\.$/)
+  })
+
+  test.each([
+    ['own', 'a reload', () => page.reload()],
+    ['own', 'a lesson', () => navigate(page, '#lesson=election').then(() => navigate(page, '#play'))],
+    ['visit', 'a reload', () => page.reload()],
+  ] as const)('has a notice for the outcome of a write (%s), even after %s', async (mode, _, reopen) => {
+    if (mode === 'visit') await navigate(page, elected)
+    await submit('last=1')
+    await page.getByRole('tab', { name: 'Events' }).click()
+    await page.locator('.event', { hasText: 'last=1' }).last().click()
+    await page.waitForFunction('history.state.t === visualizer.player.t')
+    await reopen()
+
+    await page.getByRole('tab', { name: 'Inspect' }).click()
+    await click('Crash')
+    expect(await readNotice()).toMatch(/^Acting in the past has discarded the run after [\d.]+ s\.$/)
+    await click('Undo')
+    await expect.poll(() => page.locator('#client li').last().textContent()).toBe('set last=1 OK')
   })
 
   test('can be undone in a visit, which does not change the stored run', async () => {

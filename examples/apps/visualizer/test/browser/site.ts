@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { deflateRawSync } from 'node:zlib'
-import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core'
+import type { Browser, BrowserContext, BrowserContextOptions, Locator, Page } from 'playwright-core'
 import { build, preview, type PreviewServer } from 'vite'
 import type { Recording } from '../../../../../tools/sim/core/index.ts'
 import { serializeRun, toFragment } from '../../../../../tools/sim/run-link.ts'
@@ -51,6 +51,11 @@ export class Site {
   /** Opens the page in a new browser context. */
   async open(hash: string, options: BrowserContextOptions = {}): Promise<Page> {
     const context = await this.#browser.newContext({ viewport: { width: 1440, height: 900 }, ...options })
+    return this.openTab(context, hash)
+  }
+
+  /** Opens the page in a new tab, which shares its storage with the other tabs of the context. */
+  async openTab(context: BrowserContext, hash: string): Promise<Page> {
     const page = await context.newPage()
     page.on('console', (message) => {
       if (message.type() === 'error' || message.type() === 'warning') this.errors.push(message.text())
@@ -93,7 +98,7 @@ export async function navigate(page: Page, link: string): Promise<void> {
 
 /** Forgets the stored run, and opens Free play with a leader and without actions. */
 export async function startAfresh(page: Page): Promise<void> {
-  await page.evaluate('sessionStorage.clear()')
+  await page.evaluate('localStorage.clear()')
   await navigate(page, elected)
 }
 
