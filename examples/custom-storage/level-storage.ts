@@ -186,14 +186,15 @@ export class LevelStorage implements AsyncStorage {
     const checksum = this.#checksum.with(state)
     operations.push(put('state', Buffer.from(JSON.stringify({ ...state, checksum }))))
 
-    this.#lastWrite = this.#lastWrite.then(async () => {
+    const store = async () => {
       this.#checkDirectory()
       // Every write is synced, whatever its `mustSync`. LevelDB syncs only its current log file, so a later
       // sync might not cover this write.
       await this.#database.batch(operations, { sync: true })
       await this.#storeCount(state.writeCount)
       if (deletesOldEntries) this.#queueCompaction()
-    })
+    }
+    this.#lastWrite = this.#lastWrite.then(store)
     return this.#lastWrite
   }
 
@@ -205,7 +206,7 @@ export class LevelStorage implements AsyncStorage {
     throw Object.assign(new Error(message), { code: 'LEVEL_IO_ERROR' })
   }
 
-  /** Frees the space of deleted entries. With ascending keys, LevelDB rarely rewrites their files by itself. */
+  /** Frees the space of deleted entries. With ascending keys, LevelDB rarely does that by itself. */
   #queueCompaction(): void {
     if (this.#isCompactionQueued) return
     this.#isCompactionQueued = true

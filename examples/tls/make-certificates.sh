@@ -39,8 +39,8 @@ shift
 check_name "$cluster"
 mkdir -p tls
 
-# The new files stay in this directory until all are signed. It is also the lock, without which two first runs
-# would each create a CA. The trap comes after it, so that a refused run does not delete the lock of another.
+# The new files stay in this directory until all are signed. It is also the lock, without which two first
+# runs would each create a CA. The trap comes later, so that a refused run does not delete another's lock.
 staging=tls/staging
 mkdir -m 700 "$staging" || fail "Cannot create $staging. If it exists, another run is in progress or was killed.
 Wait until no run is in progress, delete $staging if it is still there, and repeat this command"
