@@ -1,5 +1,6 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
+import Database from 'better-sqlite3'
 import Fastify, { LogController } from 'fastify'
 import { OptionsError, UsageError } from 'quorate-raft'
 import { CommandRejectedError, OutcomeUnknownError, RefusedError } from 'quorate-raft/cluster'
@@ -65,6 +66,8 @@ async function main(): Promise<void> {
     if (error instanceof CommandRejectedError) return respond(409, error.reason, error)
     if (error instanceof RefusedError)
       return respond(error.reason === 'idempotency-key-reused' ? 422 : 503, error.reason, error)
+    if (error instanceof Database.SqliteError && error.code === 'SQLITE_READONLY_DBMOVED')
+      return respond(503, 'database-lost', error)
     if (error instanceof OutcomeUnknownError) return respond(504, 'outcome-unknown', error)
     if (error instanceof UsageError || error instanceof OptionsError)
       return respond(400, 'invalid-request', error)
