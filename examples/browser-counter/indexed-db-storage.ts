@@ -54,6 +54,8 @@ export class IndexedDbStorage implements AsyncStorage {
 
   private constructor(database: IDBDatabase) {
     this.#database = database
+    // A deletion waits until the database is closed, and would then take every write since the request.
+    database.addEventListener('versionchange', () => database.close())
   }
 
   static async open(name: string): Promise<IndexedDbStorage> {

@@ -39,6 +39,10 @@ test('the storage has no method that writes only to memory', async () => {
   expect(await evaluate('synchronousWrites()')).toEqual([])
 })
 
+test('the storage rejects writes once its database is to be deleted', async () => {
+  expect(await evaluate('writesAfterDeletions()')).toEqual(['fulfilled', 'rejected'])
+})
+
 test('the transport reports a peer that has exited', async () => {
   expect(await evaluate('exitedPeer()')).toBe(1)
 })

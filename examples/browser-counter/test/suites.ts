@@ -45,6 +45,21 @@ export async function storedSize(): Promise<number | undefined> {
   return stored?.data.buffer.byteLength
 }
 
+/** Writes after a request to delete another database, and then its own. Returns the outcomes. */
+export async function writesAfterDeletions(): Promise<string[]> {
+  const [other, storage] = [await open(), await open()]
+  const outcomes: string[] = []
+  for (const deleted of [other, storage]) {
+    const request = indexedDB.deleteDatabase(names.get(deleted)!)
+    await new Promise((resolve) => {
+      for (const event of ['success', 'blocked']) request.addEventListener(event, resolve)
+    })
+    const [{ status }] = await Promise.allSettled([storage.writeMetadata(Uint8Array.of(1))])
+    outcomes.push(status)
+  }
+  return outcomes
+}
+
 /** Returns the synchronous write methods that the storage has. IndexedDB could not store what they get. */
 export async function synchronousWrites(): Promise<string[]> {
   const storage = await open()
