@@ -36,7 +36,7 @@ class StoredTotal implements DurableStateMachine<number, number> {
     for (const [key, value] of records)
       if (value === null) this.data.records.delete(key)
       else this.data.records.set(key, value)
-    await writeFile(`${file}.new`, serialize(this.data), { flush: true })
+    await writeFile(`${file}.new`, serialize(this.data), { flush: true, mode: 0o600 })
     await rename(`${file}.new`, file) // Replaces the total and the records together.
   }
   rollback() {

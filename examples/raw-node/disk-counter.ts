@@ -1,5 +1,6 @@
 /** A counter in SQLite, which stores the index of each entry together with its effect. */
 
+import { existsSync, writeFileSync } from 'node:fs'
 import { DatabaseSync } from 'node:sqlite'
 import type { Entry, Snapshot } from 'quorate-raft'
 import { decode, encode } from './raw-counter.ts'
@@ -8,6 +9,8 @@ export class DiskCounter {
   readonly #database: DatabaseSync
 
   constructor(path: string) {
+    // SQLite would let every user read a new file.
+    if (!existsSync(path)) writeFileSync(path, '', { flag: 'a', mode: 0o600 })
     this.#database = new DatabaseSync(path)
     this.#database.exec(`
       CREATE TABLE IF NOT EXISTS counter (id INTEGER PRIMARY KEY, total, applied);

@@ -241,6 +241,18 @@ test.each([
   expect(runNode([`docs/guide/${name}`], project)).toEqual({ status: 0, stdout, stderr: '' })
 })
 
+test('the examples of an on-disk state let only the owner read a new database', () => {
+  const code = `
+    import { statSync } from 'node:fs'
+    import { DiskCounter } from './disk-counter.ts'
+    process.umask(0o022)
+    process.chdir(import.meta.dirname)
+    new DiskCounter('counter.db').close()
+    await import('./stored-total.ts')
+    for (const file of ['counter.db', 'data/stored-total/database']) console.log(statSync(file).mode.toString(8))`
+  expect(runBesideGuides('modes.mjs', code).stdout).toMatch(/^100600\n100600\n$/m)
+})
+
 test('the queues of the example for asynchronous writes replicate a command', () => {
   const code = `
     import { MemStorage, RawNode } from 'quorate-raft'
