@@ -191,7 +191,7 @@ test('an operator follows "Undo a mistake" while a client follows the map', asyn
   async function nextBlock() {
     const [, script = '', shown] = blocks.next().value!
     let out = ''
-    for (const line of script.split('\n')) {
+    for (const line of script.replace('umask 077\n', '').split('\n')) {
       const [command = '', file] = line.replace('npx quorate-raft map ', '').split(' > ')
       const words = execFileSync('sh', ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' })
       const args = words.replaceAll(/^.+\.(backup|jsonl)$/gm, (name) => join(directory, name))
@@ -237,7 +237,7 @@ test('an operator follows "Undo a mistake" while a client follows the map', asyn
 
   await nextBlock()
   expect(blocks.next().done).toBe(true)
-  expect(readFileSync(join(directory, 'before-undo.jsonl'), 'utf8')).toContain('stray')
+  expect(readFileSync(join(directory, 'before-undo-$(date +%s).jsonl'), 'utf8')).toContain('stray')
   let followed: ReadonlyMap<string, unknown> | undefined
   for await (const { entries, change } of states) {
     followed = entries
