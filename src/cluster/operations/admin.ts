@@ -135,7 +135,10 @@ export class Admin {
       // If the leader had that name, this node has closed the connection on which the response would have
       // arrived.
       if (!applier.membership.revoked.has(name)) throw error
-      return this.changeMembership({ revoke: name }, anyConfIndex, context)
+      return this.changeMembership({ revoke: name }, anyConfIndex, context).catch((retryError: unknown) => {
+        // A refusal promises that nothing has changed, but the first attempt may have revoked the name.
+        throw retryError instanceof RefusedError ? error : retryError
+      })
     })
   }
 

@@ -4,6 +4,7 @@ import { expect } from 'vitest'
 import { restoreBackup } from '../../../src/cluster/operations/restore.ts'
 import { encodeRequest } from '../../../src/cluster/peers/rpc/request-envelope.ts'
 import { encodeEnvelope } from '../../../src/cluster/state/envelope.ts'
+import { OutcomeUnknownError } from '../../../src/common/api/errors.ts'
 import { clusterTest, ListMachine, type NodeCluster } from '../../support/node-cluster.ts'
 
 async function respond(cluster: NodeCluster, host: number, request: object, name?: string): Promise<string> {
@@ -107,6 +108,32 @@ clusterTest('a revocation is refused if it would lose the quorum, or names the c
   await expect(leader.revoke('n2')).rejects.toMatchObject({ reason: 'quorum-at-risk' })
   expect(cluster.host(1).revoked).toEqual([])
 })
+
+clusterTest(
+  'a revocation that takes effect and then times out is not reported as refused',
+  async (cluster) => {
+    const leader = await cluster.bootstrap(3)
+    const backlog = Promise.withResolvers<void>()
+    const stall = (host: number): void => {
+      const { machine } = cluster.host(host)
+      const apply = machine.apply.bind(machine)
+      Object.assign(machine, {
+        apply: (...batch: Parameters<typeof apply>) => backlog.promise.then(() => apply(...batch)),
+      })
+    }
+    // The followers cannot confirm the revocation, and the leader then gets a backlog too.
+    for (const follower of [2, 3]) stall(follower)
+    await leader.propose('a')
+    const outcome = leader.revoke('former', { timeoutMs: 500 }).catch((error: unknown) => error)
+    await cluster.until(() => cluster.host(1).revoked.includes('former'))
+    stall(1)
+    const write = leader.propose('b')
+    expect(await outcome).toBeInstanceOf(OutcomeUnknownError)
+    backlog.resolve()
+    await write
+    await leader.revoke('former')
+  },
+)
 
 clusterTest(
   'a revocation holds from the start of a process, and in snapshots and backups',
