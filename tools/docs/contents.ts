@@ -106,6 +106,9 @@ export const searches: Readonly<Record<string, string>> = {
 export const questions: Readonly<Record<string, string>> = {
   'undo a mistaken import': 'guide/undo-a-mistake.html',
   'how do I secure my cluster': 'guide/secure-a-cluster.html',
+  'How do I enable TLS?': 'guide/secure-a-cluster.html',
+  'How do I upgrade without downtime?': 'guide/operations.html',
+  'my cluster has no leader, what should I do?': 'guide/troubleshooting.html',
   'what does ERR_WAL_LOCKED mean': 'reference/errors.html',
   // No page has the last word.
   'remove a member xyzzy': 'guide/membership.html',

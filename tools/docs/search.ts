@@ -22,31 +22,47 @@ export const options: Pick<Options, 'tokenize' | 'processTerm'> = {
 }
 
 export const searchOptions: SearchOptions = {
-  // A section that lacks a word still matches, and `filter` ranks it lower.
+  // Drops the function words of a question, which say nothing about its subject. The index keeps them, and so
+  // does a query of one or two words, because some are names in the API, such as `on` and `has`.
+  tokenize: (query) => {
+    const functionWords = [
+      'am is are was were be been being has have had did will would shall should could may might must',
+      'me we us our you your it its they them their this that these those there here',
+      'why when where which who whether if then than so and or but not no any some',
+      'about across after as at before by during for from in into on onto with without',
+    ].flatMap((line) => line.split(' '))
+    const words = query.match(/[^\s\p{P}]+/gu) ?? []
+    const subjects = words.filter((word) => !functionWords.includes(word.toLowerCase()))
+    const terms = words.length > 2 && subjects.length > 0 ? subjects : words
+    return [...terms, ...(query.match(/\bERR_\w+/gi) ?? [])]
+  },
+  // A section that lacks a word still matches, with a lower score.
   combineWith: 'OR',
   prefix: true,
   fuzzy: 0.1,
-  boost: { title: 6, text: 1, titles: 1 },
+  boost: { title: 3, text: 1, titles: 2 },
   // Otherwise "message" would find the page of MessageCodec before the pages that have the whole word.
   weights: { prefix: 0.2, fuzzy: 0.2 },
-  // The order is: a guide with the term in its title, the page of the class or function with that name, and
-  // the sections of the guides. So "locks" finds the guide first, and the function `locks` second.
+  // The order is: the introduction of a guide, the page of the class or function with that name, and the
+  // other sections of the guides. So "locks" finds the guide first, and the function `locks` second.
   boostDocument: (id: string, term: string, fields) => {
-    if (term.startsWith('err_') && id.includes(`#${term}`)) return 20
-    if (id.includes('/internals/')) return 0.3
+    if (term.startsWith('err_') && id.includes(`#${term}`)) return 100
+    // These pages are for contributors, or describe earlier releases.
+    if (/\/(internals|source|test|tools|bench)\/|\/(contributing|changelog|earlier-upgrades)\.html/.test(id))
+      return 0.3
 
     const [page = '', anchor = ''] = id.split('#')
-    const isTopOfPage = (fields as { titles: string[] }).titles.length === 0
+    const { title, titles } = fields as { title: string; titles: string[] }
+    const isTopOfPage = titles.length === 0
+    if (/\/(guide|recipes)\//.test(page)) return isTopOfPage ? 5 : 3
+    // A member whose name is a plain word, such as `tls`, occurs in many types and would hide the guide.
+    if (page.includes('/api/') && !isTopOfPage && !/[a-z][A-Z]/.test(title)) return 0.3
     const isInPageTitle = isTopOfPage && anchor.split('-').some((word) => word.startsWith(term))
-    if (/\/(guide|recipes)\//.test(page)) return isInPageTitle ? 5 : 3
     return isInPageTitle && /\/(classes|functions)\//.test(page) ? 4.5 : 1
   },
   // `boostDocument` sees one term at a time, so this adjusts the scores that depend on all terms. MiniSearch
   // sorts after it filters, which `checkSearch` verifies.
   filter: (result) => {
-    // A section with more words of the query comes first, whatever its other boosts.
-    result.score *= 10_000 ** result.queryTerms.length
-
     // A method or a property comes first if the query is its full name, such as `RawNode.propose`, in any
     // case and with any punctuation.
     const name = /\/(?:classes|interfaces)\/(\w+)\.html#(\w+)$/.exec(String(result.id))?.slice(1) ?? []
