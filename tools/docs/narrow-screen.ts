@@ -10,8 +10,13 @@ import { listFiles } from './files.ts'
 import { serveSite } from './serve.ts'
 
 const viewport = { width: 320, height: 568 }
+/** One generated page stands for all that have a table of parameters. */
+const pageWithParameters = 'api/quorate-raft/classes/RawNode.html'
 
-/** Returns a line for each page that is wider than the screen. A table or a code block may scroll by itself. */
+/**
+ * Returns a line for each page that is wider than the screen, and for a table of parameters that is too
+ * narrow to read. A table or a code block may scroll by itself.
+ */
 export async function findWidePages(outDir: string, base: string): Promise<string[]> {
   const executable = chromiumPath()
   if (executable === null) return ['The check of the layout needs Chromium. Install it, or set CHROMIUM_PATH']
@@ -35,6 +40,10 @@ export async function findWidePages(outDir: string, base: string): Promise<strin
       if (width > viewport.width)
         problems.push(`${file} is ${width} px wide on a screen of ${viewport.width} px`)
     }
+    await page.goto(`${server.resolvedUrls?.local[0]}${pageWithParameters}`, { timeout: 120_000 })
+    const description = await page.locator('#propose ~ table td:last-child').first().boundingBox()
+    if (description === null || description.width < viewport.width / 2)
+      problems.push(`${pageWithParameters} gives the description of a parameter less than half of the screen`)
     return problems
   } finally {
     await server.close()
