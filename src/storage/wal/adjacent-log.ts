@@ -1,6 +1,6 @@
 /**
- * `openNode` keeps its log in the subdirectory `raft`, and `WalStorage` in the directory itself. A path that
- * confuses the two would start an empty log beside the data.
+ * Detects a path that is one level away from an existing log, and would start an empty log beside it. The
+ * mistake is easy: `openNode` keeps its log in the subdirectory `raft`, `WalStorage` in the directory itself.
  */
 
 import { basename, dirname } from 'node:path'
@@ -27,7 +27,7 @@ export function* assertNoAdjacentLog(directory: string): FileSteps {
   }
 }
 
-/** Looks for a segment, because an application may have its own file with the name of the manifest. */
+/** Looks for a segment file rather than for `MANIFEST`, a name that an application's own file may have. */
 export function* hasLog(directory: string): FileSteps<boolean> {
   try {
     return (yield* listDirectory(directory)).some((name) => parseSequence(name) !== null)

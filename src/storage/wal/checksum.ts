@@ -1,6 +1,6 @@
 /**
  * The CRC-32 of bytes whose large parts have known checksums, without reading those parts again. With it, a
- * single node writes about 9% more commands of 16 KiB per second (128 callers, median of five turns).
+ * single node writes about 9% more commands of 16 KiB per second (128 callers, median of 5 runs).
  */
 
 import { crc32 } from 'node:zlib'
@@ -13,15 +13,16 @@ export interface ChecksummedRange {
 }
 
 /** Reading a smaller range is faster than combining its checksum. */
-const minLength = 2048
+const minCombinedLength = 2048
 
 /** @param known - ranges of `bytes` in ascending order */
 export function combinedChecksum(bytes: Uint8Array, known: readonly ChecksummedRange[]): number {
   let result = 0
   let position = 0
   for (const { offset, length, checksum } of known) {
-    if (length < minLength || checksum === 0) continue
+    if (length < minCombinedLength || checksum === 0) continue
     if (offset > position) result = crc32(bytes.subarray(position, offset), result)
+    // crc(A followed by B) = shift(crc(A), B.length) XOR crc(B)
     result = (shift(result, length) ^ checksum) >>> 0
     position = offset + length
   }
@@ -31,17 +32,18 @@ export function combinedChecksum(bytes: Uint8Array, known: readonly ChecksummedR
 /** The CRC-32 polynomial. In this representation, bit 31 is the coefficient of x^0. */
 const polynomial = 0xedb8_8320
 
-/** Multiplies two polynomials modulo the CRC-32 polynomial. */
+/** Multiplies two polynomials over GF(2), modulo the CRC-32 polynomial. */
 function multiply(a: number, b: number): number {
   let product = 0
   for (let rest = a | 0, term = b | 0; rest !== 0; rest <<= 1) {
+    // Add `term` if the top bit of `rest` is set. Then multiply `term` by x, and reduce it if it overflows.
     product ^= term & (rest >> 31)
     term = (term >>> 1) ^ (polynomial & -(term & 1))
   }
   return product
 }
 
-/** Element `i` is x^(8 * 2^i). */
+/** Element `i` is x^(8 * 2^i), which shifts a checksum by 2^i bytes. `1 << 23` is x^8. */
 const powers = [1 << 23]
 while (powers.length < 32) powers.push(multiply(powers.at(-1) as number, powers.at(-1) as number))
 

@@ -1,4 +1,8 @@
-/** The changes that are not durable yet, encoded and grouped into records. */
+/**
+ * The changes that are not durable yet, encoded and grouped into records.
+ *
+ * The reserve is disk space that stays allocated after the last record, for essential writes on a full disk.
+ */
 
 import { InvariantError } from '../../base/errors.ts'
 import type { ByteWriter } from '../../codec/bytes.ts'
@@ -18,18 +22,20 @@ import type { Segment } from './wal-index.ts'
 
 /**
  * A group stops accepting changes at this size, because recovery reads a whole record at once. A larger
- * change gets its own.
+ * change gets its own group.
  */
 const maxGroupBytes = 4 * 2 ** 20
 /** A new buffer is sized like the previous record plus this margin. */
 const bufferMargin = 512
 const maxReusedCapacity = maxGroupBytes
+/** Admits a reference to a snapshot file (40 bytes), but no snapshot data that could exhaust the reserve. */
+const maxReserveSnapshotBytes = 128
 
 /** The states of a change, each with the states that may follow it. */
 const nextStates = {
   /**
-   * The caller's promise is pending, and reads do not see the change. It is buffered if it needs no fsync and
-   * no earlier change is waiting. It is rejected after a failure, or for lack of room.
+   * The caller's promise is pending, and reads do not see the change. It becomes buffered if it needs no
+   * fsync and no earlier change is waiting. It is rejected if the WAL fails or the disk is full.
    */
   waiting: ['durable', 'buffered', 'rejected'],
   /** The promise has resolved and reads see the change, so it is kept if its record cannot be written. */
@@ -68,16 +74,14 @@ export class Change implements QueuedChange {
     this.#state = next
   }
 
-  /** Whether the change may use the space that is reserved for a full disk. */
   get mayUseReserve(): boolean {
     return this.operations.every(mayUseReserve)
   }
 }
 
-/** A node with a full disk must be able to vote, and to free space by recording a snapshot reference. */
+/** A node with a full disk must be able to vote, and to free space by recording a snapshot. */
 function mayUseReserve(operation: WalOperation): boolean {
-  // The limit admits a reference, which has 40 bytes, but no inline data that could exhaust the reserve.
-  if (operation.type === 'snapshot') return operation.snapshot.data.length <= 128
+  if (operation.type === 'snapshot') return operation.snapshot.data.length <= maxReserveSnapshotBytes
   return operation.type === 'hardState'
 }
 
@@ -88,15 +92,13 @@ export class WriteGroup implements PendingRecord {
   readonly changes: Change[] = []
   readonly placed: PlacedOperation[] = []
   mayUseReserve = true
-  /** Whether the record holds a compaction. */
   hasCompaction = false
   /** The segments that the record drops. */
   dropped: readonly Segment[] = []
   readonly #log: StoredLog
   /** The state after the last change that affects it, or `null` if none does. */
   #changedState: LogState | null = null
-  /** Whether the record holds a `state` operation. */
-  #hasState = false
+  #hasStateOperation = false
 
   constructor(log: StoredLog, bytes: ByteWriter = newRecordBuffer()) {
     this.#log = log
@@ -111,25 +113,26 @@ export class WriteGroup implements PendingRecord {
     this.mayUseReserve &&= change.mayUseReserve
   }
 
-  /** Adds the operations that depend on the moment of writing. */
+  /** Call this just before writing. Adds the latest compaction and the drops of the obsolete segments. */
   seal(hasCompaction: boolean, dropped: readonly Segment[]): void {
     const { walIndex, compacted } = this.#log
     this.hasCompaction = hasCompaction
     this.dropped = dropped
     if (hasCompaction) this.#write({ type: 'compact', upTo: compacted })
     for (const { sequence } of dropped) this.#write({ type: 'drop', sequence })
-    // If the active segment does not hold the state yet, it is treated like a new segment.
+    // Like a new segment, the active one may not have a `state` operation yet.
     if (walIndex.statePlacement?.segment !== walIndex.active) this.prepareForNewSegment()
   }
 
   /**
-   * Adds the state of the log if the record changes it, so that the segment does not depend on earlier ones.
+   * Adds a `state` operation, which holds the whole `LogState`, if the record changes that state. The segment
+   * then does not depend on earlier ones.
    */
   prepareForNewSegment(): void {
     const { walIndex, compacted } = this.#log
     const state = this.#changedState ?? (this.hasCompaction ? walIndex.state : null)
-    if (state === null || this.#hasState) return
-    this.#hasState = true
+    if (state === null || this.#hasStateOperation) return
+    this.#hasStateOperation = true
     // Include the compactions made since the change was queued. This record may drop the segments that they
     // freed, and a state without them would make recovery look for the entries in those segments.
     this.#write({ type: 'state', state: stateAfter(state, { type: 'compact', upTo: compacted }) })

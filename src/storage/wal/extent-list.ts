@@ -18,6 +18,7 @@ export interface Extent {
   /** The offset of the run in the segment. */
   readonly offset: number
   readonly length: ByteCount
+  /** The four bytes with which the run is XORed on disk, or 0 for none. See format.ts. */
   readonly mask: number
   /** The CRC-32 of the unmasked run. */
   readonly checksum: number
@@ -26,13 +27,16 @@ export interface Extent {
 /** Notified of each extent that is removed from a list. */
 export type ReleaseExtent = (sequence: number, length: ByteCount) => void
 
-/** The byte offset of each field. */
+/** The byte offset of each field within a packed extent. */
 const field = { first: 0, term: 8, count: 16, sequence: 20, offset: 24, length: 28, mask: 32, checksum: 36 }
 const extentSize = 40
 
 const empty = new DataView(new ArrayBuffer(0))
 
-/** Extents in index order. They have gaps only during recovery. */
+/**
+ * Extents in index order. A `position` is an extent's place in the list, and an `index` is a log index.
+ * Entries can be missing between two extents only during recovery.
+ */
 export class ExtentList {
   readonly #release: ReleaseExtent
   #view = empty
@@ -104,7 +108,7 @@ export class ExtentList {
   dropBefore(index: LogIndex): void {
     const position = this.find(index - 1)
     if (position < 0) return
-    const remaining = this.#next(position) - index
+    const remaining = this.#endIndex(position) - index
     if (remaining > 0) this.#setRange(position, index, remaining)
     this.#splice(0, remaining > 0 ? position : position + 1, 0)
   }
@@ -112,7 +116,7 @@ export class ExtentList {
   /** Returns the first index from `index` on that the list does not contain. */
   firstMissing(index: LogIndex): LogIndex {
     let next = index
-    for (let i = 0; i < this.#length && this.#first(i) === next; i++) next = this.#next(i)
+    for (let i = 0; i < this.#length && this.#first(i) === next; i++) next = this.#endIndex(i)
     return next
   }
 
@@ -120,7 +124,7 @@ export class ExtentList {
     return this.#view.getFloat64(position * extentSize + field.first, true)
   }
 
-  #next(position: number): LogIndex {
+  #endIndex(position: number): LogIndex {
     return this.#first(position) + this.#view.getUint32(position * extentSize + field.count, true)
   }
 
@@ -135,7 +139,7 @@ export class ExtentList {
    */
   #cutAt(index: LogIndex): number {
     const position = this.find(index - 1)
-    if (position >= 0 && this.#next(position) > index)
+    if (position >= 0 && this.#endIndex(position) > index)
       this.#setRange(position, this.#first(position), index - this.#first(position))
     return position + 1
   }
@@ -148,13 +152,14 @@ export class ExtentList {
     const following = this.#length - to
     this.#length = from + added + following
     const size = this.#length * extentSize
-    // Shrinking keeps a log small after it has been busy.
+    // Shrinking releases memory after a busy period. The spare 50% keeps resizing rare.
     const shouldResize = size > view.byteLength || 4 * size < view.byteLength
     if (shouldResize) {
       const bytes = new Uint8Array(Math.ceil(1.5 * this.#length) * extentSize)
       bytes.set(new Uint8Array(view.buffer, 0, from * extentSize))
       this.#view = size === 0 ? empty : new DataView(bytes.buffer)
     }
+    // Move the extents after `to`, unless they are already in place.
     if (following === 0 || (!shouldResize && to === from + added)) return
     const moved = new Uint8Array(view.buffer, to * extentSize, following * extentSize)
     new Uint8Array(this.#view.buffer).set(moved, (from + added) * extentSize)

@@ -21,6 +21,7 @@ export const recordHeaderSize = 32
 const sectorSize = 512
 export const maxPayloadSize: number = 2 ** 30
 
+/** Nonzero, so that a sector that holds only padding does not look unwritten. */
 const padding = 0xa5
 
 /**
@@ -50,13 +51,23 @@ export interface RecordHeader {
   readonly checksum: number
 }
 
-/** A position in the record chain. */
+const headerOffsets = {
+  length: 0,
+  mask: 4,
+  number: 8,
+  reserved: 12,
+  offset: 16,
+  prevChecksum: 20,
+  payloadChecksum: 24,
+  checksum: 28,
+}
+
+/** A position in the checksum chain, in which each record holds the checksum of the one before it. */
 export interface ChainPosition {
   readonly number: number
   readonly prevChecksum: number
 }
 
-/** A record's position in its file and in the checksum chain. */
 export interface RecordPosition extends ChainPosition {
   readonly offset: number
   /** The segment header's checksum. */
@@ -80,18 +91,19 @@ export function finishRecord(
 ): Pick<RecordHeader, 'checksum' | 'mask'> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   bytes.fill(padding, recordHeaderSize + length)
-  view.setUint32(0, length, true)
-  view.setUint32(4, 0, true)
-  view.setUint32(8, position.number >>> 0, true)
-  view.setUint32(12, 0, true)
-  view.setUint32(16, position.offset, true)
-  view.setUint32(20, position.prevChecksum, true)
+  view.setUint32(headerOffsets.length, length, true)
+  view.setUint32(headerOffsets.mask, 0, true)
+  view.setUint32(headerOffsets.number, position.number >>> 0, true)
+  view.setUint32(headerOffsets.reserved, 0, true)
+  view.setUint32(headerOffsets.offset, position.offset, true)
+  view.setUint32(headerOffsets.prevChecksum, position.prevChecksum, true)
   maskZeros(bytes, view, length, position.offset)
   const payload = bytes.subarray(recordHeaderSize, recordHeaderSize + length)
-  const mask = view.getUint32(4, true)
-  view.setUint32(24, combinedChecksum(payload, mask === 0 ? known : []), true)
-  const checksum = crc32(bytes.subarray(0, 28), position.seed)
-  view.setUint32(28, checksum, true)
+  const mask = view.getUint32(headerOffsets.mask, true)
+  // The known checksums are those of unmasked bytes.
+  view.setUint32(headerOffsets.payloadChecksum, combinedChecksum(payload, mask === 0 ? known : []), true)
+  const checksum = crc32(bytes.subarray(0, headerOffsets.checksum), position.seed)
+  view.setUint32(headerOffsets.checksum, checksum, true)
   return { checksum, mask }
 }
 
@@ -100,11 +112,12 @@ function maskZeros(bytes: Uint8Array, view: DataView, length: number, offset: nu
   if (!hasZeroSector(bytes, 0, bytes.length, offset)) return
   const payload = bytes.subarray(recordHeaderSize, recordHeaderSize + length)
   const excluded = unusableMasks(payload, offset + recordHeaderSize)
+  // Try masks from an arbitrary start, in a sequence that visits every u32. Each sector rules out at most one
+  // mask, so the search stays linear even for a crafted payload.
   let mask = 0x5bd1_e995
-  // Each sector rules out at most one mask, so the search stays linear even for a crafted payload.
   while (excluded.has(mask)) mask = (mask * 5 + 1) >>> 0
   applyMask(payload, mask)
-  view.setUint32(4, mask, true)
+  view.setUint32(headerOffsets.mask, mask, true)
 }
 
 /** Returns the masks that would leave some sector of the payload all zero. */
@@ -127,7 +140,7 @@ function zeroingMask(payload: Uint8Array, start: number, end: number): number | 
   return mask >>> 0
 }
 
-/** Returns the mask of the part of a payload that starts at `offset`. */
+/** Rotates a payload's mask, so that it applies to the part of the payload that starts at `offset`. */
 export function maskAt(mask: number, offset: number): number {
   const shift = 8 * (offset & 3)
   return ((mask >>> shift) | (mask << (32 - shift))) >>> 0
@@ -178,7 +191,7 @@ export function endOfContent(bytes: Uint8Array): number {
 
 /**
  * Returns the header at `start`, or `null` if it is damaged or was written for another file offset or
- * segment.
+ * segment. `offset` is the file offset that corresponds to `start`.
  */
 export function readRecordHeader(
   view: DataView,
@@ -187,15 +200,16 @@ export function readRecordHeader(
   seed: number,
 ): RecordHeader | null {
   if (start + recordHeaderSize > view.byteLength) return null
-  if (view.getUint32(start + 16, true) !== offset) return null
-  const checksum = view.getUint32(start + 28, true)
-  if (crc32(new Uint8Array(view.buffer, view.byteOffset + start, 28), seed) !== checksum) return null
+  if (view.getUint32(start + headerOffsets.offset, true) !== offset) return null
+  const checksum = view.getUint32(start + headerOffsets.checksum, true)
+  if (crc32(new Uint8Array(view.buffer, view.byteOffset + start, headerOffsets.checksum), seed) !== checksum)
+    return null
   return {
-    length: view.getUint32(start, true),
-    mask: view.getUint32(start + 4, true),
-    number: view.getUint32(start + 8, true),
-    prevChecksum: view.getUint32(start + 20, true),
-    payloadChecksum: view.getUint32(start + 24, true),
+    length: view.getUint32(start + headerOffsets.length, true),
+    mask: view.getUint32(start + headerOffsets.mask, true),
+    number: view.getUint32(start + headerOffsets.number, true),
+    prevChecksum: view.getUint32(start + headerOffsets.prevChecksum, true),
+    payloadChecksum: view.getUint32(start + headerOffsets.payloadChecksum, true),
     checksum,
   }
 }
@@ -215,14 +229,17 @@ export function readPayload(bytes: Uint8Array, offset: number, header: RecordHea
 }
 
 /**
- * Versions 3 and 4 have the same layout. Opening a log rewrites its manifest, so a release that reads only
- * version 3, as 1.0.0-rc.1 does, then refuses the whole log, whose entries it could misread.
+ * Versions 3 and 4 have the same layout. Opening a log rewrites its manifest with version 4. A release that
+ * reads only version 3 then refuses the whole log, whose entries it could misread.
  */
 const formatVersion = 4
 const oldestFormatVersion = 3
 export const segmentHeaderSize = 512
 
 const segmentMagic = 'QRTE-WAL'
+/** A segment header and the manifest both start with a magic of 8 bytes and a u32 version. */
+const versionOffset = 8
+const contentOffset = 12
 
 /** Identifies a WAL. Stored in the header of every file. */
 export interface WalIdentity {
@@ -315,7 +332,8 @@ function finishHeader(bytes: Uint8Array): Uint8Array {
 
 function isIntact(header: Uint8Array, magic: string): boolean {
   const end = header.length - 4
-  if (end < 12 || new TextDecoder().decode(header.subarray(0, magic.length)) !== magic) return false
+  if (end < contentOffset || new TextDecoder().decode(header.subarray(0, magic.length)) !== magic)
+    return false
   return (
     new DataView(header.buffer, header.byteOffset).getUint32(end, true) === crc32(header.subarray(0, end))
   )
@@ -334,7 +352,7 @@ function readHeader<Content>(
       offset: 0,
     })
   }
-  const version = new DataView(bytes.buffer, bytes.byteOffset).getUint32(8, true)
+  const version = new DataView(bytes.buffer, bytes.byteOffset).getUint32(versionOffset, true)
   if (version < oldestFormatVersion || version > formatVersion) {
     throw new WalError(
       'ERR_UNSUPPORTED_FORMAT',
@@ -342,7 +360,7 @@ function readHeader<Content>(
       { file },
     )
   }
-  return read(new ByteReader(bytes.subarray(12)))
+  return read(new ByteReader(bytes.subarray(contentOffset)))
 }
 
 function writeIdentity(writer: ByteWriter, { cluster, node, walId }: WalIdentity): void {
@@ -371,14 +389,14 @@ export interface ListedSegment {
   readonly seed: number
   /** The position of the first record. */
   readonly start: ChainPosition
-  /** The position after the last record that counts, or `null` for the newest segment. */
+  /** The position at which recovery stops reading the segment, or `null` for the newest segment. */
   readonly end: ChainPosition | null
 }
 
 /**
  * Lists the segments, so that recovery detects a missing one and ignores a deleted one that reappears after a
- * crash. It is rewritten only when a segment is added. Segments that were deleted since are named in the
- * newest segment.
+ * crash. It is rewritten only when a segment is added. Segments that were deleted since are named by `drop`
+ * operations in the newest segment.
  */
 export interface Manifest {
   readonly identity: WalIdentity

@@ -3,8 +3,9 @@
  *
  * V8 counts ArrayBuffers against the limit of the old generation, but derives that limit from allocations on
  * the heap alone. In a process that mostly moves bytes, the limit therefore stays about 8 MB above the live
- * data. This file allocates blocks on the heap in proportion to the large entries, so that V8 raises the
- * limit. It belongs to the WAL because every member writes each entry once, whatever its transport.
+ * data. This file allocates unused arrays (blocks) on the heap in proportion to the large entries, so that V8
+ * raises the limit. It belongs to the WAL because every member writes each entry once, whatever its
+ * transport.
  *
  * V8's flag `--external-memory-accounted-in-global-limit` removes the cause, but a library must not set the
  * flags of its host. Delete this file once that flag is the default in Node.js.
@@ -18,16 +19,16 @@ import type { ByteCount, Entry } from '../../core/types.ts'
 const minEntryBytes = 4 * 1024
 const entryBytesPerBlock = 64 * 1024
 const blockBytes = 32 * 1024
-/** Only blocks that reach the old generation count, so the latest 8 MiB are kept. */
+/** A block raises the limit only if it survives into the old generation, so the latest 8 MiB are kept. */
 const maxBlocks = 256
-/** V8 hardly lets a smaller heap grow, so the blocks would only fill it. */
+/** If the maximum heap size is below this, V8 hardly lets the heap grow, so blocks would only fill it. */
 const minHeapLimitBytes = 1.5 * 2 ** 30
-/** The limit grows with the live data, so a process that uses more already has few collections. */
+/** The old generation's limit grows with the live data, so above this size collections are already rare. */
 const maxUsedHeapBytes = 256 * 2 ** 20
 const releaseAfterMs = 1000
 
 interface Blocks {
-  /** An array of doubles, which the collector does not scan. */
+  /** Each block is a copy of this array. It holds doubles of 8 bytes, which the collector does not scan. */
   readonly template: readonly number[]
   /** Oldest first. */
   readonly recent: unknown[]
@@ -36,6 +37,7 @@ interface Blocks {
 
 /** All storages of a thread share these, as they share the heap. */
 let blocks: Blocks | null = null
+/** The bytes of large entries that are not matched by a block yet. */
 let unpacedBytes: ByteCount = 0
 
 /** Call this with the entries of each write. */
@@ -58,7 +60,7 @@ export function paceHeap(entries: readonly Entry[]): void {
   for (let i = 0; i < count; i++) if (recent.push(template.slice()) > maxBlocks) recent.shift()
 }
 
-/** Leaves all blocks to the collector. That also happens soon after the last large entry. */
+/** Lets the collector free all blocks. A timer also does so when allocations stop. */
 export function releaseHeapBlocks(): void {
   clearTimeout(blocks?.releaseTimer)
   blocks = null
