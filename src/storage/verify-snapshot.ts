@@ -3,17 +3,18 @@ import type { Snapshot } from '../core/types.ts'
 import type { SnapshotStore } from './snapshot-store.ts'
 
 /**
- * Reads a stored snapshot to its end. Opening a log does not do that, but starting the member does.
+ * Verifies a stored snapshot by reading it to its end, which opening a log does not do.
  * @throws the error of the store if the data is damaged or missing
  */
 export async function verifySnapshot(store: SnapshotStore, { data }: Snapshot): Promise<void> {
-  // The snapshot of an on-disk state machine may only mark an index.
+  // A state machine that keeps its state on disk may have a snapshot without data, which only records an
+  // index.
   if (data.length === 0) return
 
   try {
     for await (const _ of store.read(data));
   } catch (error) {
-    // The snapshot of a RawNode need not refer to the store.
+    // A `UsageError` means that `data` is not a reference: a `RawNode` may keep its snapshot inline.
     if (!(error instanceof UsageError)) throw error
   }
 }

@@ -1,7 +1,7 @@
 /**
- * Reads entries from the segments of an open WAL. A failed read stops the node, so reads must not depend on a
- * free descriptor. Segments therefore stay open, and beyond a limit a read closes one segment before it opens
- * another.
+ * Reads entries from the segments of an open WAL. A failed read stops the node, so a read must succeed even
+ * if the process is out of file descriptors. Segments therefore stay open. At the limit of open segments, a
+ * read closes one before it opens another.
  */
 
 import { crc32 } from 'node:zlib'
@@ -25,12 +25,14 @@ export class SegmentReader {
   #active: FileHandle | null = null
   #isClosed = false;
 
-  /** Opens the last of the given segments, and leaves room within the limit for the active segment. */
+  /** Opens the last `maxOpenSegments - 1` of `paths`, which leaves room for the segment being written. */
   *open(paths: readonly string[]): FileSteps {
     for (const path of paths.slice(1 - maxOpenSegments)) yield* this.#use(path)
   }
 
-  /** Takes ownership of a new segment's descriptor, and keeps it open at least until the next call. */
+  /**
+   * Takes ownership of the descriptor of the writer's new segment, which is not evicted while it is active.
+   */
   *addActive(path: string, file: FileHandle): FileSteps {
     this.#files.set(path, file)
     this.#active = file
@@ -38,21 +40,24 @@ export class SegmentReader {
   }
 
   /**
-   * Reads extents of one segment with one call, and adds their entries to `entries`.
+   * Reads extents of one segment with one file read, and adds their entries to `entries`. An extent locates
+   * consecutive entries that were encoded together.
    * @param extents - in file order
-   * @param buffer - receives the bytes of the extents, without those between them. The entries refer to it
+   * @param buffer - receives the bytes of the extents, without the gaps between them. The entries are views
+   * of it
    * @throws WalError if an extent is damaged, or the WAL is closed
    */
   *read(path: string, extents: readonly Extent[], buffer: Uint8Array, entries: Entry[]): FileSteps {
     if (this.#isClosed) throw new WalError('ERR_WAL_CLOSED', 'The log is closed', { file: path })
     const start = (extents[0] as Extent).offset
     const last = extents.at(-1) as Extent
-    const span = extents.length === 1 ? buffer : new Uint8Array(last.offset + last.length - start)
-    yield* readInto(yield* this.#use(path), span, start)
+    // A single extent is read directly into `buffer`. Several are read with their gaps, and then copied.
+    const fileBytes = extents.length === 1 ? buffer : new Uint8Array(last.offset + last.length - start)
+    yield* readInto(yield* this.#use(path), fileBytes, start)
     let filled = 0
     for (const { first, count, offset, length, mask, checksum } of extents) {
-      const bytes = span === buffer ? buffer : buffer.subarray(filled, filled + length)
-      if (span !== buffer) bytes.set(span.subarray(offset - start, offset - start + length))
+      const bytes = fileBytes === buffer ? buffer : buffer.subarray(filled, filled + length)
+      if (fileBytes !== buffer) bytes.set(fileBytes.subarray(offset - start, offset - start + length))
       filled += length
       applyMask(bytes, mask)
       if (crc32(bytes) !== checksum) {
@@ -63,7 +68,6 @@ export class SegmentReader {
     }
   }
 
-  /** Closes a segment if it is open. */
   *release(path: string): FileSteps {
     const file = this.#files.get(path)
     if (file === undefined) return
@@ -76,6 +80,7 @@ export class SegmentReader {
     for (const path of this.#files.keys()) yield* this.release(path)
   }
 
+  /** Opens a segment if needed, and marks it as the most recently used. */
   *#use(path: string): FileSteps<FileHandle> {
     const file = this.#files.get(path) ?? (yield* this.#openSegment(path))
     this.#files.delete(path)
@@ -89,7 +94,7 @@ export class SegmentReader {
       try {
         return yield* openFile(path, 'read')
       } catch (error) {
-        // Another thread may take a descriptor as soon as it is closed.
+        // Another thread may have taken the descriptor that was just freed, so free one more and retry.
         if (!isOutOfDescriptors(error)) throw error
         const hasClosed = yield* this.#closeOldest()
         if (!hasClosed) throw error

@@ -1,4 +1,8 @@
-/** Reads and verifies the records of a segment, holding only a window of the file in memory. */
+/**
+ * Reads and verifies the records of a segment, holding only a window of the file in memory. Records form a
+ * chain: each header has the number of its record and the checksum of the previous one. See format.ts for the
+ * layout.
+ */
 
 import type { FileHandle } from '../fs/file-system.ts'
 import { readInto, type FileSteps, withFile } from '../fs/steps.ts'
@@ -20,7 +24,7 @@ import {
 
 export interface SegmentFile {
   readonly path: string
-  /** The checksum of the segment header. */
+  /** The checksum of the segment header, which seeds the checksum of each record header. */
   readonly seed: number
 }
 
@@ -31,11 +35,11 @@ export interface RecordSpan extends ChainPosition {
   readonly end: number
 }
 
-/** A record that passed verification. */
 export interface ValidRecord {
   readonly span: RecordSpan
   /** A view of the scanner's window. Copy the parts that are kept for long. */
   readonly payload: Uint8Array
+  /** The XOR mask that the payload has on disk. `payload` is already unmasked. */
   readonly mask: number
 }
 
@@ -47,7 +51,7 @@ export interface ValidRecord {
  * - `ambiguous`: a damaged final record with all sectors written. Either a write was torn within a sector, or
  *   durable data was corrupted.
  * - `corrupt`: a truncated file, a misplaced record, or a damaged one that later data proves was durable.
- * - `growing`: a valid record that was not there when it was first read.
+ * - `growing`: a valid record that appeared during the scan, so another process is writing.
  */
 export type TailState = 'clean' | 'torn' | 'ambiguous' | 'corrupt' | 'growing'
 
@@ -69,8 +73,8 @@ export function* readOutline(path: string): FileSteps<SegmentOutline> {
 }
 
 const windowSize = 256 * 1024
+const recordAlignment = 8
 
-/** Iterates over the records in a span. */
 export class SegmentScanner {
   readonly #file: FileHandle
   readonly #segment: SegmentFile
@@ -110,13 +114,14 @@ export class SegmentScanner {
   }
 
   #continuesChain({ number, prevChecksum }: RecordHeader): boolean {
+    // A header stores the record number modulo 2^32.
     return number === this.next.number >>> 0 && prevChecksum === this.next.prevChecksum
   }
 
   /** Classifies the rest of the segment after `read` has returned `null`. */
   *classifyTail(): FileSteps<TailState> {
     const { offset } = this
-    // The writer always leaves room for another header, so the file was truncated.
+    // The writer always leaves room for another header, so a file without that room was truncated.
     if (offset + recordHeaderSize > this.#end) return 'corrupt'
     const contentEnd = yield* this.#endOfContent()
     if (contentEnd <= offset) return 'clean'
@@ -146,11 +151,15 @@ export class SegmentScanner {
   }
 
   /**
-   * Searches for a later header. It proves that this record was durable, because records are written one at a
-   * time.
+   * Searches for a valid header after the invalid record at `offset`. Such a header proves that the invalid
+   * record was once durable, because a record is written only after the previous one is durable.
    */
   #hasLaterRecord(end: number): boolean {
-    for (let offset = this.offset + 8; offset + recordHeaderSize <= end; offset += 8)
+    for (
+      let offset = this.offset + recordAlignment;
+      offset + recordHeaderSize <= end;
+      offset += recordAlignment
+    )
       if (this.#headerAt(offset) !== null) return true
     return false
   }
