@@ -1,7 +1,8 @@
 import type { NodeId } from '../../core/types.ts'
 
 /**
- * A process of a member. A dialer that connects to a source address names the process that it expects there.
+ * Identifies a process of a member. A dialer that guesses a member's address (see sources.ts) sends this in
+ * its handshake, so that any other member at that address refuses the connection.
  */
 export interface MemberProcess {
   readonly id: NodeId

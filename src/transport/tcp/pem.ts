@@ -12,8 +12,9 @@ export type PemOption = 'ca' | 'cert' | 'key'
 export type PemPaths = Readonly<Partial<Record<PemOption, string | undefined>>>
 
 /**
- * A block starts a line, or directly follows another block, as after `cat` of a file without a final newline.
- * A block whose first line has been commented out therefore counts as damaged.
+ * Matches a PEM block, and captures its label and its body. A block starts a line, or directly follows
+ * another block, as after `cat` of a file without a final newline. A block whose BEGIN line has been
+ * commented out does not match, so its END line is reported as damage.
  */
 const block =
   /(?:^[^\S\r\n]*|(?<=-----)\s*)-----BEGIN ((?:[!-,.-~](?:[- ]?[!-,.-~])*)?)-----((?:(?!-----)[^])*)-----END \1-----/gm
@@ -21,15 +22,16 @@ const block =
 const comment = /^[^\S\r\n]*(?:#|;|\/\/).*/gm
 
 /**
- * What remains of a block: a BEGIN or END line, or one with other dashes that Base64 follows. Any other text
- * may stand between the blocks (§2), such as the subject `FRONT-END` or the heading `---BEGIN prod CA---`.
+ * Matches what remains of a damaged block: a BEGIN or END line with five hyphens, or such a line with altered
+ * dashes that is followed by a line's worth of Base64. Any other text may stand between the blocks (RFC 7468
+ * §2), such as the subject `FRONT-END` or the heading `---BEGIN prod CA---`.
  */
 const remnant = /-----(?:BEGIN|END)\b|(?<![\p{L}\p{N}])[-–—](?:BEGIN|END)\b.{0,80}\s*[A-Za-z\d+/]{60}/u
 
 /** The start of a block whose line breaks were removed, or replaced with spaces as by `echo $PEM`. */
 const collapsedBlock = /-----BEGIN [^\r\n]{0,80}-----[^\S\r\n]*[A-Za-z\d+/]{60}/
 
-/** As in a JSON string, or in an environment variable whose escapes nothing has interpreted. */
+/** The start of a block whose line breaks are written as `\n`, as in JSON or an environment variable. */
 const escapedNewline = /-----BEGIN [^\\\r\n]{0,80}-----(?:\\+r)?\\+n[A-Za-z\d+/]{60}/
 
 /** Returns each certificate, or for `key` each private key, as a block of its own. Skips other blocks. */
@@ -62,6 +64,7 @@ export function readPem(option: PemOption, contents: string | Buffer, paths: Pem
     const isEncrypted = label.startsWith('ENCRYPTED') || body.includes('DEK-Info:')
     if (isEncrypted) return option === 'key' ? refuse('has an encrypted key. Remove its passphrase') : []
 
+    // The match may start with whitespace on an earlier line.
     const offset = text.indexOf('-----', index)
     const base64 = body.replaceAll(/\s/g, '')
     if (!/^[A-Za-z\d+/]+=*$/.test(base64)) refuseBlock(offset, `its ${label} is not Base64`)

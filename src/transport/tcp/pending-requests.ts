@@ -2,6 +2,10 @@ import type { NodeId } from '../../core/types.ts'
 import { abortError, requestError, type TransportError } from './errors.ts'
 import { type Payload, ResponseStatus } from './framing.ts'
 
+/** A request starts with its id. A response starts with the same id, followed by a status byte. */
+const idSize = 4
+const responseHeaderSize = idSize + 1
+
 interface PendingRequest {
   readonly signal: AbortSignal | undefined
   readonly lastPing: number
@@ -28,7 +32,8 @@ export class PendingRequests {
   /**
    * Sends a request and resolves with the response.
    * @param signal - Cancels the request, and replaces the default timeout.
-   * @param lastPing - The sequence number of the last ping before the request.
+   * @param lastPing - The sequence number of the last ping before the request. The answer to any later ping
+   * proves that the request has arrived.
    * @param send - Queues the frame payload; returns `false` if the frame was dropped.
    */
   request(
@@ -41,7 +46,7 @@ export class PendingRequests {
       if (signal?.aborted === true) return reject(abortError(signal.reason))
 
       const id = this.#nextId()
-      const prefix = Buffer.allocUnsafe(4)
+      const prefix = Buffer.allocUnsafe(idSize)
       prefix.writeUInt32LE(id, 0)
       const isQueued = send([prefix, ...request])
       if (!isQueued) {
@@ -85,11 +90,11 @@ export class PendingRequests {
 
   /** Settles the matching request. Ignores a response that arrives after a timeout or an abort. */
   handleResponse(payload: Buffer): void {
-    if (payload.length < 5) return
+    if (payload.length < responseHeaderSize) return
     const request = this.#pending.get(payload.readUInt32LE(0))
     if (request === undefined) return
-    const status = payload[4]
-    if (status === ResponseStatus.ok) request.resolve(payload.subarray(5))
+    const status = payload[idSize]
+    if (status === ResponseStatus.ok) request.resolve(payload.subarray(responseHeaderSize))
     else if (status === ResponseStatus.rejected)
       request.reject(requestError(`Node ${this.#peer} is overloaded or does not handle requests`, false))
     else request.reject(requestError(`Node ${this.#peer} failed to handle the request`, true))

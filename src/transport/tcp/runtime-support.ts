@@ -4,12 +4,13 @@ import { OptionsError, redacted } from '../../base/errors.ts'
 import { assertSupportedRuntime } from '../../common/diagnostics/runtime.ts'
 
 /**
- * Node.js supports both options. Bun and Deno have their own implementations of `node:tls`:
+ * Node.js supports both `secret` and `tls`. Bun and Deno have their own implementations of `node:tls`:
  *
  * - Both ignore `pskCallback`, so every handshake with a `secret` would fail with a misleading error.
  * - Deno does not verify certificates as quorate requires.
  *
- * The runtimes that work are in the summary of the error, because the `quorate-raft` command omits the fix.
+ * The error names the supported runtimes in `expected`, because the `quorate-raft` command does not print
+ * `fix`.
  * @throws OptionsError if the runtime does not support the option
  */
 export function checkRuntimeSupports(option: 'secret' | 'tls'): void {

@@ -1,11 +1,14 @@
-/** Reads the shared secrets of members, clients and the command. */
+/** Reads the shared secrets of members, clients and the `quorate-raft` command. */
 
 import { OptionsError, redacted } from '../../base/errors.ts'
 
-/** The ids of the keys must fit in a PSK identity, which OpenSSL limits to 128 bytes. */
+/** A TLS handshake lists an id for each secret in its PSK identity, which OpenSSL limits to 128 bytes. */
 const maxSecrets = 4
 
-/** A random secret may start with `//` or `--`, so such a line is a comment only if it has a space. */
+/**
+ * Matches a line that is or contains a comment. A random secret may start with a marker such as `//` or `--`,
+ * so a line that starts with any marker but `#` is a comment only if it also has a space.
+ */
 const comment = /^#|^(?:;|\/[/*]|--|<!--).*\s|\s(?:#|;|\/\/)/
 
 /**
@@ -25,7 +28,7 @@ const comment = /^#|^(?:;|\/[/*]|--|<!--).*\s|\s(?:#|;|\/\/)/
  * @experimental
  */
 export function parseSecrets(option: string | readonly string[]): string[] {
-  // The command prints no `fix`, so `expected` must name the cause.
+  // The `quorate-raft` command prints no `fix`, so `expected` must name the cause.
   const refuse = (expected: string, fix: string): never => {
     throw new OptionsError('secret', expected, redacted, fix)
   }

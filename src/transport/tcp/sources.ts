@@ -1,12 +1,13 @@
 /**
- * The rule for source addresses, for members and clients.
+ * The rules for source addresses, for members and clients. A member's source address, or source, is the IP
+ * address from which it has connected to another member, with the port on which it listens.
  *
- * After a member has moved, a DNS cache may return its former IP address for a while. The source address of
- * the member's connections is then the only way to find the member. A source is just a guess, because the
- * address may belong to a proxy, or by now to another process. If that process were believed, a member would
- * warn about correct addresses, or take another cluster with the same credentials for its own.
+ * After a member has moved, a DNS cache may return its former IP address for a while. Its source is then the
+ * only way to find the member. A source is just a guess, because the address may belong to a proxy, or by now
+ * to another process. A member that trusted such a process would warn about correct addresses, or mistake
+ * another cluster with the same credentials for its own.
  *
- * - A source is tried only if the member's recorded address has a host name, and fails.
+ * - A source is tried only if the member's recorded address has a host name, and dialing that address fails.
  * - A member tells the peers that connect to it, and its clients, the sources that it has observed itself:
  *   one per member, and never a loopback address. Sources are not stored or relayed, and never replace the
  *   recorded address.
@@ -23,7 +24,7 @@ import { isAddress, isLoopback, isWildcard, type PeerAddress } from './address.t
 import { connectionError, type TransportError } from './errors.ts'
 import type { MemberProcess } from './member-process.ts'
 
-/** The IP address from which a process of a member has connected, with the port on which it listens. */
+/** The source address of one process of a member. */
 export interface Source extends PeerAddress {
   readonly id: NodeId
   /** The `instanceId` of the process's transport. The name of this field is also a JSON key on the wire. */
@@ -43,7 +44,10 @@ export function needsSource(recorded: PeerAddress | undefined): boolean {
   return recorded !== undefined && isIP(recorded.host) === 0
 }
 
-/** A loopback source is a proxy beside the observer, and would lead any other process to its own host. */
+/**
+ * Returns whether a source is valid and may be dialed. A loopback source is a proxy on the host of the member
+ * that observed it, and would lead any other process to its own host.
+ */
 export function isUsable(source: Source): boolean {
   const { id, instanceId, host } = source
   const isValid = isNodeId(id) && isUint(instanceId) && isAddress(source, false)
