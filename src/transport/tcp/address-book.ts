@@ -16,7 +16,7 @@ interface Peer {
   fromMembership?: PeerAddress
   /** From the peer's handshake. */
   advertised?: PeerAddress
-  /** The source of the peer's latest connection to this node. */
+  /** The peer's source: the IP address from which it last connected to this node, with its listening port. */
   observed?: Source
   /**
    * The source that another member has observed. This node never passes it on, because an outdated source
@@ -98,7 +98,7 @@ export class AddressBook {
   }
 
   release(id: NodeId): void {
-    this.#list(id).isReleased = true
+    this.#getOrList(id).isReleased = true
   }
 
   nameOf(id: NodeId): string | undefined {
@@ -106,7 +106,7 @@ export class AddressBook {
   }
 
   setName(id: NodeId, name: string): void {
-    this.#list(id).name = name
+    this.#getOrList(id).name = name
   }
 
   #findConfigured(id: NodeId): PeerAddress | undefined {
@@ -125,7 +125,7 @@ export class AddressBook {
 
   /** Sets the membership address. Setting the same address again keeps any fallback that is in use. */
   set(id: NodeId, address: PeerAddress): void {
-    const peer = this.#list(id)
+    const peer = this.#getOrList(id)
     peer.isReleased = false
     if (isSame(peer.fromMembership, address)) return
     peer.fromMembership = address
@@ -156,13 +156,13 @@ export class AddressBook {
 
   /** Records the address in a peer's handshake, if it is valid. */
   setAdvertised(id: NodeId, address: PeerAddress): void {
-    if (isAddress(address, false)) this.#remember(id).advertised = address
+    if (isAddress(address, false)) this.#getOrAdd(id).advertised = address
   }
 
   /** Records the source of an accepted connection. The peer may become a member only later. */
   setObserved(source: Source): void {
     if (!isUsable(source)) return
-    const peer = this.#remember(source.id)
+    const peer = this.#getOrAdd(source.id)
     const isNew = !isSame(peer.observed, source)
     peer.observed = source
     if (isSame(peer.reported, source)) peer.reported = undefined
@@ -170,11 +170,11 @@ export class AddressBook {
   }
 
   /**
-   * Records a source that another member has observed. For the same process, this node's own observation
-   * comes first.
+   * Records a source that another member has observed. The next dial does not switch to it if this node has
+   * itself observed a source of the same peer process (`instanceId`).
    */
   setReported(source: Source): void {
-    const peer = this.#remember(source.id)
+    const peer = this.#getOrAdd(source.id)
     if (isSame(peer.observed, source)) return
     const isNew = !isSame(peer.reported, source)
     peer.reported = source
@@ -207,15 +207,15 @@ export class AddressBook {
   }
 
   /** Returns the peer's record, and keeps it until `remove`. */
-  #list(id: NodeId): Peer {
+  #getOrList(id: NodeId): Peer {
     const peer = this.#get(id)
     this.#unlisted.delete(id)
     this.#listed.set(id, peer)
     return peer
   }
 
-  /** Returns the record in which to store remote input. */
-  #remember(id: NodeId): Peer {
+  /** Returns the peer's record, and stores it if it is new. An unlisted record may be evicted later. */
+  #getOrAdd(id: NodeId): Peer {
     const peer = this.#get(id)
     if (this.#listed.has(id) || this.#unlisted.has(id)) return peer
     evictOldest(this.#unlisted, maxUnknownPeers)

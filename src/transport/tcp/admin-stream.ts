@@ -15,14 +15,15 @@ import { dial, type DialResult } from './dial.ts'
 import { connectionError, stallHint, TransportError } from './errors.ts'
 import { encodeHeader, FrameReader, FrameType } from './framing.ts'
 
-/** The limit is low because each connection may hold a backup that is staged in the snapshot store. */
+/** The limit is low because each connection may keep a backup in the snapshot store for its download. */
 export const maxAdminConnections = 16
 
 const maxResponseBytes = 64 * 2 ** 20
+const pongBytes = 4
 
 /**
- * A dialer that reads nothing for this long is disconnected, so that it does not keep a staged backup, or
- * the state at which a list began, forever.
+ * A dialer that reads nothing for this long is disconnected. Otherwise the member would have to keep the data
+ * of the download, such as a backup, forever.
  */
 export const readTimeoutMs = 60_000
 
@@ -44,7 +45,7 @@ export function serveAdminStream(
   const { signal } = closed
 
   const write = (type: FrameType, payload: Uint8Array): boolean => {
-    // The operator who has revoked their own name still gets the response.
+    // The response is exempt, so that an operator who revokes their own name still learns the outcome.
     if (isRevoked() && type !== FrameType.response) socket.destroy()
     return socket.write(Buffer.concat([encodeHeader(type, [payload]), payload]))
   }
@@ -61,18 +62,18 @@ export function serveAdminStream(
     await once(socket, 'drain', { signal }).finally(() => clearTimeout(stalled))
   }
 
-  // First the timeout for the request to arrive, then the interval of the pongs, and last the timeout for
-  // the dialer to close.
+  // `timer` is reused for three phases: it limits the wait for the request, sends pongs while the handler
+  // runs, and limits the wait for the dialer to close.
   let timer = setTimeout(() => socket.destroy(), options.connectTimeoutMs)
   const respond = async (request: Uint8Array): Promise<void> => {
     clearTimeout(timer)
     if (isRevoked()) return void socket.destroy()
-    timer = setInterval(() => write(FrameType.pong, Buffer.alloc(4)), options.pingIntervalMs)
+    timer = setInterval(() => write(FrameType.pong, Buffer.alloc(pongBytes)), options.pingIntervalMs)
     const response = await handler.serve({ request, caller, names, signal, send })
     clearInterval(timer)
     write(FrameType.response, response)
-    // The dialer closes the connection. If this end did, the kernel would discard the unread rest of a
-    // download after a few minutes.
+    // Only half-close the socket, and wait for the dialer to close. After a full close, the kernel would
+    // discard the unread rest of a download within a few minutes.
     socket.end()
     if (!socket.destroyed) timer = setTimeout(closeStalled, readTimeoutMs)
   }
@@ -160,7 +161,7 @@ async function* readResponse(
   const limits = {
     [FrameType.data]: maxResponseBytes,
     [FrameType.response]: maxResponseBytes,
-    [FrameType.pong]: 4,
+    [FrameType.pong]: pongBytes,
   }
   const reader = new FrameReader(limits, (type, payload) => void frames.push({ type, payload }))
   const chunks = socket[Symbol.asyncIterator]() as AsyncIterator<Buffer, undefined>

@@ -1,14 +1,14 @@
 /**
- * Detects a bulk connection that keeps failing while the peer answers on the control connection.
+ * Detects that the bulk connection to a peer, which carries entries and commands, keeps failing while the
+ * control connection, which carries heartbeats, works.
  *
  * With a wrong MTU, small packets pass and full packets are lost. Heartbeats then arrive and entries do not,
  * so no election starts, and every node looks healthy while writes time out. A firewall that admits no new
- * connection has the same effect, and so has a peer with a smaller `maxMessageBytes`. The transport only
- * reports the fault (ADR 0012).
+ * connection has the same effect, and so has a peer with a smaller `maxMessageBytes`.
  *
- * Each reaction would harm another case. A leader that steps down causes repeated elections on slow links.
- * Failing the control connection too can stop the reads, or cost the quorum a follower that still
- * acknowledges entries.
+ * The transport only reports the fault (ADR 0012), because automatic remedies do harm. If the leader stepped
+ * down, slow links would cause repeated elections. Closing the control connection too could stop reads, or
+ * cost the quorum a follower that still acknowledges entries.
  */
 
 import type { NodeId } from '../../core/types.ts'
@@ -20,8 +20,8 @@ import { connectionError, type TransportError } from './errors.ts'
 const toleratedMs = 5000
 
 /**
- * Failures that are at most this far apart are one series. A connection may work between two failures,
- * because a wrong MTU stalls it only when a large command is sent.
+ * The lower bound of `#maxGapMs`. A connection may work for a while between two failures, because a wrong MTU
+ * stalls it only when a large command is sent.
  */
 const minSeriesGapMs = 15_000
 
@@ -29,7 +29,10 @@ const minSeriesGapMs = 15_000
 interface Series {
   readonly startedAt: number
   lastFailureAt: number
-  /** A failure after `toleratedMs`, which counts once the peer has answered a ping after `lastPing`. */
+  /**
+   * A failure that occurred after `toleratedMs`, and the sequence number of the latest control ping at that
+   * time. The answer to a later ping confirms the failure, because it shows that the peer is still alive.
+   */
   unconfirmed: { readonly error: TransportError; readonly lastPing: number } | null
   isConfirmed: boolean
 }
@@ -37,6 +40,7 @@ interface Series {
 export class BulkMonitor {
   readonly #context: TransportContext
   readonly #peer: NodeId
+  /** Failures that are at most this far apart belong to one series. */
   readonly #maxGapMs: number
   #series: Series | null = null
   #answeredAt = -Infinity
@@ -46,7 +50,7 @@ export class BulkMonitor {
     const { backoff, connectTimeoutMs, pingIntervalMs } = context.options
     this.#context = context
     this.#peer = peer
-    // With raised timeouts, it takes longer to replace a connection and to notice that the new one stalls.
+    // The gap must cover the time to reconnect and to notice that the new connection stalls as well.
     const attemptMs = backoff.max + connectTimeoutMs + 2 * maxIdleIntervals * pingIntervalMs
     this.#maxGapMs = Math.max(minSeriesGapMs, attemptMs)
   }
@@ -72,8 +76,9 @@ export class BulkMonitor {
 
   /** Called when the peer answers the ping with this sequence number on the control connection. */
   onControlPong(sequence: number): void {
-    // Each connection has its own timer, so a pause or a partition that lasts about as long as the idle
-    // timeout may close only the bulk connection. Such a silence therefore ends a series that is unconfirmed.
+    // Each connection has its own idle timer, so a pause or a partition that lasts about as long as the idle
+    // timeout may close only the bulk connection. A gap that long between pongs therefore ends an unconfirmed
+    // series.
     const now = performance.now()
     const maxSilenceMs = (maxIdleIntervals - 1) * this.#context.options.pingIntervalMs
     if (now - this.#answeredAt >= maxSilenceMs && !this.isFailing) this.#series = null
@@ -93,7 +98,7 @@ export class BulkMonitor {
     return series !== null && performance.now() - series.lastFailureAt <= this.#maxGapMs ? series : null
   }
 
-  /** The context suppresses only identical messages, but the cause may differ at each failure. */
+  /** Limits its own rate, because `context.report` suppresses only identical messages and causes vary. */
   #report(cause: TransportError): void {
     const now = performance.now()
     if (now - this.#reportedAt < reportIntervalMs) return

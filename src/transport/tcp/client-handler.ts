@@ -3,6 +3,7 @@
 import type { Encoded } from '../../common/encoding/encoded.ts'
 import type { TransportError } from './errors.ts'
 
+/** Sends messages over a client connection. */
 export interface Channel {
   readonly queuedBytes: number
   send(message: Encoded): void
@@ -11,6 +12,7 @@ export interface Channel {
   close(): void
 }
 
+/** Receives the messages of a client connection. */
 export interface Listener {
   /** The memory that a member uses for the watchers of the client. */
   readonly watcherBytes?: number
@@ -24,7 +26,10 @@ interface Dialer {
   readonly caller: string
   /** The client names and the member names in the certificate. Empty unless certificates are in use. */
   readonly names: readonly string[]
-  /** Whether the certificate has the URI of a member. A name cannot tell, because a client may have any. */
+  /**
+   * Whether the certificate has the URI of a member. `names` cannot show this, because a client may have the
+   * same name as a member.
+   */
   readonly isMember: boolean
 }
 
@@ -32,7 +37,7 @@ interface Dialer {
 export type Serve = (channel: Channel) => Listener
 
 /**
- * Called for each connection. Returns a string if the member cannot serve clients, now or ever, and an error
- * if it does not admit this client.
+ * Called for each connection. Returns `'starting'` if the member cannot serve clients yet, `'unsupported'` if
+ * it never serves them, and an error if it does not admit this client.
  */
 export type ClientHandler = (dialer: Dialer) => Serve | TransportError | 'starting' | 'unsupported'

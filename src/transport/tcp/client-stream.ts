@@ -1,6 +1,9 @@
 /**
  * Both ends of a `client` connection. Each `data` frame carries one message of a client or of its member
  * (client/protocol.ts).
+ *
+ * If a client reads slowly, the member holds back non-urgent results (held-results.ts). The client
+ * acknowledges results by echoing the member's `receipt` frames.
  */
 
 import { isUtf8 } from 'node:buffer'
@@ -17,6 +20,9 @@ import { HeldResults } from './held-results.ts'
 import type { MemberProcess } from './member-process.ts'
 
 export const maxClientConnections = 1024
+
+/** The payload size of a ping, a pong and a receipt. */
+const u32Bytes = 4
 
 /** The limit for the incomplete request and the socket's queue of one client. */
 const maxClientBytes = 64 * 2 ** 20
@@ -42,8 +48,8 @@ const pingIntervalMs = 500
  */
 const maxBytesPerTurn = 64 * 1024
 /**
- * A byte of a large request takes far less time, so it counts only by this share. Otherwise each large write
- * would take a turn of its own, and could not share a batch with the next.
+ * A large request takes far less time per byte, so only `share` of its size counts toward `maxBytesPerTurn`.
+ * Otherwise each large write would take a turn of its own, and could not share a batch with the next.
  */
 const largeRequest = { minBytes: 8 * 1024, share: 1 / 8 }
 
@@ -136,15 +142,15 @@ class ClientChannel implements Channel {
     const { frameTimeoutMs } = context.options
     const limits = {
       [FrameType.data]: maxClientBytes,
-      [FrameType.ping]: 4,
-      [FrameType.pong]: 4,
-      [FrameType.receipt]: 4,
+      [FrameType.ping]: u32Bytes,
+      [FrameType.pong]: u32Bytes,
+      [FrameType.receipt]: u32Bytes,
     }
 
     this.#clients = clients
     this.connection = new Connection(
       socket,
-      // The member sends its status instead of keepalives.
+      // The member's periodic status messages serve as keepalives.
       { limits, keepalive: null, pingIntervalMs, frameTimeoutMs },
       {
         onFrame: (type, payload) => this.#onFrame(type, payload),
@@ -194,7 +200,7 @@ class ClientChannel implements Channel {
   #onData(socket: Socket, bytes: number): void {
     this.#clients.enforceLimits(this.connection)
     this.#bytesSincePause += bytes
-    // An incomplete frame counts once it has been handled.
+    // The bytes of an incomplete frame have caused no work yet, so they count only once it is complete.
     const { partialBytes } = this.connection
     if (this.#bytesSincePause - partialBytes < maxBytesPerTurn) return
     this.#bytesSincePause = partialBytes
@@ -203,6 +209,7 @@ class ClientChannel implements Channel {
   }
 
   #onFrame(type: number, payload: Buffer): void {
+    // `#onData` counts every byte, so subtract the part of a large request that does not count.
     if (payload.length >= largeRequest.minBytes)
       this.#bytesSincePause -= (1 - largeRequest.share) * payload.length
     if (type === FrameType.data) return this.#listener.onMessage(toMessage(payload))
@@ -226,7 +233,7 @@ function toPayload(message: Encoded): Uint8Array {
   return typeof message === 'string' ? Buffer.from(message) : message
 }
 
-/** A message with attachments is never valid UTF-8. */
+/** A message is either text or a binary container, which starts with 0xff and so is never valid UTF-8. */
 function toMessage(payload: Buffer): Encoded {
   return isUtf8(payload) ? payload.toString() : payload
 }
@@ -243,7 +250,11 @@ export function dialMember(
 
   const onDialed = (result: DialResult | TransportError): void => {
     if (result instanceof TransportError) return listener.onClose(result)
-    const limits = { [FrameType.data]: maxClientBytes, [FrameType.pong]: 4, [FrameType.receipt]: 4 }
+    const limits = {
+      [FrameType.data]: maxClientBytes,
+      [FrameType.pong]: u32Bytes,
+      [FrameType.receipt]: u32Bytes,
+    }
     const { frameTimeoutMs } = context.options
     connection = new Connection(
       result.socket,

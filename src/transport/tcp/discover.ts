@@ -4,7 +4,11 @@ import { dial, type DialResult } from './dial.ts'
 import { abortError, connectionError, TransportError } from './errors.ts'
 import { FrameReader, FrameType, maxDescriptionBytes } from './framing.ts'
 
-/** Reads the description of the node at `address` over a new connection. Any of the signals cancels it. */
+/**
+ * Asks the node at `address` to describe its cluster, over a new connection. Resolves with the result of that
+ * node's `describe` handler. Any of the signals cancels the request.
+ * @param stream - An `invitation` also passes this node's address to the handler.
+ */
 export function discover(
   context: TransportContext,
   address: PeerAddress,

@@ -1,16 +1,10 @@
 /**
- * The results that wait for a slow client. In the socket's queue, results would delay the responses to the
- * client's lease renewals. Command results are held for as long as there is room instead of being discarded,
- * because the session may have evicted them before the client retries.
+ * Holds back the results of a client's non-urgent requests while the client reads slowly. In the socket's
+ * queue, these results would delay urgent messages, such as the responses to lease renewals.
  *
- * While 1 MiB of responses is unread, the member answers `busy` to queries and to new commands without high
- * priority. The client repeats them while it has enough time. Results wait for a slow client, and urgent
- * responses and statuses overtake them. A result is replaced by `busy` if that would take more than 64 MiB
- * for the connection, or if all clients together use 192 MiB.
- *
- * A connection is closed once its socket's queue and its incomplete request have 64 MiB. If all clients
- * together use 256 MiB, including their waiting results and their watchers, the largest connections are
- * closed.
+ * Results are held for as long as there is room, because the client's session may evict a command's result
+ * before the client retries. If there is no room, the member answers `busy`, and the client repeats the
+ * request. client-stream.ts limits the memory of all clients together.
  */
 
 import type { Connection } from './connection.ts'
@@ -32,7 +26,7 @@ const bytesPerReceipt = 2 ** 18
 
 export class HeldResults {
   readonly #connection: Connection
-  /** Oldest first. Unlike strings, buffers do not take heap from the data of the machines. */
+  /** Oldest first. Unlike strings, buffers are outside the JavaScript heap, which the state machines need. */
   readonly #messages: Uint8Array[] = []
   #bytes = 0
   #bytesInFlight = 0
@@ -46,7 +40,10 @@ export class HeldResults {
     return this.#bytes
   }
 
-  /** Returns false if the message would have to wait, but exceeds `room` or the limit of the connection. */
+  /**
+   * Queues a result for `flush`. Returns `false` if the result would have to wait and does not fit.
+   * @param room - The bytes by which the held results of all clients may still grow.
+   */
   add(message: Uint8Array, room: number): boolean {
     const mustWait = this.#bytes > 0 || !this.#canSend
     if (mustWait && message.length > Math.min(room, maxHeldBytes - this.#bytes)) return false
@@ -56,8 +53,8 @@ export class HeldResults {
   }
 
   /**
-   * Records a receipt that the client has echoed. A forged receipt cannot lift the limit of the
-   * socket's queue.
+   * Records a receipt that the client has echoed. The value is not verified, because `maxQueuedBytes` still
+   * limits the memory of a client that forges it.
    */
   acknowledge(receipt: Buffer): void {
     if (receipt.length === 4) this.#bytesInFlight -= receipt.readUInt32LE()
