@@ -3,11 +3,12 @@
  * process has ended. The driver passes on the hint, and asks `accepts` about each message.
  *
  * An attempt lasts from the hint until an election starts or the election timeout ends. It is divided into
- * turns of a few ticks. In each turn one voter campaigns, in the order of the ids, to avoid a split vote.
+ * turns of a few ticks. In each turn one voter campaigns, in the order of the ids, to avoid a split vote. The
+ * former leader is called the suspect.
  *
  * Safety does not depend on the hint. A pre-vote succeeds only if a quorum has forgotten the leader (thesis
- * §9.6), and a response of the leader undoes a false hint. With leases, the core does not forget its leader,
- * which may still be serving reads.
+ * §9.6), and a response of the leader undoes a false hint. With lease reads, an attempt ends at once: the
+ * core refuses to forget a leader that may still be serving reads.
  */
 
 import type { PeerMessage } from '../../core/messages.ts'
@@ -96,7 +97,10 @@ export class Failover {
     if (this.#attempt !== null) this.#attempt.isYielding = true
   }
 
-  /** Clears the suspicion if the leader responds, so that its next heartbeat ends the attempt. */
+  /**
+   * Sends the suspect a request. If it responds, the hint was false: `accepts` then admits its next
+   * heartbeat, which makes it this node's leader again and so ends the attempt.
+   */
   async #probeSuspect(attempt: Attempt): Promise<void> {
     if (attempt.suspect === null) return
     const responses = await this.#parts.reports.poll([attempt.suspect], this.#options.electionTimeoutMs)
@@ -115,8 +119,8 @@ export class Failover {
     if (isOver) return
     const { voters, isYielding } = attempt
     void this.#probeSuspect(attempt)
-    // Writes wait until a new leader has applied its backlog, so a voter with a backlog skips the
-    // first round.
+    // Writes wait until a new leader has applied all committed entries, so a voter with a backlog of them
+    // skips its first turn.
     const skipsTurn = isYielding || (turn < voters.length && applier.hasBacklog)
     if (voters[turn % voters.length] === id && !skipsTurn) core.request((raw) => raw.campaign())
     this.#cancelTimer = clock.setTimer(ticksPerTurn * tickMs, () => {

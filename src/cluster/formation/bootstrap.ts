@@ -20,8 +20,9 @@ interface Parts {
 }
 
 /**
- * Returns the text by which the initial members compare their states. It includes the version, because equal
- * states of different versions would diverge when only one of them is migrated.
+ * Returns the text by which the initial members compare their states. It includes the state machine's
+ * `initialVersion` (unless that is the default, 1), because equal states of different versions would diverge
+ * when only one of them is migrated.
  */
 export async function describeInitialState(applier: Applier): Promise<string> {
   const checksum = await applier.checksum()
@@ -30,7 +31,8 @@ export async function describeInitialState(applier: Applier): Promise<string> {
 }
 
 /**
- * Call this function before the node records a cluster, so that a corrected option still takes effect.
+ * Checks the version at which a new cluster starts. Call this before the node stores the cluster: afterward,
+ * the version is fixed, and correcting `holdVersion` would not help.
  * @throws OptionsError if this node would create the cluster at an earlier version than its state has
  */
 export function assertCanCreate({ applier, identity }: Parts, cluster: Cluster): void {
@@ -69,13 +71,15 @@ export async function bootstrap(
 }
 
 /**
- * The initial members compared their states before they recorded the cluster. This node may have crashed
- * since, and restarted with another state. The node would store that state at index 1, and differ from its
- * peers although the logs are equal.
+ * Checks that this node still has the state on which the initial members agreed. It may have crashed since,
+ * and restarted with another state. It would store that state at index 1, and differ from its peers although
+ * the logs are equal.
  */
 async function verifyInitialState(parts: Parts, handshake: Handshake): Promise<void> {
   const { applier, identity } = parts
   const expected = identity.cluster?.initialState ?? null
+  // There is nothing to check if no states were compared, or if an on-disk state machine's database already
+  // holds this node's records.
   if (expected === null || applier.database?.isInitialized === true) return
   const actual = handshake.initialState ?? (await describeInitialState(applier))
   if (actual !== expected) {

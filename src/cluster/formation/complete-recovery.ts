@@ -1,6 +1,9 @@
 /**
  * The part of `recoverCluster` that needs the state machine, and therefore runs when the recovered node
  * starts.
+ *
+ * `recoverCluster` ends the log with a `skipTo` entry. Its target is the index at which the cluster
+ * continues, chosen so that new revisions exceed the old cluster's, which may be in use as fencing tokens.
  */
 
 import { nextTurn } from '../../common/time/async.ts'
@@ -13,9 +16,9 @@ import { decodeEnvelopes } from '../state/envelope.ts'
 
 /**
  * If the log ends with a `skipTo` entry, applies the whole log and replaces it with a snapshot at that
- * entry's target. The commands keep their revisions while they are applied, because the state may contain
- * them as fencing tokens. The node is not active yet, so no entry can follow, and after a crash the next
- * start finds the same `skipTo` entry.
+ * entry's target. The commands are applied before the skip and with their original revisions, which the state
+ * may contain. The node takes no part in Raft yet, so the `skipTo` entry remains the last entry, and is found
+ * again after a crash.
  */
 export async function completeRecovery(
   { storage, clock, limits }: Config<'storage' | 'clock' | 'limits'>,
@@ -26,6 +29,7 @@ export async function completeRecovery(
   if (target === null) return
   const end = storage.lastIndex() + 1
   while (applier.index + 1 < end) {
+    // The range is within the log, so `entries` returns an array.
     if (!applier.hasBacklog)
       applier.enqueue(storage.entries(applier.index + 1, end, limits.maxCommittedBytesPerReady) as Entry[])
     await applier.applyBatch()

@@ -1,6 +1,7 @@
 /**
- * Finds out which cluster runs at the configured addresses. Unlike a hello, discovery needs no node ids. A
- * seed is an address from the `members` or `join` option, and may resolve to several nodes.
+ * Finds out which cluster runs at the configured addresses. Unlike the handshake (`handshake.ts`), discovery
+ * needs no node ids. A seed is an address from the `members` or `join` option, and may resolve to several
+ * nodes.
  *
  * `discover` asks each of those nodes, and `describeCluster` answers: with a `Description` on a running
  * member, and with a `NonMember` on any other node.
@@ -86,8 +87,8 @@ interface DiscoveryOptions {
 }
 
 /**
- * A transport refuses a description of 64 KiB, and no node could then join. The other large fields come from
- * the metadata, which has at most 32 KiB.
+ * Keeps a description below the transport's limit of 64 KiB, beyond which no node could join. The other large
+ * fields come from the node's stored metadata, which has at most 32 KiB.
  */
 const maxMemberListBytes = 24 * 1024
 
@@ -124,9 +125,10 @@ export function describeCluster({ transport }: Config<'transport'>, parts: Parts
 }
 
 /**
- * Returns the members that fit in a description, the most important first. Leaving a member out is safe. A
- * new initial member that does not find itself in the list joins under a new id. A running member without a
- * leader assumes that it was evicted, and asks the leader to add it again, which has no effect.
+ * Returns the members that fit in a description, the most important first. It is safe for a member to be
+ * missing from the list. If it is an initial member with an empty storage, it joins under a new id. If it is
+ * running without a leader, it assumes that it was evicted, and asks the leader to add it again, which has no
+ * effect.
  */
 function listMembers(
   self: NodeId,
@@ -142,6 +144,7 @@ function listMembers(
   const listed: Member[] = []
   let bytes = 0
   for (const member of members.toSorted((a, b) => rank(a) - rank(b))) {
+    // The extra byte is the comma in the JSON array.
     bytes += encodeText(JSON.stringify(member)).length + 1
     if (bytes <= maxMemberListBytes) listed.push(member)
   }
@@ -199,6 +202,7 @@ async function ask(config: Options, address: string, options: DiscoveryOptions):
   }
 }
 
+/** Returns the timeout for one lookup or request: three election timeouts, but at least two seconds. */
 function timeoutOf({ electionTimeoutMs }: Options): number {
   return Math.max(2000, 3 * electionTimeoutMs)
 }

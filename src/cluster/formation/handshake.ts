@@ -4,6 +4,7 @@
  * in a cluster. `hellos.ts` sends the hellos and acts on the verdicts.
  *
  * - A new node has not recorded a cluster in its storage.
+ * - A named node is configured with a `name` instead of an `id`, and can take a new id while it is new.
  * - A node's origin is the initial members and the initial state with which its cluster began or would begin.
  * - The storage id is a random number that identifies a storage. A cluster binds each member to one.
  *
@@ -64,7 +65,7 @@ export class Handshake {
     this.#identity = identity
   }
 
-  /** The checksum of this node's state, if it may bootstrap a cluster together with others. */
+  /** The checksum of this node's initial state, or `null` if it need not be compared with those of peers. */
   get initialState(): string | null {
     return this.#initialState
   }
@@ -103,8 +104,8 @@ export class Handshake {
     const { cluster } = this.#identity
     if (cluster === null) {
       const verdict = this.#receiveAsNewNode(peer, hello)
-      // The peer's report of the wipe is stored, so that this node also refuses to start while that peer is
-      // down. A named node stores a new id instead.
+      // The verdict is stored, so that this node refuses later starts even while that peer is down. A named
+      // node stores a new id instead.
       if (verdict.type === 'wiped' && this.#options.name === null) await this.#identity.markWiped(peer)
       return verdict
     }
@@ -142,7 +143,7 @@ export class Handshake {
   /** Judges any hello while this node is new, and keeps the hello for {@link Handshake.decide}. */
   #receiveAsNewNode(peer: NodeId, hello: Hello): Verdict {
     const { storageId, isRemoved, hasRun } = hello.recipient
-    // A new named node may have derived the id of a replaced member from its `members` option. It can go on
+    // A new named node may have derived a removed member's id from its position in `members`. It can go on
     // under another id, as if it had been wiped.
     if (isRemoved) return { type: this.#options.name === null ? 'removed' : 'wiped' }
     if (storageId !== null && storageId !== this.#identity.storageId) return { type: 'wiped' }
@@ -217,8 +218,8 @@ export class Handshake {
       return null
     }
     this.#agreedSince ??= now
-    // All initial members may have been wiped, and a recovered node that they do not list needs time to
-    // invite them.
+    // The initial members may all have been wiped, while a node that they do not list has recovered the data.
+    // Named nodes wait, so that it can invite them to join (`operations/invite.ts`).
     const delayMs = name !== null && initialMembers.length > 1 ? electionTimeoutMs / 2 : 0
     return now - this.#agreedSince < delayMs ? null : this.#newCluster(initialMembers)
   }

@@ -4,8 +4,9 @@
  * find its cluster. A member greets a peer whenever the identity of either is in doubt.
  *
  * A hello also names the sender's incarnation, that is, its process. `peers/health/incarnations.ts` decides
- * whether that process is the member itself, or a copy that runs on cloned or rolled-back data. A stranger is
- * a peer that is not in this node's membership.
+ * whether that process is the member itself, or a copy that runs on cloned or rolled-back data. This node
+ * accepts one process of each member, and ignores all others. A stranger is a peer that is not in this node's
+ * membership.
  */
 
 import { RefusedError, wipedError } from '../../common/api/errors.ts'
@@ -77,7 +78,8 @@ export class Hellos {
     this.#parts = parts
     this.#handshake = handshake
     this.#conflicts = conflicts
-    // A report from an unknown process may come from a restarted member or from a copy. A hello tells which.
+    // A periodic status report from an unknown process may come from a restarted member or from a copy. A
+    // hello tells which.
     parts.reports.onReceived((peer, { incarnation }) => {
       if (!parts.incarnations.accepts(peer, incarnation.token)) this.greet(peer)
     })
@@ -100,7 +102,7 @@ export class Hellos {
   greet(peer: NodeId): void {
     const { id, clock } = this.#options
     const { lifecycle, tasks, applier } = this.#parts
-    // Afterward, the map holds only the peers that must not be greeted yet.
+    // Removes the expired pauses, which leaves only the peers that must not be greeted yet.
     for (const [other, time] of this.#nextHelloAt) if (clock.now() >= time) this.#nextHelloAt.delete(other)
 
     // A stranger can prompt a hello with each id that it claims, so hellos are limited, except to members.
@@ -146,10 +148,10 @@ export class Hellos {
   /**
    * Greets peers periodically, in two cases:
    *
-   * - Without a leader, the node greets all members. The node may have been removed without learning of it,
-   *   and would wait for a leader forever. It may also be the copy of a sole voter, which leads itself, and
-   *   would never learn of the original.
-   * - If the node seems to accept another process of some member than its peers do, it greets the leader,
+   * - Without a leader, the node greets all members. Otherwise a node that has missed its own removal would
+   *   wait forever, and a copy of a cluster's only voter, which elects itself, would never learn of the
+   *   original.
+   * - If the node and its peers seem to accept different processes of a member, the node greets the leader,
    *   whose choice prevails.
    */
   onTimer(): void {
@@ -194,8 +196,8 @@ export class Hellos {
     if (cluster === null || hello.cluster === null || !isSameCluster(cluster, hello.cluster)) return true
     if (!strangers.accepts(peer)) return false
     const sender = incarnations.observe(peer, hello.incarnations.lineage, kind === 'response')
-    // A challenger may be the member's next process, and proves it by answering a hello. That hello must not
-    // wait for the timeout of a hello to the previous process.
+    // A challenger claims to succeed the accepted process, and proves it by answering this node's hello. That
+    // hello must not wait for the timeout of a hello to the previous process.
     if (sender === 'challenger') this.greetAgain(peer)
     return sender === 'accepted'
   }
@@ -209,6 +211,7 @@ export class Hellos {
     const verdict = await this.#handshake.receive(peer, hello, applier.membership)
     switch (verdict.type) {
       case 'wiped':
+        // Only a node that is configured with a name can change its id.
         if (name === null) throw wipedError(id, peer)
         return this.#conflicts.takeNewId(
           `node ${peers.nameOf(peer)} knows id ${id} as a current or former member`,

@@ -1,12 +1,13 @@
 /**
- * Keeps the messages and requests of the wrong nodes from the core and the other parts. Each carries two
- * values:
+ * Rejects the Raft messages and requests of nodes that are not genuine members of this cluster. Each message
+ * and request carries two values:
  *
  * - The fingerprint identifies the sender's cluster (`peers/identity/cluster-record.ts`).
- * - The incarnation identifies the sender's process, which tells a member from a copy of that member
- *   (`peers/health/incarnations.ts`).
+ * - The incarnation identifies the sender's process, which tells a member from a copy: a process on the
+ *   member's cloned or rolled-back data (`peers/health/incarnations.ts`).
  *
- * If either value is unexpected, this node exchanges hellos with the sender, which may resolve the doubt.
+ * If either value is unexpected, this node greets the sender: the two compare their identities (`hellos.ts`),
+ * which may resolve the doubt.
  */
 
 import { RefusedError } from '../../common/api/errors.ts'
@@ -49,8 +50,8 @@ export class MessageFilter {
   }
 
   /**
-   * Judges a message and acts on the verdict, which may shut this node out. Returns whether the core may see
-   * the message.
+   * Returns whether the Raft core may see the message. If the message shows that this node's own data was
+   * rolled back, this node is shut out: it stops taking part in the cluster.
    */
   screen(message: TransportMessage): boolean {
     const { incarnations, formation } = this.#parts
@@ -71,10 +72,11 @@ export class MessageFilter {
   #judge(message: TransportMessage): 'accepted' | 'dropped' | 'sender-in-doubt' {
     const { applier, strangers, incarnations } = this.#parts
     const { type, from, fingerprint, incarnation } = message
-    // Nodes use requests in place of these messages, so such a message that arrives here has bypassed the
-    // checks of those requests.
+    // Nodes send proposals, snapshots and leadership transfers as requests, never as Raft messages. Accepting
+    // such a message would bypass the checks of those requests.
     if (type === 'MsgProp' || type === 'MsgSnap' || type === 'MsgTransferLeader') return 'dropped'
-    // Unlike other messages, a request for a read index is never accepted from a stranger.
+    // A stranger is a peer outside this node's membership. Its other messages may be accepted, because this
+    // node may have missed its addition (thesis §4.1).
     if (type === 'MsgReadIndex' && !isMember(applier.membership.confState, from)) return 'dropped'
     if (!this.isSameCluster(from, fingerprint)) return 'sender-in-doubt'
     if (!strangers.accepts(from)) return 'dropped'

@@ -2,14 +2,16 @@
  * Keeps a cluster of one from running beside another cluster. `operations/start.ts` makes one of two checks,
  * depending on whether the node's options list peers:
  *
- * - They list none. A named node that creates a cluster alone with such options is called standalone. It must
- *   not have peers either (`assertNoPeers`).
- * - They list peers, but the node is the only member of its cluster, as after restoring a backup on every
- *   member. Those peers must not belong to another cluster (`soleMemberCluster`, `assertNoOtherCluster`).
+ * - The options list no peers. A node with a `name` then creates a cluster alone, and is called standalone.
+ *   Its stored cluster must have no other members (`assertNoPeers`).
+ * - The options list peers, but the node is the only member of its cluster, as after restoring a backup on
+ *   every member. Those peers must not belong to another cluster (`soleMemberCluster`,
+ *   `assertNoOtherCluster`).
  *
- * A standalone node cannot tell a lost disk from a first start (ADR 0016). As the leader it therefore adds no
- * member, and it does not start on the data of a larger cluster. Nodes with an `id` are exempt, because their
- * application manages the membership. So is a test cluster, which never loses a storage.
+ * A standalone node cannot tell a lost disk from a first start (ADR 0016), and would create a second cluster
+ * beside any peers. As the leader it therefore adds no member, and it does not start on the data of a larger
+ * cluster. Nodes with an `id` are exempt, because their application manages the membership. So is a test
+ * cluster, which never loses a storage.
  */
 
 import { OptionsError } from '../../base/errors.ts'
@@ -26,8 +28,8 @@ import { type Description, discover } from './discovery.ts'
 export const growthGuide = 'quorate-raft/docs/guide/membership.md#growing-a-cluster-of-one'
 
 /**
- * A standalone node cannot tell a lost disk from its first start. If it had peers, it would then create a
- * second cluster beside them. `operations/leader-checks.ts` keeps a running node from gaining peers.
+ * Checks at the start that a standalone node has no peers. `operations/leader-checks.ts` keeps a running node
+ * from gaining any.
  * @param recordedPeers - the addresses of the peers that are known from outside the log
  * @throws OptionsError if the node's cluster has other members
  */
@@ -62,8 +64,8 @@ export function soleMemberCluster(
 
 /**
  * Any peer of another cluster prevents the start. After a restore or a recovery (`isRenewed`), such a peer
- * does so only if it has a leader, or is the sole member of its cluster and therefore about to lead. An old
- * member without a leader could otherwise keep a working cluster from restarting.
+ * does so only if it has a leader, or is the sole member of its cluster and therefore about to lead. A
+ * leftover member of the old cluster could otherwise keep the new cluster from restarting.
  * @throws JoinError if a peer belongs to another cluster
  */
 export async function assertNoOtherCluster(

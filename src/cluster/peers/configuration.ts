@@ -19,14 +19,16 @@ interface Parts {
   readonly monitor: Pick<Monitor, 'membershipChanged'>
 }
 
-/** Puts the applier's membership into effect outside the core. */
+/** Passes the applied membership to `peers`, reports any change, and detects this node's removal. */
 export function adoptMembership(options: Config<'id'>, parts: Parts): void {
   const { lifecycle, events, tasks, applier, peers, monitor } = parts
   const { index, membership } = applier
   const { confState, confIndex, evicted, removed } = membership
   const before = peers.update(membership)
-  // The membership with which a node starts is not a change, and most snapshots contain no change.
+  // Most snapshots contain no change. `confIndex` identifies the last requested change, and stays the same
+  // when a joint configuration is left automatically.
   const isChange = confIndex !== before.confIndex || isJoint(confState) !== isJoint(before.confState)
+  // A node without a core is still starting, and its first membership is not a change.
   if (isChange && lifecycle.hasCore) {
     monitor.membershipChanged(before, membership, index)
     events.enqueue('membershipChanged', {
@@ -38,6 +40,6 @@ export function adoptMembership(options: Config<'id'>, parts: Parts): void {
   }
   if (!removed.has(options.id)) return
   if (lifecycle.hasCore) lifecycle.markRemoved()
-  // Without a core, the node is still starting, and the application cannot listen for `removed` yet.
+  // During the start, the application cannot listen for `removed` yet, so the event is deferred.
   else void tasks.nextPass().then(() => lifecycle.markRemoved())
 }

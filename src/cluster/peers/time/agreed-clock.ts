@@ -3,9 +3,9 @@
  * takes its timestamps from it. This file also logs a large step of that time, and a wrong clock on this
  * node.
  *
- * Each member's report carries its wall time. This file stores every wall clock as an *offset*: its time
- * minus this node's monotonic time. An offset remains valid as time passes, even if this node's wall clock
- * jumps.
+ * The members periodically exchange reports (`../health/reports.ts`), which carry their wall times. This file
+ * stores every wall clock as an *offset*: its time minus this node's monotonic time. An offset remains valid
+ * as time passes, even if this node's wall clock jumps. `own` is the offset of this node's wall clock.
  *
  * Suppose that the clocks of three voters are 0, 20 and 60,000 ms ahead. The first two are a majority within
  * `maxClockErrorMs` of each other. All three then use the clock in the middle, and the third logs a warning.
@@ -46,7 +46,7 @@ type Condition = 'right' | 'wrong' | 'disputed'
 export const maxClockErrorMs = 1000
 /** A larger change of the agreed time is logged. A minority of wrong clocks cannot cause such a step. */
 const largeStepMs = 5000
-/** A sample outlasts a few lost exchanges. The clock of a member that stays silent no longer counts. */
+/** In election timeouts. A sample outlasts a few lost reports, but a silent member stops counting. */
 const sampleLifetimeTimeouts = 4
 
 export class AgreedClock {
@@ -107,8 +107,9 @@ export class AgreedClock {
   get isReady(): boolean {
     if (this.now() !== null) return true
     const { clock, electionTimeoutMs } = this.#options
-    // A request that was sent to a voter before the voter started can take two election timeouts to fail, and
-    // only then can another request be sent. If the clocks are disputed, a quorum has already responded.
+    // A request that was sent to a voter before the voter started can take two election timeouts to fail, so
+    // the leader waits for three, which leaves one for the next request. If the clocks are disputed, a quorum
+    // has already responded, and one is enough.
     const timeouts = this.#condition === 'disputed' ? 1 : 3
     return this.#firstAskedAt !== null && clock.now() - this.#firstAskedAt >= timeouts * electionTimeoutMs
   }
@@ -144,7 +145,7 @@ export class AgreedClock {
    *
    * The samples are relative to the monotonic clock, which stops while a host is suspended. Suppose that a
    * member resumes after an hour, and is elected before its next exchange. The member would consider its own
-   * wall clock wrong, and set the time back by an hour, so that jobs would repeat their slots. Only new
+   * wall clock wrong, and set the time back by an hour, so that scheduled jobs would run again. Only new
    * samples can show that the time has gone back.
    */
   resetIfBefore(timestamp: number): void {
@@ -158,11 +159,11 @@ export class AgreedClock {
   }
 
   /**
-   * This runs for each batch of proposals, so the clocks are compared again only if something has changed.
+   * Compares the clocks only if an input has changed or a heartbeat interval has passed, because this runs
+   * for each batch of proposals.
    */
   #compareIfOutdated(now: number, wallTime: number): void {
     const { voters } = this.#parts.applier.membership.confState
-    // The offset of this node's wall clock.
     const own = wallTime - now
     const last = this.#compared
     // A change of `own` by up to 2 ms is ignored, because the wall time is rounded to a millisecond.
@@ -188,7 +189,7 @@ export class AgreedClock {
     const previous = this.#agreement
 
     if (offset === null) {
-      // The previous agreement remains in effect, unless it is that of too few clocks by now.
+      // The previous agreement remains in effect, unless the quorum has grown since.
       if (previous !== null && previous.quorum < quorum) this.#agreement = null
       this.#ownErrorMs = null
       // Missing and slow responses also prevent an agreement, but say nothing about the clocks.
@@ -200,7 +201,8 @@ export class AgreedClock {
     if (previous !== null) this.#logStep(now + previous.offset, now + offset)
     this.#agreement = { offset, quorum }
     this.#ownErrorMs = Math.round(own - offset)
-    // A wrong clock must come well within the limit, or a clock near the limit would be logged repeatedly.
+    // A wrong clock counts as right again only within half the limit. Otherwise a clock near the limit would
+    // be logged repeatedly.
     const limit = this.#condition === 'wrong' ? maxClockErrorMs / 2 : maxClockErrorMs
     this.#setCondition(Math.abs(this.#ownErrorMs) > limit ? 'wrong' : 'right')
   }
@@ -211,7 +213,7 @@ export class AgreedClock {
    */
   logStepSince(timestamp: number): void {
     const now = this.now()
-    // An old timestamp only shows that there was no command.
+    // A timestamp far in the past is no step: the cluster may have been idle.
     if (now !== null && now < timestamp && !this.#hasLoggedStep) this.#logStep(timestamp, now)
   }
 
@@ -257,7 +259,8 @@ function isFarFrom({ low, high }: Omit<Sample, 'expiresAt'>, offset: number): bo
 
 /**
  * Returns an offset that is within `maxClockErrorMs` of a quorum of the samples, or `null` if there is none.
- * A quorum includes a correct clock unless most clocks are wrong, so the result is as close to the true time.
+ * A quorum includes a correct clock unless most clocks are wrong, so the result is also within that distance
+ * of the true time.
  */
 function findAgreement(
   samples: readonly Omit<Sample, 'expiresAt'>[],
