@@ -17,8 +17,9 @@ import { ConformanceError } from './assert.ts'
  * A loop that sends too early loses a vote or a committed entry only if it crashes between the two steps, so
  * a test with random crashes rarely finds the mistake.
  *
- * The function checks vote requests, granted votes and acknowledgments of entries or snapshots (figure 2).
- * Other messages pass, and so does a message of an earlier term than the stored one. The function cannot see:
+ * The function checks vote requests, granted votes and acknowledgments of entries or snapshots (figure 2 of
+ * the Raft paper). Other messages pass, and so does a message of an earlier term than the stored one. The
+ * function cannot see:
  *
  * - A missing fsync, or a missing `await` if the storage shows a write before the write is durable. Test with
  *   a storage that shows a write only when it completes, and check the real storage with `storageSuite`.

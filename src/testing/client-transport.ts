@@ -7,7 +7,7 @@ import { ClientConnection, type ServingMember } from '../node/clients/service.ts
 import type { MemNetwork } from '../transport/mem-transport.ts'
 
 export interface TestMember extends ServingMember {
-  /** Are called when the node stops. */
+  /** The cluster calls these listeners when the node stops. */
   readonly stopListeners: Set<() => void>
   readonly permissions: Permissions | null
   readonly keys: KeyState
@@ -21,7 +21,7 @@ export interface Members {
 
 type End = 'client' | 'member'
 
-/** Like TCP, a connection delivers messages in order, and loses one only by closing. */
+/** As with TCP, a connection delivers messages in order, and loses them only by closing. */
 export function clientTransport(name: string, network: MemNetwork, members: Members): ClientTransport {
   function dial(address: string, client: ChannelListener): Channel {
     const member = members.find(address)
@@ -36,7 +36,7 @@ export function clientTransport(name: string, network: MemNetwork, members: Memb
     }
 
     function channel(from: End, to: End): Channel {
-      // The network may reorder its callbacks, so each of them runs the oldest delivery.
+      // The network may reorder its callbacks, so each callback runs the oldest delivery instead of its own.
       const deliveries: (() => void)[] = []
       const enqueue = (deliver: () => void): void => {
         deliveries.push(deliver)
@@ -54,6 +54,7 @@ export function clientTransport(name: string, network: MemNetwork, members: Memb
       }
     }
 
+    // `admit` returns an error if the client may not connect.
     const checkRequest = member?.permissions?.admit([name], member.machines, member.keys)
     if (member === undefined || member.node.health() === 'stopped') network.schedule(() => disconnect())
     else if (checkRequest instanceof Error) {
@@ -64,6 +65,7 @@ export function clientTransport(name: string, network: MemNetwork, members: Memb
         disconnect(checkRequest)
       })
     } else {
+      // `authorize` is empty because test clusters ignore revocations.
       const caller = { name, checkRequest, authorize() {} }
       openEnds.set('member', new ClientConnection(member, channel('member', 'client'), caller))
       member.stopListeners.add(disconnect)

@@ -5,6 +5,7 @@ import type { RaftNode } from '../cluster/raft-node.ts'
 import type { Lifecycle } from '../cluster/runtime/lifecycle.ts'
 import { withoutFix } from '../common/api/errors.ts'
 
+/** One start of a node. */
 interface Run {
   readonly name: string
   readonly lifecycle: Pick<Lifecycle, 'failure'>
@@ -12,12 +13,12 @@ interface Run {
 }
 
 export class NodeFailures {
-  /** Every start of every node, because a restart must not hide a failure. */
+  /** Includes earlier starts, because a restart must not hide a failure. */
   readonly #runs: Run[] = []
 
   /**
-   * From now on, a test observes the node if it takes `stopped` or listens for `fatal`. A rejected call does
-   * not count, because tests with faults routinely ignore those.
+   * Patches `node` to record whether the test observes its failure, by reading `node.stopped` or listening
+   * for `fatal`. A rejected call does not count, because tests with faults routinely ignore rejections.
    */
   track<Command, Result, Query, QueryResult>(
     node: RaftNode<Command, Result, Query, QueryResult>,
@@ -47,11 +48,13 @@ export class NodeFailures {
 
   /** @throws RaftError (`ERR_CONFORMANCE`) for the first failure that the test has not observed */
   assertObserved(): void {
-    // A command that stops one node stops the others too, and the test need not observe each of them.
-    const observed = new Set(this.#runs.map((run) => run.isObserved && run.lifecycle.failure?.message))
+    // A command that fails one node fails the others too, so failures with the same message count as one.
+    const observedMessages = new Set(
+      this.#runs.map((run) => run.isObserved && run.lifecycle.failure?.message),
+    )
     for (const { name, lifecycle } of this.#runs) {
       const { failure } = lifecycle
-      if (failure === null || observed.has(failure.message)) continue
+      if (failure === null || observedMessages.has(failure.message)) continue
       throw new RaftError(
         'ERR_CONFORMANCE',
         `Node ${name} has failed: ${withoutFix(failure)}`,

@@ -12,7 +12,7 @@ export interface TestFunction {
 export interface TestCase<Fixture> {
   /** Part of the public API, because users skip tests by name. */
   readonly name: string
-  /** The optional hooks that the test requires. */
+  /** The name of an optional hook that the test requires. */
   readonly needs?: string | undefined
   readonly run: (fixture: Fixture) => Promise<void>
 }
@@ -36,11 +36,11 @@ interface Suite<Fixture> {
   readonly tearDown: (fixture: Fixture) => Promise<void>
 }
 
-/** An optional hook of a suite. */
+/** A function option of a suite, such as `crash`, that may be omitted. */
 export interface OptionalHook {
   readonly name: string
   readonly isProvided: boolean
-  /** Another hook whose skip reason also applies to this one. */
+  /** A hook listed earlier. If both hooks are omitted, its skip reason also serves for this one. */
   readonly coveredBy?: string | undefined
 }
 
@@ -48,7 +48,7 @@ export function registerSuite<Fixture>({ test, cases, reasonToSkip, setUp, tearD
   for (const testCase of cases) {
     const reason = reasonToSkip(testCase)
     if (reason === null) {
-      // Jest would take a declared parameter for its `done` callback.
+      // A rest parameter, because Jest would take a plain one for its `done` callback.
       test(testCase.name, (...args: (TestContext | undefined)[]) => run(testCase, args[0]))
       continue
     }
@@ -79,7 +79,7 @@ export function parseSkips<Fixture>(
   hooks: readonly OptionalHook[],
 ): (testCase: TestCase<Fixture>) => string | null {
   const reasons = parseReasons(skip, cases, hooks)
-  const missing = new Map<string, string>()
+  const reasonsOfOmittedHooks = new Map<string, string>()
 
   for (const { name, isProvided, coveredBy } of hooks) {
     const reason = reasons.get(name)
@@ -92,7 +92,7 @@ export function parseSkips<Fixture>(
       )
     }
     if (isProvided) continue
-    const effectiveReason = reason ?? missing.get(coveredBy ?? '')
+    const effectiveReason = reason ?? reasonsOfOmittedHooks.get(coveredBy ?? '')
     if (effectiveReason === undefined) {
       throw new OptionsError(
         name,
@@ -101,10 +101,10 @@ export function parseSkips<Fixture>(
         `Pass \`${name}\`, or give a reason to skip its tests: \`skip: { ${name}: 'reason' }\``,
       )
     }
-    missing.set(name, effectiveReason)
+    reasonsOfOmittedHooks.set(name, effectiveReason)
   }
 
-  return ({ name, needs = '' }) => reasons.get(name) ?? missing.get(needs) ?? null
+  return ({ name, needs = '' }) => reasons.get(name) ?? reasonsOfOmittedHooks.get(needs) ?? null
 }
 
 function parseReasons<Fixture>(

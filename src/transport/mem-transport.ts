@@ -44,8 +44,8 @@ export interface MemTransportOptions {
  */
 export class MemNetwork {
   /**
-   * The running transports of each node. The transport that started last receives the node's messages, unless
-   * the sender knows the address of an earlier transport.
+   * The running transports of each node id. A cloned node has several. The one that started last receives the
+   * node's messages, unless the sender knows the address of an earlier one.
    */
   readonly #running = new Map<NodeId, readonly MemTransport[]>()
   readonly #addresses = new Map<string, MemTransport>()
@@ -110,7 +110,7 @@ export class MemNetwork {
     )
   }
 
-  /** @internal */
+  /** @internal `address` chooses among transports that share an id. */
   find(node: NodeId | string, address?: string): MemTransport | undefined {
     if (typeof node === 'string') return this.#addresses.get(node)
     const running = this.#running.get(node)
@@ -166,12 +166,14 @@ export class MemTransport implements Transport, ClusterTransport {
   readonly advertisedAddress: string | null
   readonly #network: MemNetwork
   readonly #peerAddresses = new Map<NodeId, string>()
-  readonly #queuedCounts = new Map<NodeId, number>()
-  /** Reject functions of the requests in flight. */
-  readonly #pendingRequests = new Set<(error: Error) => void>()
+  readonly #inFlightCounts = new Map<NodeId, number>()
+  /** Functions that reject this transport's unanswered requests. */
+  readonly #outgoingRequests = new Set<(error: Error) => void>()
   /** Functions that fail the requests that the handler is processing. */
-  readonly #activeRequests = new Set<() => void>()
+  readonly #incomingRequests = new Set<() => void>()
+  /** 0 until `start`. */
   #self: NodeId = 0
+  /** `null` unless the transport is running. */
   #handler: (TransportHandler & Partial<ClusterTransportHandler>) | null = null
 
   /**
@@ -202,6 +204,7 @@ export class MemTransport implements Transport, ClusterTransport {
     }
     if (this.#handler !== null && self === this.#self)
       return reject(`The transport of node ${this.#self} is already running`, 'Create one for each node')
+    // A second `start` gives up the earlier id.
     this.#network.unregister(this.#self, this)
     this.#self = self
     this.#handler = handler
@@ -225,13 +228,13 @@ export class MemTransport implements Transport, ClusterTransport {
       if (signal?.aborted === true) return reject(asError(signal.reason))
       const settle = (complete: () => void): void => {
         signal?.removeEventListener('abort', abort)
-        this.#pendingRequests.delete(fail)
+        this.#outgoingRequests.delete(fail)
         complete()
       }
       const fail = (error: Error): void => settle(() => reject(error))
       const abort = (): void => fail(asError(signal?.reason))
       signal?.addEventListener('abort', abort, { once: true })
-      this.#pendingRequests.add(fail)
+      this.#outgoingRequests.add(fail)
       this.#network.schedule(() =>
         this.#deliverRequest(to, request, (response) =>
           response instanceof Error ? fail(response) : settle(() => resolve(response)),
@@ -275,15 +278,15 @@ export class MemTransport implements Transport, ClusterTransport {
   }
 
   stop(): Promise<void> {
-    if (this.#handler !== null) this.#hintExit()
+    if (this.#handler !== null) this.#reportExitToPeers()
     this.#network.unregister(this.#self, this)
     this.#handler = null
-    for (const fail of this.#pendingRequests) fail(requestError('The transport was stopped', true))
-    for (const fail of this.#activeRequests) fail()
+    for (const fail of this.#outgoingRequests) fail(requestError('The transport was stopped', true))
+    for (const fail of this.#incomingRequests) fail()
     return Promise.resolve()
   }
 
-  #hintExit(): void {
+  #reportExitToPeers(): void {
     const [network, self] = [this.#network, this.#self]
     for (const peer of network.transports())
       if (peer !== this && !network.isCut(self, peer.#self))
@@ -293,11 +296,12 @@ export class MemTransport implements Transport, ClusterTransport {
   #enqueue(message: TransportMessage): void {
     if (this.#handler === null) return
     const { to } = message
-    const queued = this.#queuedCounts.get(to) ?? 0
-    if (queued >= this.#network.maxQueued) return this.#network.schedule(() => this.#report(message, false))
-    this.#queuedCounts.set(to, queued + 1)
+    const queued = this.#inFlightCounts.get(to) ?? 0
+    if (queued >= this.#network.maxQueued)
+      return this.#network.schedule(() => this.#reportOutcome(message, false))
+    this.#inFlightCounts.set(to, queued + 1)
     this.#network.schedule(() => {
-      this.#queuedCounts.set(to, (this.#queuedCounts.get(to) ?? 1) - 1)
+      this.#inFlightCounts.set(to, (this.#inFlightCounts.get(to) ?? 1) - 1)
       this.#deliver(message)
     })
   }
@@ -310,12 +314,12 @@ export class MemTransport implements Transport, ClusterTransport {
       return
     }
     const target = this.#network.find(message.to, this.#peerAddresses.get(message.to))
-    if (target === undefined) return this.#report(message, false)
+    if (target === undefined) return this.#reportOutcome(message, false)
     try {
       target.#handler?.receive(message)
     } finally {
       // A snapshot needs its outcome even if the handler throws.
-      this.#report(message, true)
+      this.#reportOutcome(message, true)
     }
   }
 
@@ -327,14 +331,15 @@ export class MemTransport implements Transport, ClusterTransport {
     if (target === undefined || handler?.handleRequest === undefined)
       return settle(requestError(`Node ${to} is not running or does not handle requests`, false))
 
-    const activeRequests = target.#activeRequests
+    const incomingRequests = target.#incomingRequests
     const onStop = (): void => {
-      activeRequests.delete(onStop)
+      incomingRequests.delete(onStop)
       network.schedule(() => settle(requestError(`Node ${to} stopped before it responded`, true)))
     }
     const respond = (response: Uint8Array | Error): void => {
-      if (!activeRequests.has(onStop)) return
-      activeRequests.delete(onStop)
+      // A stopped target has already failed the request.
+      if (!incomingRequests.has(onStop)) return
+      incomingRequests.delete(onStop)
       network.schedule(() => {
         if (!network.isCut(to, this.#self)) settle(response)
       })
@@ -342,7 +347,7 @@ export class MemTransport implements Transport, ClusterTransport {
     // As on a real network, the handler's error stays on the peer.
     const onError = (): void => respond(requestError(`Node ${to} failed to handle the request`, true))
 
-    activeRequests.add(onStop)
+    incomingRequests.add(onStop)
     try {
       handler.handleRequest(this.#self, request).then(respond, onError)
     } catch {
@@ -350,7 +355,7 @@ export class MemTransport implements Transport, ClusterTransport {
     }
   }
 
-  #report({ type, to }: TransportMessage, delivered: boolean): void {
+  #reportOutcome({ type, to }: TransportMessage, delivered: boolean): void {
     if (!delivered) this.#handler?.unreachable(to)
     if (type === 'MsgSnap') this.#handler?.snapshotSent(to, delivered ? 'finish' : 'failure')
   }

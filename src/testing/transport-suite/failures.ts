@@ -43,8 +43,8 @@ async function expectUnreachable(fixture: TransportFixture, node1: Peer): Promis
 }
 
 /**
- * Checks the reports of `count` snapshots for node 2, which is down. A transport may queue some until it
- * starts.
+ * Checks the reports of `count` snapshots for node 2, which is down. A transport may queue some of them
+ * until node 2 starts.
  */
 async function expectSnapshotFailures(fixture: TransportFixture, node1: Peer, count: number): Promise<void> {
   const areAllReported = await fixture.occurs(() => node1.snapshots.length >= count)
@@ -103,7 +103,7 @@ const peerDownCases: readonly TransportCase[] = [
   }),
 ]
 
-const snapshots: readonly TransportCase[] = [
+const snapshotCases: readonly TransportCase[] = [
   pairCase('reports a delivered snapshot once, as finished', async (fixture, node1, node2) => {
     await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
     node1.send([snapshotMessage(1, 2, 1)])
@@ -135,7 +135,8 @@ const snapshots: readonly TransportCase[] = [
   transportCase('reports each snapshot dropped by a full queue', async (fixture) => {
     const node1 = await startAlone(fixture)
     const data = node1.payload(2 ** 20)
-    const count = Math.min(200, Math.ceil(fixture.overloadBytes / data.length))
+    const maxSnapshots = 200
+    const count = Math.min(maxSnapshots, Math.ceil(fixture.overloadBytes / data.length))
     for (let session = 1; session <= count; session++) node1.send([snapshotMessage(1, 2, session, data)])
     await expectSnapshotFailures(fixture, node1, count)
   }),
@@ -188,4 +189,4 @@ const lifecycleCases: readonly TransportCase[] = [
   }),
 ]
 
-export const failureCases: readonly TransportCase[] = [...peerDownCases, ...snapshots, ...lifecycleCases]
+export const failureCases: readonly TransportCase[] = [...peerDownCases, ...snapshotCases, ...lifecycleCases]

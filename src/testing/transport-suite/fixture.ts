@@ -1,3 +1,5 @@
+/** Shared helpers of the transport suite. */
+
 import type { NodeId } from '../../core/types.ts'
 import type { ClusterTransport, ClusterTransportHandler } from '../../transport/cluster-transport.ts'
 import type { Transport, TransportMessage } from '../../transport/transport.ts'
@@ -36,11 +38,13 @@ export type Outcome = { readonly response: Uint8Array } | { readonly error: unkn
 
 /** Room for the fields of a message other than its payload. */
 const messageOverhead = 256
+const maxPollIntervalMs = 16
+const retriesPerTimeout = 32
 
 /** A node that records every call to its transport handler. */
 export class Peer implements ClusterTransportHandler {
   readonly id: NodeId
-  /** The tests of `request` and `discover` check that the transport has the members that they use. */
+  /** A test calls `skipWithout` before it relies on a member of `ClusterTransport`. */
   readonly transport: Transport & Partial<Omit<ClusterTransport, keyof Transport>>
   /** Called synchronously at the end of `receive`. */
   onReceive: () => void = () => {}
@@ -120,8 +124,8 @@ export class TransportFixture {
   readonly overloadBytes: number
   readonly #hooks: TransportHooks
   #network: TransportNetwork | null = null
-  readonly #running = new Set<Peer>()
-  readonly #sent = new Map<NodeId, TransportMessage[]>()
+  readonly #openPeers = new Set<Peer>()
+  readonly #sentByRecipient = new Map<NodeId, TransportMessage[]>()
   #isSending = false
   /** The first violation seen in a handler. It is thrown later, because transports may swallow exceptions. */
   #violation: ConformanceError | null = null
@@ -144,7 +148,7 @@ export class TransportFixture {
   async open(id: NodeId): Promise<Peer> {
     const network = this.#network as TransportNetwork
     const peer = new Peer(id, await network.open(id), this)
-    this.#running.add(peer)
+    this.#openPeers.add(peer)
     return peer
   }
 
@@ -155,7 +159,7 @@ export class TransportFixture {
   }
 
   async stop(peer: Peer): Promise<void> {
-    this.#running.delete(peer)
+    this.#openPeers.delete(peer)
     await peer.transport.stop()
   }
 
@@ -163,14 +167,14 @@ export class TransportFixture {
   async until(description: string, condition: () => boolean, retry: () => void = () => {}): Promise<void> {
     let elapsed = 0
     let sinceRetry = 0
-    for (let pause = 1; !condition(); pause = Math.min(2 * pause, 16)) {
+    for (let pause = 1; !condition(); pause = Math.min(2 * pause, maxPollIntervalMs)) {
       this.check()
       if (elapsed >= this.timeouts.timeoutMs)
         throw new ConformanceError(`Timed out after ${this.timeouts.timeoutMs} ms waiting for ${description}`)
       await this.#hooks.wait(pause)
       elapsed += pause
       sinceRetry += pause
-      if (sinceRetry < this.timeouts.timeoutMs / 32) continue
+      if (sinceRetry < this.timeouts.timeoutMs / retriesPerTimeout) continue
       sinceRetry = 0
       if (!condition()) retry()
     }
@@ -274,26 +278,27 @@ export class TransportFixture {
   checkReceived({ id }: Peer, message: TransportMessage): void {
     if (this.#violation !== null || this.#sentTo(id).some((sent) => difference(message, sent) === null))
       return
-    const nearest = this.#sentTo(id).find(
+    // A broken transport may even deliver `undefined`.
+    const similar = this.#sentTo(id).find(
       ({ type }) => type === (message as TransportMessage | undefined)?.type,
     )
-    const diff = nearest === undefined ? null : difference(message, nearest)
+    const diff = similar === undefined ? null : difference(message, similar)
     const detail =
       diff === null ? '' : `; a sent message of that type has ${diff.path} = ${show(diff.expected)}`
     this.#violation = new ConformanceError(
       `Expected node ${id} to receive only messages sent to it, got ${show(message)}${detail}`,
       message,
-      nearest,
+      similar,
     )
   }
 
   async tearDown(): Promise<void> {
-    for (const peer of this.#running) await this.stop(peer)
+    for (const peer of this.#openPeers) await this.stop(peer)
     await this.#network?.destroy?.()
   }
 
   #sentTo(id: NodeId): TransportMessage[] {
-    return this.#sent.getOrInsert(id, [])
+    return this.#sentByRecipient.getOrInsert(id, [])
   }
 }
 
