@@ -1,10 +1,10 @@
 /**
- * A list for items that are added and deleted at a high rate.
+ * A doubly linked list, for items that are added and deleted at a high rate.
  *
- * A `Set` or `Map` is unsuitable for them. V8 keeps a pointer from each of its replaced hash tables to the
- * next one. Once one table is in the old generation, all later tables and their items survive the young
- * collections, although they are garbage. Under a high load of proposals, copying them takes a third of the
- * CPU time.
+ * A `Set` or `Map` would burden the garbage collector. As items come and go, V8 replaces the collection's
+ * hash table, and each discarded table points to its successor. Once one table is in the old generation, that
+ * chain keeps all later tables and their items alive through young-generation collections. Under a high load
+ * of proposals, copying this garbage takes a third of the CPU time.
  */
 
 export interface Link<Item> {
@@ -22,6 +22,7 @@ export class LinkedList<Item> {
     return this.#size
   }
 
+  /** Appends `item`, and returns the link with which to delete it. */
   add(item: Item): Link<Item> {
     const link = { item, previous: this.#last, next: null }
     if (this.#last === null) this.#first = link
@@ -31,7 +32,7 @@ export class LinkedList<Item> {
     return link
   }
 
-  /** Deletes a link of this list. Returns false if it was deleted before. */
+  /** Deletes a link of this list. Returns false if `link` is `null` or was already deleted. */
   delete(link: Link<Item> | null): boolean {
     if (link === null || (link.previous === null && link !== this.#first)) return false
     const { previous, next } = link
@@ -45,7 +46,7 @@ export class LinkedList<Item> {
     return true
   }
 
-  /** The loop may delete the current item, but no other. */
+  /** During iteration, the caller may delete the current item, but no other. */
   *[Symbol.iterator](): Generator<Item, void> {
     for (let link = this.#first; link !== null;) {
       const { item, next } = link

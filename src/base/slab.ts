@@ -1,11 +1,11 @@
-/** Allocation of small byte arrays. */
+/** Allocates small byte arrays as views of a shared buffer, called a slab. */
 
-/** The size of Node's Buffer pool. */
+/** The same size as Node's Buffer pool. */
 const slabSize = 8192
 
 /**
- * Returns an allocator of zeroed bytes. Small arrays share a slab, because allocating each one costs more
- * than replicating it.
+ * Returns an allocator of zeroed bytes. Arrays of up to a quarter of a slab share one, because allocating a
+ * buffer for a small command costs more than replicating the command.
  */
 export function createAllocator(): (length: number) => Uint8Array {
   let slab = new ArrayBuffer(0)
@@ -18,7 +18,7 @@ export function createAllocator(): (length: number) => Uint8Array {
       offset = 0
     }
     const bytes = new Uint8Array(slab, offset, length)
-    // The alignment allows other typed arrays over the same bytes.
+    // Rounds up to a multiple of 8, so that each array is aligned for views such as a `Float64Array`.
     offset += (length + 7) & ~7
     return bytes
   }

@@ -27,7 +27,7 @@ export function isUint(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0
 }
 
-/** Returns whether `value` is a log index. The following index must also be a safe integer. */
+/** Returns whether `value` is a log index. The range ends one early, so that `index + 1` is safe too. */
 export function isIndex(value: unknown): value is number {
   return isUint(value) && value < Number.MAX_SAFE_INTEGER
 }
@@ -49,7 +49,8 @@ function isUint8Array(value: unknown): value is Uint8Array {
 
 /** Detects a buffer that was transferred to another thread, which would otherwise pass for an empty one. */
 function isDetached(bytes: Uint8Array): boolean {
-  // `buffer.detached` would miss a view that lies beyond the end of a buffer that has shrunk.
+  // `subarray` throws for a detached buffer. Unlike `buffer.detached`, it also detects a view that lies
+  // beyond the end of a buffer that has shrunk.
   try {
     bytes.subarray()
     return false
@@ -58,7 +59,7 @@ function isDetached(bytes: Uint8Array): boolean {
   }
 }
 
-/** `Options` with every property present. */
+/** `Options` with every property present. An option whose default is `null` may also be `null`. */
 type WithDefaults<Options, Defaults> = {
   readonly [Name in keyof Options]-?: Name extends keyof Defaults
     ? Exclude<Options[Name], undefined> | Extract<Defaults[Name], null>
@@ -100,7 +101,10 @@ export function namesOf<Options>(table: Record<keyof Options, true>): readonly s
   return Object.keys(table)
 }
 
-/** Throws unless `value` is an object whose properties are all among `names`. `path` names it in errors. */
+/**
+ * Throws unless `value` is an object whose properties are all among `names`.
+ * @param path - the name of a nested option for errors, or `'options'` for the top-level object
+ */
 export function assertKnownOptions(path: string, value: unknown, names: readonly string[]): void {
   if (!isObject(value)) throw new OptionsError(path, 'an object', value)
   for (const name in value) {

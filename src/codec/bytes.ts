@@ -31,7 +31,7 @@ export function decodeText(bytes: Uint8Array): string {
  */
 export class ByteReader {
   readonly source: Uint8Array
-  // Cached because the getters of a typed array are slow.
+  // These two properties of `source` are cached, because the getters of a typed array are slow.
   readonly buffer: ArrayBufferLike
   readonly byteOffset: number
   /** Position of the next byte in `source`. */
@@ -45,6 +45,7 @@ export class ByteReader {
   /** @param errorClass - thrown for malformed input in place of `CodecError` */
   constructor(source: Uint8Array, errorClass?: new (message: string) => Error) {
     this.#errorClass = errorClass
+    // `isBytes` also accepts an array from another realm, which fails `instanceof`.
     if (!(source instanceof Uint8Array) && !isBytes(source)) throw this.#error('a Uint8Array', 0, source)
     this.source = source
     this.buffer = source.buffer
@@ -146,7 +147,7 @@ export class ByteReader {
     this.end = outerEnd
   }
 
-  /** Reads the nested message at `start` without changing the reader's position. */
+  /** Reads the nested message whose length prefix is at `start`, without changing the reader's position. */
   readNestedAt<T>(start: number, read: (reader: ByteReader) => T): T {
     const { offset, end } = this
     this.offset = start
@@ -158,8 +159,8 @@ export class ByteReader {
   }
 
   /**
-   * Skips an unknown protobuf field. Throws for a field in `knownFields`, because its wire type must be
-   * wrong.
+   * Skips a field whose tag the caller did not recognize. If its number is in `knownFields`, the tag has the
+   * wrong wire type, and this method throws.
    */
   skip(tag: number, knownFields: ReadonlySet<number>): void {
     const field = tag >>> 3
@@ -260,7 +261,7 @@ export class ByteWriter {
 
   /** Appends an integer from 0 to 2^53 - 1 as a varint. */
   uvarint(value: number): this {
-    this.grow(8)
+    this.grow(8) // 53 bits, at seven per byte.
     this.#length = putVarint(this.#buffer, this.#length, value)
     return this
   }
@@ -280,7 +281,8 @@ export class ByteWriter {
 
   /** Appends a string as length-prefixed UTF-8. */
   text(value: string): this {
-    // `TextEncoder` allocates a buffer, which takes much longer than copying a short ASCII string.
+    // An ASCII string whose length fits in a one-byte varint is copied directly. `TextEncoder` would allocate
+    // a buffer, which takes much longer.
     const { length } = value
     if (length > 0x7f) return this.bytes(encodeText(value))
     this.grow(1 + length)
@@ -375,7 +377,7 @@ export class ByteWriter {
 }
 
 // Throughout the codec, a `put` function encodes a value at `start` and returns the offset after it. It does
-// not check bounds: protobuf needs the size of a message first, so the caller has already computed it.
+// not check bounds, because the caller has already computed the encoded size and made room for it.
 
 /** Encodes a uint64. Throws unless `value` is a safe integer >= 0. */
 export function putVarint(bytes: Uint8Array, start: number, value: number): number {
@@ -387,7 +389,7 @@ export function putVarint(bytes: Uint8Array, start: number, value: number): numb
   return offset + 1
 }
 
-/** Encodes a value that is too large for the 32-bit shift operators. */
+/** Encodes or rejects a value that is not a uint32, and so does not fit the shift operators. */
 function putLargeVarint(bytes: Uint8Array, start: number, value: number): number {
   if (!isUint(value)) throw encodeError('a safe integer >= 0', value)
   // A bitwise operator keeps the low 32 bits, which include the seven that are needed.
@@ -418,7 +420,7 @@ export function putInt(bytes: Uint8Array, start: number, value: number): number 
   return offset + 1
 }
 
-/** Returns the encoded size of an int64. */
+/** Returns the encoded size of an int64. A negative number uses all 64 bits, which take ten bytes. */
 export function intSize(value: number): number {
   return value < 0 ? 10 : varintSize(value)
 }

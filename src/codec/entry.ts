@@ -9,8 +9,8 @@
  * Field 1 of a ConfChange (`id`) is skipped, and is lost if quorate forwards the change.
  *
  * Absent `Data` decodes as `null`, and empty `Data` as an empty array. The data of a configuration entry is
- * an encoded change. An EntryConfChangeV2 with absent or empty data has `change: null`, which leaves a joint
- * configuration.
+ * an encoded change. An EntryConfChangeV2 with absent or empty data has `change: null`, which is the request
+ * to exit a joint configuration.
  */
 
 import { confChangeSize, entrySize, varintSize } from '../core/entry-size.ts'
@@ -34,6 +34,7 @@ import { changeTypes, entryTypes, enumNumber, transitions } from './enums.ts'
  */
 export const maxEntries: number = 2 ** 20
 
+// The known field numbers of each message, for `ByteReader.skip`.
 const entryFields: ReadonlySet<number> = new Set([1, 2, 3, 4])
 const changeFields: ReadonlySet<number> = new Set([2, 3, 4])
 const changeV2Fields: ReadonlySet<number> = new Set([1, 2, 3])
@@ -60,7 +61,7 @@ export function readEntry(reader: ByteReader): Entry {
   let type: Entry['type'] = 'EntryNormal'
   let term = 0
   let index = 0
-  let dataOffset = -1
+  let dataOffset = -1 // Stays -1 if `Data` is absent.
   let data: Uint8Array | null = null
 
   while (!reader.isAtEnd) {
@@ -76,20 +77,20 @@ export function readEntry(reader: ByteReader): Entry {
   }
 
   if (type === 'EntryNormal') return { type, term, index, data }
-  // Protobuf decodes missing data as a change with default fields. etcd/raft sends a ConfChangeV2 without
-  // data to leave a joint configuration, which is `change: null` here.
   if (type === 'EntryConfChange') {
-    const empty = { version: 1, type: 'AddNode', nodeId: 0, context: null } as const
+    // Protobuf decodes missing data as a change with default fields.
+    const defaultChange = { version: 1, type: 'AddNode', nodeId: 0, context: null } as const
     return {
       type,
       term,
       index,
-      change: dataOffset < 0 ? empty : reader.readNestedAt(dataOffset, readConfChange),
+      change: dataOffset < 0 ? defaultChange : reader.readNestedAt(dataOffset, readConfChange),
     }
   }
 
-  const read = (nested: ByteReader) => (nested.isAtEnd ? null : readConfChangeV2(nested))
-  return { type, term, index, change: dataOffset < 0 ? null : reader.readNestedAt(dataOffset, read) }
+  // etcd/raft sends an EntryConfChangeV2 without data to exit a joint configuration.
+  const readChange = (nested: ByteReader) => (nested.isAtEnd ? null : readConfChangeV2(nested))
+  return { type, term, index, change: dataOffset < 0 ? null : reader.readNestedAt(dataOffset, readChange) }
 }
 
 /**
@@ -127,6 +128,7 @@ function putType(bytes: Uint8Array, start: number, type: Entry['type']): number 
   return start + 2
 }
 
+/** Encodes the `Data` field, if the entry has a command or a configuration change. */
 function putData(bytes: Uint8Array, start: number, entry: ProposedEntry): number {
   if (entry.type === 'EntryNormal') {
     if (entry.data === null) return start
@@ -182,7 +184,7 @@ function readConfChange(reader: ByteReader): ConfChangeV1 {
 }
 
 function readConfChangeV2(reader: ByteReader): ConfChangeV2 {
-  let transition = transitions[0] as ConfChangeV2['transition']
+  let transition = transitions[0] as ConfChangeV2['transition'] // An absent enum is 0.
   const changes: ConfChangeSingle[] = []
   let context: Uint8Array | null = null
   while (!reader.isAtEnd) {

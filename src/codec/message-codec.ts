@@ -26,6 +26,7 @@ export interface MessageCodecOptions {
   readonly cluster?: string
 }
 
+/** The size of a slab: a buffer that many small encoded messages share. */
 const slabSize = 64 * 1024
 /** Larger messages get their own buffer, so that little of a slab is wasted. */
 const maxPooledSize = 8 * 1024
@@ -45,10 +46,7 @@ const maxPooledSize = 8 * 1024
 export class MessageCodec {
   /** The cluster name in UTF-8, or `null` to neither send nor check it. */
   readonly #cluster: Uint8Array | null
-  /**
-   * Small messages share this buffer, because allocating one costs more than encoding them. It is replaced
-   * when full.
-   */
+  /** The current slab. Allocating a buffer for each small message would cost more than encoding it. */
   readonly #slab: ByteWriter = new ByteWriter(0)
 
   /** @throws OptionsError if an option is invalid */
@@ -81,6 +79,7 @@ export class MessageCodec {
    * @throws CodecError if it is not a valid peer message
    */
   encodeParts(message: TransportMessage): readonly Uint8Array[] {
+    // Protobuf allows fields in any order, so the entries can follow the rest of the message.
     return this.#wrapErrors(message, () =>
       message.type === 'MsgApp' && message.entries.some(hasLargePayload)
         ? [this.encode({ ...message, entries: [] }), ...entryParts(checkEntryCount(message.entries))]
@@ -191,6 +190,7 @@ const typeNumbers: Readonly<Record<PeerMessage['type'], number>> = {
 const typeNames: ReadonlyMap<number, string> = new Map(
   Object.entries(typeNumbers).map(([name, number]) => [number, name]),
 )
+/** The types that never leave a node. They are listed only to name them in an error. */
 const localTypeNames: ReadonlyMap<number, string> = new Map([
   [0, 'MsgHup'],
   [1, 'MsgBeat'],
@@ -209,6 +209,7 @@ const campaignTransfer = Uint8Array.from('CampaignTransfer', (char) => char.char
 
 /** Maps a message to raftpb fields. Zero values are present or absent exactly as in etcd. */
 function toWire(m: TransportMessage): WireMessage {
+  // An untyped caller may pass any `type`, including an inherited property name such as `toString`.
   const number: unknown = typeNumbers[m.type]
   if (typeof number !== 'number') throw encodeError('a peer message type', m.type)
 
@@ -343,6 +344,7 @@ function fromWire(wire: WireMessage): PeerMessage {
   }
 }
 
+/** The position of a field is unknown after `readWire`, so errors in the mapping report offset 0. */
 function messageTypeError(number: number): Error {
   const local = localTypeNames.get(number)
   if (local === undefined) return decodeError('a known message type', 0, number)
@@ -395,7 +397,10 @@ function decodeReadContext(type: string, entries: readonly Entry[]): Uint8Array 
   return entry.data ?? new Uint8Array(0)
 }
 
-/** Encodes a heartbeat context. A quorate leader's round number becomes eight big-endian bytes. */
+/**
+ * Encodes a heartbeat context. A quorate leader numbers the rounds of heartbeats that confirm reads, and the
+ * number becomes eight big-endian bytes. The opaque bytes of another implementation are kept.
+ */
 function encodeHeartbeatContext(context: HeartbeatContext): Uint8Array | null {
   if (typeof context !== 'number') return context
   if (!isUint(context)) throw encodeError('the heartbeat context to be a safe integer >= 0', context)

@@ -6,7 +6,8 @@
  *     ConfState  1 voters, 2 learners, 3 voters_outgoing, 4 learners_next, 5 auto_leave
  *     Snapshot   1 data (absent if empty), 2 metadata (1 conf_state, 2 index, 3 term)
  *
- * Lists are written unpacked, and both forms are accepted.
+ * Lists are written unpacked, with a tag before each id. The decoder also accepts packed lists, which hold
+ * all ids in one length-prefixed field. In the size functions, each tag and each boolean counts one byte.
  */
 
 import { bytesSize, varintSize } from '../core/entry-size.ts'
@@ -24,6 +25,7 @@ const idLists = ['voters', 'learners', 'votersOutgoing', 'learnersNext'] as cons
  */
 const maxIds = 2 ** 16
 
+// The known field numbers of each message, for `ByteReader.skip`.
 const hardStateFields: ReadonlySet<number> = new Set([1, 2, 3])
 const confStateFields: ReadonlySet<number> = new Set([1, 2, 3, 4, 5])
 const snapshotFields: ReadonlySet<number> = new Set([1, 2])
@@ -84,7 +86,7 @@ export function decodeHardState(bytes: Uint8Array): HardState {
 }
 
 function confStateSize(state: ConfState): ByteCount {
-  let size = 2
+  let size = 2 // The tag and value of `auto_leave`.
   for (const list of idLists) for (const id of state[list]) size += 1 + varintSize(id)
   return size
 }
@@ -94,7 +96,7 @@ function putConfState(bytes: Uint8Array, start: number, state: ConfState): numbe
   let offset = start
   for (const [i, list] of idLists.entries()) {
     for (const id of state[list]) {
-      bytes[offset] = (i + 1) << 3
+      bytes[offset] = (i + 1) << 3 // The tag of field `i + 1`, as a varint.
       offset = putVarint(bytes, offset + 1, id)
     }
   }
@@ -119,6 +121,7 @@ function newConfState(): MutableConfState {
 function readConfState(reader: ByteReader, state: MutableConfState): void {
   while (!reader.isAtEnd) {
     const tag = reader.tag()
+    // The low three bits of a tag are the wire type, and the rest is the field number.
     const list = idLists[(tag >>> 3) - 1]
     if (list !== undefined && (tag & 7) === wireType.varint) readId(reader, state[list])
     else if (list !== undefined && (tag & 7) === wireType.bytes) readPacked(reader, state[list])

@@ -58,7 +58,7 @@ export class WireMessage {
   rejectHint: LogIndex | null = null
   /** Field 12. */
   context: Uint8Array | null = null
-  /** Field 1002. */
+  /** Field 1002. See {@link tags} for the fields above 1000. */
   priority = 0
   /** Field 1001. */
   session: ReplicationSessionId = null
@@ -81,14 +81,14 @@ export class WireMessage {
 }
 
 /**
- * Tags of the fields that etcd does not have, and skips: `fieldNumber * 8 + wireType`. Each field is absent
- * if it is `null`, as are a `priority` of 0 and a false `requireQuorum`.
+ * The tags (`fieldNumber * 8 + wireType`) of quorate's extensions, which etcd skips as unknown fields. The
+ * encoder omits `null` values, a `priority` of 0 and a false `requireQuorum`.
  *
  * | Field      | Type    | Used by                                                                    |
  * |------------|---------|----------------------------------------------------------------------------|
- * | 1001       | uint64  | MsgApp, MsgAppResp, MsgSnap (ADR 0005)                                     |
- * | 1002       | int64   | MsgVote, MsgPreVote                                                        |
- * | 1003, 1004 | uint64  | MsgVote, MsgPreVote and their responses                                    |
+ * | 1001       | uint64  | MsgApp, MsgAppResp, MsgSnap: lets the leader ignore stale responses        |
+ * | 1002       | int64   | MsgVote, MsgPreVote: the candidate's election priority                     |
+ * | 1003, 1004 | uint64  | MsgVote, MsgPreVote and their responses: the sender's last committed entry |
  * | 1005       | bytes   | All, if the codec has the `cluster` option: that name in UTF-8             |
  * | 1006       | bool    | MsgReadIndex: confirm with a quorum even if the leader holds a lease       |
  * | 1007       | fixed64 | All: identifies the cluster of the sending `RaftNode`                      |
@@ -107,7 +107,7 @@ const tags = {
 
 /**
  * Returns the encoded size of a message. A tag takes one byte for a field of etcd, and two bytes for an
- * extension. `bytesSize` includes a one-byte tag.
+ * extension. A boolean takes one byte, and a fixed64 eight. `bytesSize` includes a one-byte tag.
  */
 export function wireSize(m: WireMessage, cluster: Uint8Array | null): ByteCount {
   let size = 3 + varintSize(m.type) + varintSize(m.to) + varintSize(m.from)
@@ -186,6 +186,7 @@ export function hasLargePayload(entry: Entry): entry is Entry & { type: 'EntryNo
  * copies.
  */
 export function entryParts(entries: readonly Entry[]): Uint8Array[] {
+  // The initial capacity is only an estimate. The writer grows as needed.
   const writer = new ByteWriter(32 * entries.length)
   const parts: Uint8Array[] = []
   let start = 0
@@ -193,6 +194,7 @@ export function entryParts(entries: readonly Entry[]): Uint8Array[] {
     const size = entrySize(entry)
     writer.byte(0x3a).uvarint(size)
     if (hasLargePayload(entry)) {
+      // Writes the same fields as `putEntry`, but stops before the payload.
       writer
         .byte(0x10)
         .uvarint(entry.term)
@@ -209,6 +211,7 @@ export function entryParts(entries: readonly Entry[]): Uint8Array[] {
   return parts
 }
 
+/** Encodes a tag and a varint, which is the field's value or the length of a nested message. */
 function putField(bytes: Uint8Array, start: number, tag: number, value: number): number {
   return putVarint(bytes, putVarint(bytes, start, tag), value)
 }
@@ -334,8 +337,8 @@ function decodeEntriesFast(reader: ByteReader, entries: Entry[]): boolean {
   let start = reader.offset
   while (entries.length < maxEntries) {
     let offset = start
-    // Varints of up to two bytes are decoded inline. Reading past the end gives `undefined`, which ends the
-    // loop.
+    // Varints of up to two bytes are decoded inline. Each `break` hands the entry to the general decoder.
+    // A read past the end of `bytes` gives `undefined`, so `!(highByte < 0x80)` also catches truncated input.
     let size = bytes[offset++] as number
     if (size > 0x7f) {
       const highByte = bytes[offset++] as number
@@ -384,7 +387,7 @@ function decodeEntriesFast(reader: ByteReader, entries: Entry[]): boolean {
   return false
 }
 
-/** Field 7 of a message. */
+/** The tag of field 7, `entries`. */
 const entryTag = 0x3a
 
 /** Decodes a varint of up to five bytes. Returns -1 for a longer one. */
@@ -405,7 +408,10 @@ function decodeShortVarint(bytes: Uint8Array, offset: number): number {
   return byte < 0x80 ? value + byte * 0x1000_0000 : -1
 }
 
-/** Returns the minimal size of a varint. A padded varint fails the caller's next tag check. */
+/**
+ * Returns the size of the shortest varint for `value`. If the input has a longer encoding, the caller finds
+ * padding (0x80 or 0) where it expects the next tag, and falls back to the general decoder.
+ */
 function shortVarintSize(value: number): number {
   if (value < 0x80) return 1
   if (value < 0x4000) return 2
