@@ -1,11 +1,11 @@
 /**
- * Tells the leader's `versions.ts` when a version of the application may be activated. Once the latest
- * reports of all members allow a later version, the leader starts a round, in which it asks each member for a
- * new report. The version is confirmed if all new reports allow it too.
+ * Decides when the leader may activate a later version of the application. Each member periodically reports
+ * the highest version that it allows. Once all members allow a later version, the leader starts a round, in
+ * which it asks each for a new report. The version is confirmed if all new reports allow it too.
  *
  * Old reports are not enough. Suppose that node 1 is upgraded, reports version 2, and is then stopped
- * to be rolled back. If the other nodes are upgraded meanwhile, all latest reports say 2, and node 1 could
- * not start again.
+ * to be rolled back. If the other nodes are upgraded meanwhile, all latest reports say 2. Activating
+ * version 2 would keep node 1 from starting again.
  *
  * With the round, a rollback can fail only if all members were running the new code just before.
  */
@@ -37,7 +37,7 @@ interface Round {
 }
 
 /** The time within which all members must confirm, in election timeouts. */
-const roundTimeouts = 2
+const electionTimeoutsPerRound = 2
 
 export class Confirmation {
   readonly #options: Options
@@ -49,9 +49,9 @@ export class Confirmation {
     this.#parts = parts
     parts.reports.onReceived((peer, report, sentAt) => {
       const round = this.#round
-      // Only the response to a request of this round counts.
+      // Only a response to a request of this round counts. An unsolicited report has no `sentAt`.
       if (round === null || (sentAt ?? -Infinity) < round.startedAt) return
-      // A leader that is being stopped for a rollback still responds to its successor.
+      // A stopping member still responds, but may be about to be rolled back.
       if (report.departure === 'stopping') return
       if (report.allowedVersion >= round.version) round.unconfirmed.delete(peer)
     })
@@ -71,9 +71,9 @@ export class Confirmation {
 
     const now = clock.now()
     const round = this.#round
-    const isCurrent =
+    const isRoundCurrent =
       round?.version === version && round.term === core.leaderTerm && round.confIndex === confIndex
-    if (!isCurrent || now > round.startedAt + roundTimeouts * electionTimeoutMs) {
+    if (!isRoundCurrent || now > round.startedAt + electionTimeoutsPerRound * electionTimeoutMs) {
       const unconfirmed = new Set(members.filter((id) => id !== self))
       this.#round = { version, term: core.leaderTerm, confIndex, startedAt: now, unconfirmed }
       reports.refresh()

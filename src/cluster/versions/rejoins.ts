@@ -5,9 +5,9 @@
  * Suppose that the last member on version 1 loses its disk. Once its old id is removed, the whole
  * configuration runs version 2. An activation would lock that member out, and prevent a rollback.
  *
- * If the member stops between the two steps, the leader normally still adds its new id, and the member blocks
- * the activation like any dead member. Otherwise the wait ends after `rejoinTimeouts`, which each process
- * counts from its own start. Removing the member ends either wait.
+ * If the member stops while rejoining, the leader normally still adds its new id, and the member then blocks
+ * the activation like any dead member. If the id is never added, each process stops waiting `rejoinTimeouts`
+ * after it first sees the rejoin. In both cases, removing the member unblocks the activation.
  */
 
 import type { NodeId } from '../../core/types.ts'
@@ -16,9 +16,7 @@ import type { Applier } from '../state/applier.ts'
 
 type Options = Config<'clock' | 'electionTimeoutMs'>
 
-/**
- * The time for which a process waits for a rejoining member, which may never return, in election timeouts.
- */
+/** The longest wait for a rejoining member, in election timeouts. */
 const rejoinTimeouts = 60
 
 export class Rejoins {

@@ -2,11 +2,11 @@
  * Appends the changes of the application's version that need no operator. `state/version-changes.ts` applies
  * them. There are three changes:
  *
- * - A new cluster activates its first version and format level, which its initial members share. That needs
- *   no confirmation.
+ * - A new cluster activates the version and format level (the version of quorate's own formats) that its
+ *   initial members share.
  * - The leader activates a later version once every member has confirmed that it runs it (`confirmation.ts`).
- * - The leader reverts a version whose confirmation no longer holds. That is possible only with machines, and
- *   only until their migration has completed.
+ * - The leader reverts a version whose confirmation no longer holds. That is possible only with the
+ *   `machines` option, and only until the version's data migration has completed.
  */
 
 import { packageVersion } from '../../base/package-version.ts'
@@ -39,14 +39,16 @@ interface Parts {
   readonly rejoins: Rejoins
 }
 
+const electionTimeoutsPerProposal = 4
+
 export class Versions {
   readonly #options: Options
   readonly #parts: Parts
   readonly #confirmation: Confirmation
   /** The version in effect at the latest update. */
-  #current = lowestClusterVersion
+  #lastInEffect = lowestClusterVersion
   /** The latest entry that this node has appended as the leader. */
-  #appended: { readonly term: Term; readonly index: LogIndex } | null = null
+  #lastAppended: { readonly term: Term; readonly index: LogIndex } | null = null
   /** Whether this follower's proposal of the first version is in flight. */
   #isProposing = false
 
@@ -61,8 +63,8 @@ export class Versions {
   }
 
   /**
-   * Reports a new version in effect, and appends an activation or a reversion if either is due. Follows each
-   * applied batch.
+   * Logs a new version in effect, and appends an activation or a reversion if either is due. Called after
+   * each applied batch.
    */
   update(): void {
     const { lifecycle, core, applier, rejoins } = this.#parts
@@ -75,15 +77,15 @@ export class Versions {
     this.#revertUnconfirmed()
     // A lone member needs no confirmation from others, so it activates at once. If it waited for its timer,
     // it would run the new release's commands on the old data meanwhile.
-    if (this.#supportsLater() && memberIds(applier.membership.confState).length === 1)
+    if (this.#supportsUpgrade() && memberIds(applier.membership.confState).length === 1)
       this.#activateConfirmed()
   }
 
-  /** Repeats the attempts of `update`, and makes those that need messages from or to other members. */
+  /** Retries `update`, and attempts the activations that involve other members. */
   onTimer(): void {
     const { core } = this.#parts
     this.update()
-    if (!this.#supportsLater() || core.leader === null) return
+    if (!this.#supportsUpgrade() || core.leader === null) return
     if (core.leader === this.#options.id) this.#activateConfirmed()
     else this.#proposeFirstAsFollower()
   }
@@ -92,17 +94,17 @@ export class Versions {
   #noteVersionInEffect(): void {
     const { log } = this.#options
     const { version, formatLevel } = this.#parts.applier
-    if (version === this.#current.version && formatLevel === this.#current.formatLevel) return
-    if (version !== this.#current.version)
+    if (version === this.#lastInEffect.version && formatLevel === this.#lastInEffect.formatLevel) return
+    if (version !== this.#lastInEffect.version)
       log('info', `version ${version} of the application is in effect`, { version })
-    if (formatLevel > this.#current.formatLevel)
+    if (formatLevel > this.#lastInEffect.formatLevel)
       log('info', `format level ${formatLevel} is in effect`, { formatLevel })
-    this.#current = { version, formatLevel }
+    this.#lastInEffect = { version, formatLevel }
     this.#confirmation.cancel()
   }
 
   /** Returns whether this member supports a later version or format level than the one in effect. */
-  #supportsLater(): boolean {
+  #supportsUpgrade(): boolean {
     return exceeds({ version: this.#options.version, formatLevel: supportedFormatLevel }, this.#parts.applier)
   }
 
@@ -124,7 +126,7 @@ export class Versions {
    */
   #revertUnconfirmed(): void {
     const { core, applier, reports } = this.#parts
-    // Once its migration has completed, a version is required and cannot be reverted.
+    // Once its migration has completed, a version becomes `requiredVersion` and cannot be reverted.
     if (applier.version <= applier.requiredVersion) return
     const reported = memberIds(applier.membership.confState).flatMap(
       (id) => reports.latest(id)?.version ?? [],
@@ -134,20 +136,21 @@ export class Versions {
     if (version < applier.version) this.#append({ type: 'revertVersion', version })
   }
 
-  /** Returns the activation of the stored version, unless that is in effect. */
+  /** Returns the activation of the first version, which `identity` stores, unless it is in effect. */
   #firstActivation(): Operation | null {
     const { identity, applier } = this.#parts
     if (!exceeds(identity, applier)) return null
-    // An activation never lowers the version, so one of version 1 raises only the format level. Naming a
-    // later version would also set the cluster's time, and in a new cluster a single wrong clock could decide
-    // that time (`hasTime` in `state/envelope.ts`).
+    // To raise only the format level, name version 1: an activation never lowers the version. Naming a later
+    // version would also set the cluster's time, which a single wrong clock could then decide (`hasTime` in
+    // `state/envelope.ts`).
     const version = identity.version > applier.version ? identity.version : 1
     return { type: 'activateVersion', version, formatLevel: identity.formatLevel, confIndex: null }
   }
 
   /**
-   * Each initial member derives the first version from the hellos that it has received, so a follower may
-   * have stored a later one than the leader. The follower then proposes the activation itself.
+   * Each initial member derives the first version from its handshakes with the others, so a follower may
+   * have stored a later one than the leader. The follower then proposes the activation itself. The timer
+   * retries a failed proposal.
    */
   #proposeFirstAsFollower(): void {
     const { electionTimeoutMs } = this.#options
@@ -156,7 +159,9 @@ export class Versions {
     const activation = this.#firstActivation()
     if (activation === null) return
     this.#isProposing = true
-    promiseTry(() => proposals.propose(activation, tasks.backgroundContext(4 * electionTimeoutMs)))
+    promiseTry(() =>
+      proposals.propose(activation, tasks.backgroundContext(electionTimeoutsPerProposal * electionTimeoutMs)),
+    )
       .catch(() => {})
       .finally(() => (this.#isProposing = false))
   }
@@ -167,10 +172,10 @@ export class Versions {
    */
   #append(operation: Operation): void {
     const { lifecycle, core, applier, proposals } = this.#parts
-    const isPending = this.#appended?.term === core.leaderTerm && this.#appended.index > applier.index
+    const isPending = this.#lastAppended?.term === core.leaderTerm && this.#lastAppended.index > applier.index
     // A new leader must first apply an entry of its own term, or the version that it knows may be outdated.
     if (isPending || applier.term < core.leaderTerm || !lifecycle.isServing) return
     const index = proposals.appendAsLeader(operation)
-    if (index !== null) this.#appended = { term: core.leaderTerm, index }
+    if (index !== null) this.#lastAppended = { term: core.leaderTerm, index }
   }
 }

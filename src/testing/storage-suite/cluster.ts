@@ -9,6 +9,9 @@ import { ConformanceError, withContext, assert, assertEqual } from '../assert.ts
 import type { StorageFixture, StorageCase } from './fixture.ts'
 import { bytes, entriesIn, members, write } from './helpers.ts'
 
+/** Small, so that a follower needs several size-limited reads to catch up. */
+const maxSizePerMsg = 200
+
 /** A node whose state machine is the list of applied commands. */
 class Member {
   readonly id: NodeId
@@ -26,15 +29,16 @@ class Member {
   /** Starts or restarts from storage, losing the in-memory state machine. */
   start(storage: AsyncStorage): void {
     this.storage = storage
-    this.raw = new RawNode({ id: this.id, storage, invariants, maxSizePerMsg: 200 })
+    this.raw = new RawNode({ id: this.id, storage, invariants, maxSizePerMsg })
     this.applied = []
     this.appliedIndex = 0
     this.#confState = storage.confState().confState
     const snapshot = storage.snapshot()
-    if (typeof snapshot !== 'string') this.#restore(snapshot)
+    const hasSnapshot = typeof snapshot !== 'string'
+    if (hasSnapshot) this.#restore(snapshot)
   }
 
-  /** Processes all pending Readys and returns the messages to send. */
+  /** Returns the messages to send. */
   async processReady(): Promise<readonly PeerMessage[]> {
     const sent: PeerMessage[] = []
     while (this.raw.hasReady()) {
@@ -57,7 +61,7 @@ class Member {
   }
 
   #restore({ index, data, confState }: Snapshot): void {
-    this.applied = data.length === 0 ? [] : text(data).split('\n')
+    this.applied = data.length === 0 ? [] : decodeLatin1(data).split('\n')
     this.appliedIndex = index
     this.#confState = confState
   }
@@ -65,11 +69,11 @@ class Member {
   #apply(entry: Entry): void {
     this.appliedIndex = entry.index
     if (entry.type !== 'EntryNormal') this.#confState = this.raw.applyConfChange(entry)
-    else if (entry.data !== null) this.applied = [...this.applied, text(entry.data)]
+    else if (entry.data !== null) this.applied = [...this.applied, decodeLatin1(entry.data)]
   }
 }
 
-function text(data: Uint8Array): string {
+function decodeLatin1(data: Uint8Array): string {
   return String.fromCharCode(...data)
 }
 
@@ -112,6 +116,7 @@ class Cluster {
   async propose(name: string, count: number): Promise<void> {
     for (let i = 1; i <= count; i++) {
       this.leader?.raw.propose(bytes(`${name} ${i}`))
+      // Deliver in groups, so that batches hold several entries.
       if (i % 3 === 0) await this.deliver()
     }
     const last = `${name} ${count}`
@@ -130,16 +135,16 @@ class Cluster {
 
   /** Delivers messages until there are none. */
   async deliver(): Promise<void> {
-    let messages = await this.#drain()
+    let messages = await this.#processAllReadys()
     for (let round = 1; messages.length > 0; round++) {
       if (round > 300)
         throw new ConformanceError(`Nodes are still sending ${messages[0]?.type ?? ''} after 300 rounds`)
       for (const message of messages) await this.#deliverOne(message)
-      messages = await this.#drain()
+      messages = await this.#processAllReadys()
     }
   }
 
-  async #drain(): Promise<readonly PeerMessage[]> {
+  async #processAllReadys(): Promise<readonly PeerMessage[]> {
     const sent: PeerMessage[] = []
     for (const member of this.members)
       sent.push(...(await withContext(`node ${member.id}`, () => member.processReady())))
@@ -220,17 +225,18 @@ export const clusterCases: readonly StorageCase[] = [
     async run(fixture) {
       const cluster = await startCluster(fixture)
       await cluster.propose('first', 5)
-      const old = cluster.leader as Member
-      cluster.isolated.add(old.id)
-      for (let i = 0; i < 7; i++) old.raw.propose(Uint8Array.of(i))
+      const oldLeader = cluster.leader as Member
+      cluster.isolated.add(oldLeader.id)
+      for (let i = 0; i < 7; i++) oldLeader.raw.propose(Uint8Array.of(i))
       await cluster.runUntil(
         'there is another leader',
-        () => cluster.leader !== undefined && cluster.leader !== old,
+        () => cluster.leader !== undefined && cluster.leader !== oldLeader,
       )
       await cluster.propose('second', 4)
       cluster.isolated.clear()
       await cluster.propose('third', 3)
-      assertEqual('the number of commands applied', old.applied.length, 12)
+      // 5 + 4 + 3, without the 7 isolated proposals.
+      assertEqual('the number of commands applied', oldLeader.applied.length, 12)
       assertConverged(cluster)
     },
   },

@@ -29,11 +29,11 @@ export interface StorageHooks<S extends Storage | AsyncStorage> {
 
 /**
  * Calls the user's hooks and tracks the open storages of one test. The tests see each storage as an
- * `AsyncStorage`.
+ * `AsyncStorage`. The casts of optional hooks are safe, because a test is skipped without the hook it needs.
  */
 export class StorageFixture {
   readonly #hooks: StorageHooks<Storage | AsyncStorage>
-  /** The storages that the hooks returned, by the object that the tests use. */
+  /** Maps each adapter that the tests use to the hook's original storage. */
   readonly #open = new Map<AsyncStorage, Storage | AsyncStorage>()
   readonly seeds: readonly number[]
 
@@ -61,7 +61,7 @@ export class StorageFixture {
   }
 
   /**
-   * Syncs and reopens the storage, if there is a hook for that. Many storages serve their reads from memory,
+   * Syncs with an empty batch and reopens the storage, given a `reopen` hook. Many storages read from memory,
    * so only a restart shows what they have stored.
    */
   async verifyStored(storage: AsyncStorage): Promise<AsyncStorage> {

@@ -10,12 +10,12 @@ function entriesFrom(first: LogIndex, length: number, term: Term): Entry[] {
   return Array.from({ length }, (_, i) => entry(first + i, term))
 }
 
-/** A storage without a cache has the same wrong bounds after a restart, so a restart alone shows nothing. */
+/** Asserts the log's bounds. `reopenUnchanged` misses bounds that are equally wrong before the restart. */
 function assertBounds(storage: AsyncStorage, first: LogIndex, last: LogIndex): void {
   assertEqual('[firstIndex(), lastIndex()]', [storage.firstIndex(), storage.lastIndex()], [first, last])
 }
 
-/** Returns a test of the indexes at which a key gets another digit, and so may overflow or sort wrongly. */
+/** Returns a test of the indexes that gain a digit in `base`, where keys may overflow or sort wrongly. */
 function crossesPowersOf(base: number): StorageCase {
   return {
     name: `keeps the entries around each power of ${base} across a restart`,
@@ -29,6 +29,7 @@ function crossesPowersOf(base: number): StorageCase {
           hardState: { term: power, vote: power, commit: power + 1 },
         })
         await storage.writeConfState(joint, power + 1)
+        // An empty batch syncs the earlier writes.
         await write(storage, {})
         assertBounds(storage, power - 2, power + 2)
         storage = await fixture.reopenUnchanged(storage)
@@ -46,6 +47,7 @@ export const largeLogCases: readonly StorageCase[] = [
     needs: 'reopen',
     async run(fixture) {
       const storage = await fixture.open()
+      // The log also crosses index 1,000,000.
       await write(storage, { snapshot: snapshotAt(994_000, 1) })
       for (let term = 1; term <= 4; term++)
         await write(storage, { entries: entriesFrom(storage.lastIndex() + 1, 3000, term) })

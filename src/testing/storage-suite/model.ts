@@ -16,7 +16,7 @@ export class Model {
   /** The entry preceding `entries[0]`. */
   compacted: EntryId = { index: 0, term: 0 }
   entries: readonly Entry[] = []
-  #saved: { readonly confState: ConfState; readonly index: LogIndex } | null = null
+  #savedConfState: { readonly confState: ConfState; readonly index: LogIndex } | null = null
 
   get lastIndex(): LogIndex {
     return this.compacted.index + this.entries.length
@@ -28,7 +28,9 @@ export class Model {
 
   get confState(): { readonly confState: ConfState; readonly index: LogIndex } {
     const { confState, index } = this.snapshot ?? { confState: emptyConfState, index: 0 }
-    return this.#saved !== null && this.#saved.index > index ? this.#saved : { confState, index }
+    return this.#savedConfState !== null && this.#savedConfState.index > index
+      ? this.#savedConfState
+      : { confState, index }
   }
 
   term(index: LogIndex): number {
@@ -51,7 +53,7 @@ export class Model {
   }
 
   saveConfState(confState: ConfState, index: LogIndex): void {
-    this.#saved = { confState, index }
+    this.#savedConfState = { confState, index }
   }
 
   compact(index: LogIndex): void {
@@ -66,7 +68,7 @@ export class Model {
     clone.snapshot = this.snapshot
     clone.compacted = this.compacted
     clone.entries = this.entries
-    clone.#saved = this.#saved
+    clone.#savedConfState = this.#savedConfState
     return clone
   }
 
@@ -88,7 +90,6 @@ export class Model {
   }
 }
 
-/** An operation to apply to both the storage and the model. */
 interface Action {
   readonly name: string
   readonly applyToStorage: (storage: AsyncStorage) => unknown
@@ -106,6 +107,7 @@ function oneOf<Value>(random: Random, values: readonly Value[]): Value {
 
 function randomAction(random: Random, model: Model): Action {
   const minSnapshotIndex = (model.snapshot?.index ?? 0) + 1
+  // Appends are repeated to make them more likely.
   const actions: (() => Action)[] = [
     () => appendAction(randomBatch(random, model)),
     () => appendAction(randomBatch(random, model)),
@@ -225,13 +227,16 @@ function compactAction(index: number): Action {
 }
 
 const actionsPerSeed = 150
+const batchesPerSeed = 60
+const restartProbability = 0.1
+const crashProbability = 0.3
 
-async function run(fixture: StorageFixture, seed: number, mayRestart: boolean): Promise<void> {
+async function runActions(fixture: StorageFixture, seed: number, mayRestart: boolean): Promise<void> {
   const random = seededRandom(seed)
   const model = new Model()
   let storage = await fixture.open()
   for (let i = 1; i <= actionsPerSeed; i++) {
-    if (mayRestart && random() < 0.1) {
+    if (mayRestart && random() < restartProbability) {
       await sync(storage, model)
       storage = await fixture.reopen(storage)
       await compare(`seed ${seed}, step ${i}: restart`, random, storage, model)
@@ -258,11 +263,15 @@ async function compare(context: string, random: Random, storage: AsyncStorage, m
     const { index } = model.compacted
     if (index > 0) assertEqual(`term(${index - 1})`, storage.term(index - 1), 'compacted')
     assertEqual(`term(${model.lastIndex + 1})`, storage.term(model.lastIndex + 1), 'unavailable')
-    if (model.entries.length > 0) compareRange(random, storage, model)
+    if (model.entries.length > 0) compareRandomRange(random, storage, model)
   })
 }
 
-function compareRange(random: Random, storage: AsyncStorage, { compacted, lastIndex, entries }: Model): void {
+function compareRandomRange(
+  random: Random,
+  storage: AsyncStorage,
+  { compacted, lastIndex, entries }: Model,
+): void {
   const lo = between(random, compacted.index + 1, lastIndex)
   const hi = between(random, lo + 1, lastIndex + 1)
   const limit = between(random, 0, 300)
@@ -277,20 +286,21 @@ function compareRange(random: Random, storage: AsyncStorage, { compacted, lastIn
 
 async function runWithCrashes(fixture: StorageFixture, seed: number): Promise<void> {
   const random = seededRandom(seed)
-  let possible: Model[] = [new Model()]
+  // A crash may leave the last synced state or any later one.
+  let allowedStates: Model[] = [new Model()]
   let storage = await fixture.open()
-  for (let i = 1; i <= 60; i++) {
-    const model = possible.at(-1) as Model
+  for (let i = 1; i <= batchesPerSeed; i++) {
+    const model = allowedStates.at(-1) as Model
     const batch =
       random() < 0.9 ? randomBatch(random, model) : batchOf({ snapshot: randomSnapshot(random, model) })
     const context = `seed ${seed}, batch ${i}`
     await withContext(context, () => storage.write(batch))
     const next = model.clone()
     next.append(batch)
-    possible = batch.mustSync ? [next] : [...possible, next]
-    if (random() > 0.3) continue
+    allowedStates = batch.mustSync ? [next] : [...allowedStates, next]
+    if (random() > crashProbability) continue
     storage = await fixture.crash(storage)
-    possible = [assertRecovered(`${context}, after a power loss`, storage, possible)]
+    allowedStates = [assertRecovered(`${context}, after a power loss`, storage, allowedStates)]
   }
 }
 
@@ -300,31 +310,39 @@ function randomSnapshot(random: Random, model: Model): NonNullable<Model['snapsh
   return { index, term, confState: members([1]), data: new Uint8Array(between(random, 0, 9)) }
 }
 
-/** Returns the model in `possible` that the recovered storage equals. Throws if there is none. */
-export function assertRecovered(context: string, storage: AsyncStorage, possible: readonly Model[]): Model {
+/** Returns the model in `allowedStates` that the recovered storage equals. Throws if there is none. */
+export function assertRecovered(
+  context: string,
+  storage: AsyncStorage,
+  allowedStates: readonly Model[],
+): Model {
   const actual = contentsOf(storage)
-  const recovered = possible.find((model) => difference(actual, model.contents()) === null)
+  const recovered = allowedStates.find((model) => difference(actual, model.contents()) === null)
   if (recovered !== undefined) return recovered
+  // This assertion always fails, and describes the difference.
   try {
-    assertEqual('the recovered storage', actual, (possible[0] as Model).contents())
+    assertEqual('the recovered storage', actual, (allowedStates[0] as Model).contents())
   } catch (error) {
-    throw addContext(`${context}: the storage matches none of the ${possible.length} allowed states`, error)
+    throw addContext(
+      `${context}: the storage matches none of the ${allowedStates.length} allowed states`,
+      error,
+    )
   }
-  return possible[0] as Model
+  return allowedStates[0] as Model
 }
 
 export const randomCases: readonly StorageCase[] = [
   {
     name: 'matches the model under random operations',
     async run(fixture) {
-      for (const seed of fixture.seeds) await run(fixture, seed, false)
+      for (const seed of fixture.seeds) await runActions(fixture, seed, false)
     },
   },
   {
     name: 'matches the model under random operations and restarts',
     needs: 'reopen',
     async run(fixture) {
-      for (const seed of fixture.seeds) await run(fixture, seed, true)
+      for (const seed of fixture.seeds) await runActions(fixture, seed, true)
     },
   },
   {

@@ -44,6 +44,7 @@ const dataCases: readonly StorageCase[] = [
     )
     await assertRoundTrip(storage, Uint8Array.of(0, 0, 0))
     await assertRoundTrip(storage, Uint8Array.of(1, 0, 2, 0))
+    // Byte order marks and invalid UTF-8, then characters that need escaping.
     await assertRoundTrip(storage, Uint8Array.of(0xef, 0xbb, 0xbf, 0xff, 0xfe, 0xc3, 0x28))
     await assertRoundTrip(storage, bytes('\r\n\'"\\\t;--'))
   }),
@@ -84,24 +85,24 @@ const dataCases: readonly StorageCase[] = [
   }),
 ]
 
-/** The limits of 31-, 32-, 48- and 53-bit integers. */
+/** The limits of 31-, 32-, 48- and 53-bit integers. The last leaves room for higher indexes. */
 const edges = [2 ** 31, 2 ** 32, 2 ** 48, Number.MAX_SAFE_INTEGER - 20]
 
 const integerCases: readonly StorageCase[] = edges.map((edge) => ({
   name: `round-trips indexes and terms near ${edge}`,
   async run(fixture) {
     let storage = await fixture.open()
-    const before = edge - 3
+    const snapshotIndex = edge - 3
     const entries: readonly Entry[] = entriesOf(
-      [before, edge - 1, edge - 1, edge, edge, edge + 1],
-      before + 1,
+      [snapshotIndex, edge - 1, edge - 1, edge, edge, edge + 1],
+      snapshotIndex + 1,
     )
-    const hardState = { term: edge + 1, vote: edge, commit: before + 4 }
-    await write(storage, { snapshot: snapshotAt(before, before), entries, hardState })
+    const hardState = { term: edge + 1, vote: edge, commit: snapshotIndex + 4 }
+    await write(storage, { snapshot: snapshotAt(snapshotIndex, snapshotIndex), entries, hardState })
     assertEqual('hardState()', storage.hardState(), hardState)
-    assertEqual('firstIndex()', storage.firstIndex(), before + 1)
-    assertEqual('lastIndex()', storage.lastIndex(), before + 6)
-    assertEqual('entries()', storage.entries(before + 1, before + 7, Infinity), entries)
+    assertEqual('firstIndex()', storage.firstIndex(), snapshotIndex + 1)
+    assertEqual('lastIndex()', storage.lastIndex(), snapshotIndex + 6)
+    assertEqual('entries()', storage.entries(snapshotIndex + 1, snapshotIndex + 7, Infinity), entries)
     assertEqual(`term(${edge})`, storage.term(edge), edge - 1)
     storage = await fixture.verifyStored(storage)
 

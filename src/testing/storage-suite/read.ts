@@ -1,4 +1,7 @@
-/** Tests of the read methods, on an empty storage and on a compacted log. */
+/**
+ * Tests of the read methods.
+ * `fill` writes a snapshot at index 3 and entries 4 to 9.
+ */
 
 import { emptyConfState } from '../../core/conf-state.ts'
 import { entriesSize } from '../../core/entry-size.ts'
@@ -99,7 +102,7 @@ const rangeCases: readonly StorageCase[] = [
   }),
 ]
 
-/** Writes entries of varied sizes, so that an incorrect size calculation is detected. */
+/** Writes 23 entries of varied sizes, to detect a wrong size calculation. Term 200 encodes as two bytes. */
 async function fillWithVariants(storage: AsyncStorage): Promise<readonly Entry[]> {
   const variants = [...entryVariants(1, 1), ...entryVariants(12, 200), entry(23, 200, new Uint8Array(300))]
   await write(storage, { entries: [...variants] })
@@ -113,15 +116,20 @@ const sizeLimitCases: readonly StorageCase[] = [
       const size = entriesSize(variants.slice(0, count))
       const call = `entries(1, ${variants.length + 1}, ${size})`
       assertEqual(call, storage.entries(1, variants.length + 1, size), variants.slice(0, count))
-      const less = storage.entries(1, variants.length + 1, size - 1)
-      assertEqual(`the length of entries(1, ${variants.length + 1}, ${size - 1})`, less.length, count - 1)
+      const oneByteShort = storage.entries(1, variants.length + 1, size - 1)
+      assertEqual(
+        `the length of entries(1, ${variants.length + 1}, ${size - 1})`,
+        oneByteShort.length,
+        count - 1,
+      )
     }
   }),
   storageCase('returns at least one entry even if it exceeds maxSize', async (storage) => {
     const variants = await fillWithVariants(storage)
     for (const { index } of variants) {
-      const single = storage.entries(index, variants.length + 1, index % 2)
-      assertEqual(`entries(${index}, ${variants.length + 1}, ${index % 2})`, single, [variants[index - 1]])
+      const maxSize = index % 2
+      const single = storage.entries(index, variants.length + 1, maxSize)
+      assertEqual(`entries(${index}, ${variants.length + 1}, ${maxSize})`, single, [variants[index - 1]])
     }
   }),
   storageCase('applies maxSize from the start of the requested range', async (storage) => {
