@@ -23,6 +23,11 @@ import { waitOrRefuse } from './leader-checks.ts'
 import { transferAsLeader } from './leader-transfer.ts'
 import type { NodeParts } from './node-parts.ts'
 
+/** The part of a request's remaining time that the leader gets, so that its response arrives in time. */
+const leaderTimeShare = 0.9
+/** Keeps the leader's timeout finite, because JSON cannot represent Infinity. */
+const maxLeaderTimeoutMs = 1e9
+
 /** An operation in its two forms: a call if this node is the leader, and otherwise a request. */
 interface LeaderOperation<Request extends RpcRequest> {
   /** Whether the operation may be sent to a new leader while the old leader has not responded. */
@@ -81,11 +86,11 @@ export class Admin {
     expectedConfIndex: LogIndex | null,
     context: RequestContext,
   ): Promise<readonly Member[]> {
-    let earlier: 'none' | IncompleteChangeError = 'none'
+    let earlierEffect: 'none' | IncompleteChangeError = 'none'
     for (;;) {
-      // Another caller may have changed the membership in the meantime, for example removed the learner that
-      // the first step added. Resuming the change regardless could undo that caller's change.
-      const expected = earlier === 'none' ? expectedConfIndex : earlier.confIndex
+      // A resumed change expects the configuration of its last completed step. Otherwise it could undo the
+      // change of another caller, who may have removed the learner that the first step added.
+      const expected = earlierEffect === 'none' ? expectedConfIndex : earlierEffect.confIndex
       try {
         const result = await this.#onLeader(context, {
           isIdempotent: false,
@@ -96,8 +101,8 @@ export class Admin {
         await this.#awaitLocally(result, context)
         return result.members.map(withKnownRole)
       } catch (error) {
-        if (error instanceof IncompleteChangeError && isRetryable(error)) earlier = error
-        else throw errorAfter(earlier, error)
+        if (error instanceof IncompleteChangeError && isRetryable(error)) earlierEffect = error
+        else throw errorAfter(earlierEffect, error)
       }
     }
   }
@@ -133,7 +138,7 @@ export class Admin {
     }
     await this.changeMembership({ revoke: name }, anyConfIndex, context).catch((error: unknown) => {
       // If the leader had that name, this node has closed the connection on which the response would have
-      // arrived.
+      // arrived. The repeated request gets the response from the next leader.
       if (!applier.membership.revoked.has(name)) throw error
       return this.changeMembership({ revoke: name }, anyConfIndex, context).catch((retryError: unknown) => {
         // A refusal promises that nothing has changed, but the first attempt may have revoked the name.
@@ -144,6 +149,7 @@ export class Admin {
 
   transferLeadership(target: NodeId | null, context: RequestContext): Promise<NodeId> {
     return this.#onLeader(context, {
+      // Without a target, a repeated request would transfer leadership a second time.
       isIdempotent: target !== null,
       local: () => transferAsLeader(this.#parts, target, context),
       request: (term, timeoutMs) => ({ type: 'transferLeadership', term, target, timeoutMs }) as const,
@@ -155,19 +161,19 @@ export class Admin {
     context: RequestContext,
     operation: LeaderOperation<R>,
   ): Promise<Result<R>> {
-    let earlier: 'none' | 'unknown' = 'none'
+    let earlierEffect: 'none' | 'unknown' = 'none'
     let resends = 0
     try {
       for (;;) {
         const leader = await this.waitForLeader(context)
         const outcome = await this.#attempt(leader, operation, context).catch(toSetback)
         if (typeof outcome === 'object') return outcome.value
-        if (outcome === 'unanswered') earlier = 'unknown'
+        if (outcome === 'unanswered') earlierEffect = 'unknown'
         const resendDelayMs = outcome === 'lost' ? this.#parts.rpc.resendDelayMs(resends++) : 0
         await this.#pauseBeforeRetry(leader, resendDelayMs, context)
       }
     } catch (error) {
-      throw errorAfter(earlier, error)
+      throw errorAfter(earlierEffect, error)
     }
   }
 
@@ -191,14 +197,17 @@ export class Admin {
     const { tasks, core, peers, rpc } = this.#parts
     if (leader === id) return { value: await operation.local() }
 
-    // The leader times out first, so that its response still arrives. JSON cannot represent Infinity.
-    const timeoutMs = Math.min(Math.max(1, 0.9 * (context.deadline - clock.now())), 1e9)
+    const timeoutMs = Math.min(
+      Math.max(1, leaderTimeShare * (context.deadline - clock.now())),
+      maxLeaderTimeoutMs,
+    )
     const request = operation.request(core.status().term, timeoutMs)
     let hasResponded = false
     const response = rpc.request(leader, request, context.timeoutMs).finally(() => {
       hasResponded = true
       tasks.wake()
     })
+    // The wait below may end first, and a later rejection must not be unhandled.
     response.catch(() => {})
 
     const isReplaced = (): boolean => operation.isIdempotent && (core.leader ?? leader) !== leader
@@ -207,6 +216,7 @@ export class Admin {
     await tasks.waitAsRequest(hasEnded, context, (cancellation) =>
       unknownOutcomeError(forwarded, cancellation),
     )
+    // TypeScript's narrowing ignores the assignment in the callback.
     return (hasResponded as boolean) ? { value: await response } : 'unanswered'
   }
 }

@@ -5,9 +5,9 @@
  * `eviction` (`clearance.ts`).
  *
  * The autopilot works in rounds, one at a time. A round first confirms the leadership and the configuration,
- * then asks every live member for a new report, and only then plans. Earlier reports are not enough: a change
- * that counted on a member which had just died or had begun to leave could end the quorum, and no further
- * change could be committed to undo it.
+ * then asks every live member for a new report of its health, and only then plans. Earlier reports are not
+ * enough: a change that counted on a member which had just died or had begun to leave could end the quorum,
+ * and no further change could be committed to undo it.
  */
 
 import { refusalReason, RefusedError, withoutFix } from '../../common/api/errors.ts'
@@ -36,11 +36,12 @@ interface Request {
  *
  * - `grant`: the request is granted at once.
  * - `evict`: the request is granted once the round has evicted the member.
- * - `wait`: the request is denied, unless the round makes a change. It then passes to the next round, whose
- *   plan may allow it.
+ * - `wait`: if the round makes a change, the request moves to the next round, whose plan may allow it.
+ *   Otherwise the request is denied.
  */
 type Decision = 'grant' | 'evict' | 'wait'
 
+/** `cleared` lists the members that the plan allows to become ready (`start`) or to `leave`. */
 function decide({ member, clearance }: Request, { cleared }: VoterPlan, confState: ConfState): Decision {
   // A node that is no longer a member has nothing to give up.
   if (!isMember(confState, member)) return clearance === 'start' ? 'wait' : 'grant'
@@ -120,8 +121,8 @@ export class Autopilot {
   }
 
   /**
-   * Returns whether the latest reports call for a round. The leader of a settled cluster thus sends no
-   * further messages.
+   * Returns whether the reports already received call for a round. This check spares a settled cluster the
+   * messages of a round.
    */
   #seemsToHaveWork(): boolean {
     const facts = clusterFacts(this.#parts, (id) => this.#parts.liveness.recentReport(id))
@@ -190,7 +191,10 @@ export class Autopilot {
     return true
   }
 
-  /** Changes the voters, or transfers leadership if the plan says so. Returns whether the voters changed. */
+  /**
+   * Makes `next` the voters. Without `next`, transfers leadership to one of the plan's `successors`, if there
+   * are any. Returns whether the voters changed.
+   */
   async #moveVotes({ next, successors }: VoterPlan, confIndex: LogIndex): Promise<boolean> {
     const { log, autopilot } = this.#parts.config
     const { applier, peers, reports, liveness } = this.#parts
@@ -204,9 +208,9 @@ export class Autopilot {
     try {
       await this.#change({ reassign: next }, confIndex)
     } catch (error) {
-      // A learner can be ready, and yet too slow to catch up (thesis §4.2.1). If that learner still counted
-      // as stable, every round would choose it again, and no other learner would replace a voter that is dead
-      // or leaving.
+      // A learner can be ready, and yet too slow to catch up (thesis §4.2.1). The plan prefers learners that
+      // have been serving for a while, so that time is reset. Otherwise every round would choose the same
+      // learner, and no other would replace a voter that is dead or leaving.
       if (refusalReason(error) === 'learner-behind')
         for (const id of next) if (!voters.includes(id)) liveness.restartObservation(id)
       throw error
@@ -216,6 +220,7 @@ export class Autopilot {
     log('info', `the voters are now ${namesOf(next)} instead of ${namesOf(voters)}`)
     for (const id of dead) {
       const health = reports.latest(id)?.health ?? 'ready'
+      // The last reported health explains the demotion only if the member is still sending reports.
       const problem = liveness.isSilent(id, 0) || health === 'ready' ? 'unreachable' : health
       log(
         'warn',

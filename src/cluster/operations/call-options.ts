@@ -20,18 +20,18 @@ export interface StopOptions {
    * The total time in milliseconds for running jobs, locks, leader tasks, the transfer of the leadership and
    * pending requests. The node does not wait for work that outlasts its part of that time. 0 skips all of
    * these phases. `writeTimeoutMs` applies afterwards.
-   * @defaultValue 5,000 for running jobs, 1,000 for each other phase, and the rest of those 9,000 for a
-   * snapshot
+   * @defaultValue 5,000 for running jobs, and 1,000 for each other phase. A snapshot gets whatever remains of
+   * the total of 9,000
    *
    * @remarks
-   * Each phase ends as soon as its work is done, and at the latest after this part of the total:
+   * Each phase ends as soon as its work is done, and at the latest when this part of the total has elapsed:
    *
    * 1. Running jobs finish: two thirds.
    * 2. Remaining jobs and the holders of locks are aborted, and finish: 80%.
    * 3. Leader tasks are aborted, and finish: 85%.
    * 4. A leader transfers leadership: 95%.
-   * 5. Pending requests complete: 100%. So does a snapshot, if the log at the start was already twice as long
-   *    as the {@link SnapshotPolicy} allows, and the node does not lead other voters.
+   * 5. Pending requests complete: 100%. The node also waits for a snapshot if its log was twice as long as
+   *    the {@link SnapshotPolicy} allows when the node started, and the node does not lead other voters.
    */
   readonly timeoutMs?: number | undefined
   /**
@@ -46,7 +46,8 @@ export interface StopOptions {
 export const callOptionNames: readonly string[] = ['signal', 'timeoutMs']
 
 /**
- * Returns the context of a request.
+ * Validates the options of a request, and returns its context: the deadline and the signal.
+ * @param names - the options that the method accepts
  * @throws RefusedError if the signal is aborted or the node does not accept requests
  */
 export function beginRequest(
@@ -60,7 +61,7 @@ export function beginRequest(
   return context
 }
 
-/** Like {@link beginRequest}, for a request that a removed or shut-out node also accepts. */
+/** Like {@link beginRequest}, but accepts the request even if the node is not serving. */
 export function requestContext(
   tasks: NodeParts['tasks'],
   options: CallOptions,
@@ -75,6 +76,7 @@ export function requestContext(
   return tasks.context(timeoutMs, signal)
 }
 
+/** `stopBudget` validates `timeoutMs`. */
 export function resolveStopOptions(options: StopOptions): {
   readonly transfer: boolean
   readonly writeTimeoutMs: number

@@ -17,8 +17,8 @@ import { anyConfIndex } from './leader-admin.ts'
 type Parts = ClearanceParts & { readonly admin: Admin }
 
 /**
- * The number of election timeouts after which a wait for a vote is reported. By default, a vote moves within
- * about ten.
+ * The number of election timeouts after which a learner that awaits a vote logs a warning. With the default
+ * options, a vote moves within about ten election timeouts.
  */
 const overdueTimeouts = 20
 
@@ -33,7 +33,7 @@ export async function catchUp(parts: Parts): Promise<void> {
       if (error instanceof InvariantError) return lifecycle.fail(error)
       if (!(lifecycle.isServing as boolean)) return
       if (liveness.activeLeader !== null) {
-        // These refusals of the node's new address are likely to need an operator.
+        // If the update of the node's address is refused for these reasons, an operator probably has to act.
         const isPersistent =
           error instanceof RefusedError && ['invalid-conf-change', 'quorum-at-risk'].includes(error.reason)
         config.log(isPersistent ? 'warn' : 'info', `startup is not complete; retrying: ${withoutFix(error)}`)
@@ -44,8 +44,8 @@ export async function catchUp(parts: Parts): Promise<void> {
 }
 
 /**
- * Waits until the node has caught up, then updates a named node's address and waits for any vote that is due
- * to it.
+ * Waits until the node has caught up. A node with the `name` option then updates its address in the
+ * membership, and waits for any vote that is due to it.
  */
 async function completeStart(parts: Parts): Promise<void> {
   const { config, lifecycle, tasks, reads, applier, admin } = parts
@@ -61,7 +61,7 @@ async function completeStart(parts: Parts): Promise<void> {
   if (isPromotable(parts)) {
     if (lifecycle.state === 'catching-up') lifecycle.enter('awaiting-vote')
     await awaitVote(parts)
-    // The node's own view then shows whether it has become a voter.
+    // Catch up again, so that the node's own membership shows whether it has become a voter.
     await reads.barrier('linearizable', context())
   }
   lifecycle.enter('started')

@@ -35,6 +35,7 @@ export async function awaitLearner(
 ): Promise<void> {
   const { core, tasks, applier, peers, rpc } = parts
   const { clock, electionTimeoutMs } = parts.config
+  // In a round, the learner must replicate up to `lastIndex`, and apply up to `appliedIndex`.
   const newRound = () => ({
     lastIndex: core.status().lastIndex,
     appliedIndex: applier.index,
@@ -60,7 +61,7 @@ export async function awaitLearner(
     tasks.wake()
   }
 
-  // Runs after each pass. Requests the confirmation once the learner has the entries of the round, and
+  // Polled during the wait. Requests the confirmation once the learner has the entries of the round, and
   // starts the next round once the learner has confirmed. Returns true if a round has ended in time.
   const advanceRounds = (): boolean => {
     assertLeader(parts)
@@ -104,7 +105,8 @@ export function awaitActiveQuorum(parts: NodeParts, step: PlanStep, context: Req
   const { clock, electionTimeoutMs } = parts.config
   const voters = votersAfter(applier.membership.confState, [step])
   if (voters.size === 0) throw leaderRefusal(parts, 'no-voters-left', 'The change removes every voter')
-  // The leader may not have heard from every voter since its last quorum check.
+  // The refusal is delayed, because the leader may not have heard from every voter since its last quorum
+  // check.
   const deadline = clock.now() + 2 * electionTimeoutMs
   // Returns whether the wait is over. Throws a refusal at the deadline, or if leadership is lost.
   const checkActiveQuorum = (): boolean => {

@@ -7,9 +7,10 @@
  *    one, or a cluster is running without this node.
  * 3. A random id, under which it joins. The id of an interrupted join is used again.
  *
- * A node without a cluster draws another id if the stored one has been removed, or if a peer knows that the
- * member has run: it has an accepted process (ADR 0020), has acknowledged entries, or votes. A member runs
- * only after it has stored its cluster, so this storage is an old copy that may lack a vote.
+ * The choice is provisional until the node has stored a cluster. The node takes a new random id
+ * (`Formation.takeNewId`) if its id has been removed, or if a peer knows that a member has run under that id.
+ * A member runs only after it has stored its cluster, so this storage is then an old copy that may lack a
+ * vote.
  */
 
 import type { NodeId } from '../../core/types.ts'
@@ -30,9 +31,10 @@ export async function chooseId(options: ResolvedNodeOptions, rejoin: Rejoin | nu
   if (name === null) return options.id as NodeId
   const metadata = readMetadata(storage, { name })
   if (metadata !== null && metadata.cluster !== null) return metadata.node
+  // Only a join uses a random id, so a stored one means that a join was interrupted.
   const storedRandomId = metadata !== null && metadata.node >= minRandomId ? metadata.node : null
-  // Such a node must not bootstrap a second cluster while the first is unreachable. If the options no longer
-  // list any peer (`seeds`), the interrupted join has been given up.
+  // A former member, or a node that has begun to join, must not bootstrap a second cluster while the first is
+  // unreachable. If the options no longer list any peer (`seeds`), the interrupted join has been given up.
   const mustJoin = rejoin !== null || (storedRandomId !== null && seeds.length > 0)
   const initial = options.initialMembers?.find((member) => member.name === name)
   if (initial !== undefined && !mustJoin) {

@@ -34,7 +34,8 @@ export async function awaitClearance(
   // `ask` records the responses in these variables, and `askUntilCleared` acts on them.
   let isCleared = false
   let removedError: RefusedError | null = null
-  // Each request has its own record, so that a late response does not change when the new leader is asked.
+  // The latest request. A late response to an earlier request updates only that request's object, so it
+  // cannot change the time of the next retry.
   let latest = { leader: core.leader, retryAt: -Infinity }
 
   const ask = async (leader: NodeId): Promise<void> => {
@@ -55,7 +56,7 @@ export async function awaitClearance(
     tasks.wake()
   }
 
-  // Runs after each pass. Asks again if the leader has changed or a retry is due.
+  // Polled during the wait. Asks again if the leader has changed or a retry is due.
   const askUntilCleared = (): boolean => {
     if (isCleared) return true
     if (removedError !== null) throw removedError

@@ -1,4 +1,4 @@
-/** Describes all members from the reports that this node has received. This module keeps no state. */
+/** Describes all members from the reports that they periodically send about themselves. */
 
 import type { Health } from '../../common/api/health.ts'
 import { majoritySize } from '../../core/quorum/majority.ts'
@@ -89,7 +89,10 @@ export interface ClusterStatus {
   readonly members: readonly MemberStatus[]
 }
 
-/** A voter with any other health cannot acknowledge entries in time, or soon will not. */
+/**
+ * The health values with which a voter counts as working. With any other value, the voter cannot acknowledge
+ * entries in time, or will soon be unable to.
+ */
 const workingHealth = /* @__PURE__ */ new Set<Health | null>([
   'ready',
   'starting',
@@ -105,11 +108,13 @@ export function clusterStatusOf(parts: NodeParts): ClusterStatus {
   const members = membersOf(membership).map((member) => memberStatusOf(parts, member, commit))
 
   // A member that is ready has a leader. `split` and `diverged` are shown in place of `ready`.
-  const hasLeader = members.some(
+  const anyMemberHasLeader = members.some(
     ({ health }) => health === 'ready' || health === 'split' || health === 'diverged',
   )
   const isLeaderless =
-    liveness.activeLeader === null && !hasLeader && members.some(({ health }) => health === 'no-quorum')
+    liveness.activeLeader === null &&
+    !anyMemberHasLeader &&
+    members.some(({ health }) => health === 'no-quorum')
   const toleranceOf = (survivors: readonly MemberStatus[]): number =>
     failureTolerance(membership.confState, survivors, isLeaderless)
 
@@ -152,7 +157,8 @@ function memberStatusOf(parts: NodeParts, member: Member, commit: LogIndex): Mem
     silenceMs: Math.round(reports.silenceMs(member.id)),
     health,
     isOverloaded: current?.isOverloaded === true,
-    // A live member's own figure is used, because its applied index is older than this node's commit index.
+    // A live member's lag is taken from its report. Comparing its reported applied index with this node's
+    // more recent commit index would overstate the lag.
     lagEntries: report && (isAlive ? report.lag : Math.max(0, commit - report.applied)),
     diskLatencyMs: current?.diskLatencyMs ?? null,
     clockOffsetMs: current?.clockOffsetMs ?? null,

@@ -18,11 +18,11 @@ import type { NodeParts } from './node-parts.ts'
 export interface Embedding {
   /** Set if the node replaces a member whose data was unusable. */
   readonly rejoin: Rejoin | null
-  /** Lifts the limits of a standalone node (`formation/sole-member.ts`), as in a test cluster. */
+  /** Lets a node whose options list no peers have other members (`formation/sole-member.ts`). */
   readonly neverLosesStorage?: boolean
-  /** Set by `openNode`. See `NodeConfig`. */
+  /** Whether a new cluster starts its revisions from the time instead of 0. */
   readonly startsRevisionsFromTime?: boolean
-  /** Set by `openNode`. See `NodeConfig`. */
+  /** Keeps a copy of an on-disk state machine's data before a restore replaces that data. */
   readonly replacedData?: ReplacedData
   /** Called once the transport has started, before the node has joined. */
   readonly onStarted: (node: EmbeddedNode) => void
@@ -30,7 +30,10 @@ export interface Embedding {
 
 export const notEmbedded: Embedding = { rejoin: null, onStarted() {} }
 
-/** A part of `MemberView` (`node/admin/protocol.ts`), so a new field must be optional. */
+/**
+ * What a node tells the `quorate-raft` command, as part of `MemberView` (`node/admin/protocol.ts`). A new
+ * field must be optional, because members of earlier releases do not send it.
+ */
 export interface NodeFacts {
   readonly confIndex: number
   /** The most voters that the cluster has had. */
@@ -45,7 +48,7 @@ export interface NodeFacts {
   readonly withoutDirectory: readonly string[]
   /** Whether this member finds that commands are refused with `directory-lost`. */
   readonly refusesCommands: boolean
-  /** Each names a member, and a peer to which its connection for entries and commands keeps failing. */
+  /** The pairs of members whose connection for entries and commands keeps failing. */
   readonly failingLinks: readonly { readonly from: string; readonly to: string }[]
   /** The member's quota, or `null` if it is infinite. */
   readonly maxDataBytes: number | null
@@ -70,19 +73,19 @@ export interface EmbeddedNode {
   /** Resolves once the node has applied everything that was committed before the call. It uses no lease. */
   barrier(options: CallOptions): Promise<unknown>
   /**
-   * Makes this node's reports list the members to which its bulk connection keeps failing. The same fault may
-   * keep the `quorate-raft` command from reaching this node, so the other members must know too.
+   * Tells the other members to which peers this node's connection for entries and commands keeps failing.
+   * They must know, because the same fault may keep the `quorate-raft` command from reaching this node.
    */
   reportFailingLinks(failingPeers: () => readonly NodeId[]): void
   /** Tells the cluster whether this node's data directory has been deleted or moved. */
   reportDirectory(isLost: boolean): void
   /**
-   * Stores the name in the metadata once the node knows a leader. A start with a mistyped name that fails, or
-   * that the peers reject, can therefore be corrected. The name also waits for the first write to the log,
-   * because a start takes a name without a log for a lost log.
+   * Stores the cluster's name in the metadata, but only once the node knows a leader, so that a mistyped name
+   * can be corrected after a failed start. The log must not be empty either, because the next start would
+   * conclude from a stored name and an empty log that the log was lost.
    */
   recordClusterName(name: string): void
-  /** Saves a record whenever the node's cluster or peers differ from the latest, until the node stops. */
+  /** Saves the node's cluster and the addresses of its peers whenever they change, until the node stops. */
   keepRecordCurrent(store: RecordStore): void
 }
 

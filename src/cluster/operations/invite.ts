@@ -1,5 +1,5 @@
 /**
- * Lets empty members find a recovered or restored node (ADR 0016).
+ * Lets members with an empty storage find a recovered or restored node (ADR 0016).
  *
  * The `members` or `join` option of the empty members may not list that node, for example because the node
  * has replaced an initial member. The empty members would then assume that no cluster exists, and bootstrap
@@ -16,7 +16,8 @@ import { isSameCluster } from '../peers/identity/cluster-record.ts'
 import type { NodeParts } from './node-parts.ts'
 
 /**
- * New initial members wait half an election timeout before they bootstrap, which allows for two invitations.
+ * New initial members wait half an election timeout before they bootstrap. This rate fits two invitations
+ * into that wait.
  */
 const invitationsPerElectionTimeout = 5
 
@@ -25,6 +26,7 @@ const invitationsPerElectionTimeout = 5
  * through that member.
  */
 export function inviteEmptyNodes({ config, lifecycle, tasks, identity }: NodeParts): void {
+  // `invitees` holds the addresses of the old initial members, until `endInvitations` clears it.
   const { cluster, invitees } = identity
   if (cluster === null || invitees === null) return
   const isOtherMember = (peer: Description): boolean =>

@@ -22,8 +22,8 @@ export function leaderRefusal(
 }
 
 /**
- * Waits before anything has been submitted, so that a cancellation is a refusal.
- * @param check - runs after each pass. It returns `true` to end the wait, or throws to fail the wait.
+ * Waits for `check`, and reports a cancellation as a refusal. Use it only before anything is submitted.
+ * @param check - is polled. It returns `true` to end the wait, or throws to fail the wait.
  */
 export function waitOrRefuse(
   { tasks }: NodeParts,
@@ -76,7 +76,7 @@ export function checkedPlan(
   return steps
 }
 
-/** Refuses to give a standalone node a peer. `formation/sole-member.ts` defines the term and says why. */
+/** Refuses to add a member to a standalone node: one with a `name` whose options list no peers. */
 function assertNoNewMember(parts: NodeParts, change: ResolvedChange, steps: readonly PlanStep[]): void {
   const { id } = parts.config
   const changes = steps.flatMap((step) => step.change.changes)
@@ -84,6 +84,7 @@ function assertNoNewMember(parts: NodeParts, change: ResolvedChange, steps: read
   const name = parts.peers.nameOf(id)
   throw leaderRefusal(
     parts,
+    // Only a request to join has a name.
     'name' in change ? 'join-rejected' : 'invalid-conf-change',
     `Node ${name} lists no peers, so it would create a second cluster if it lost its data. First restart ${name} with the addresses of the new members in \`join\`, and keep that option. See ${growthGuide}`,
   )

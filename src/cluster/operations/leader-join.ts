@@ -1,14 +1,17 @@
 /**
  * The leader's side of a request to join (ADR 0016). `join.ts` sends the request.
  *
- * - When a node replaces a member of its name, the old id is removed before the new one is added, so that
- *   names stay unique.
- * - A node updates its own address, once per start, and the leader chooses the voters from the members'
- *   reports. Neither needs state about a join, so a join survives elections and crashes.
- * - An evicted id is not barred, and its storage id stays bound. The node still has its log and its vote, so
- *   it can rejoin without a restart. The id is barred once its name is taken, or after 1,000 later evictions.
- * - Members accept Raft messages from an evicted id, because it may have rejoined and become the leader while
- *   the recipient was down.
+ * The leader keeps no state about a join, so a join survives elections and crashes. It only adds the node as
+ * a learner. The autopilot decides later whether the node votes.
+ *
+ * The node may be a former member:
+ *
+ * - A member that has lost its storage joins under a new id. The old id is removed first, so that names stay
+ *   unique.
+ * - A member that was evicted, because it had left or was down for long, still has its log and its vote, and
+ *   joins under its old id. That id is removed for good once another node takes the name, or after 1,000
+ *   later evictions. Until then, members accept its Raft messages, because it may have rejoined and become
+ *   the leader while they were down.
  */
 
 import { refusalReason, withoutFix } from '../../common/api/errors.ts'
@@ -20,8 +23,7 @@ import { assertLeader, assertNotRemoved, leaderRefusal, waitOrRefuse } from './l
 import type { NodeParts } from './node-parts.ts'
 
 /**
- * Adds a named node, which may have been evicted, as a learner. A member with the same name is removed
- * first, unless that member is running.
+ * Adds a node as a learner. Another member with the same name is removed first, unless it is running.
  * @throws RefusedError if the node was not added
  */
 export async function addJoiningNode(
@@ -54,8 +56,9 @@ export async function addJoiningNode(
     await leaderAdmin.change({ remove: namesake.id, isReplaced: true }, anyConfIndex, context, id)
   }
 
-  // The node's address has changed during its join. The leader updates the address only if the node has
-  // never run. Otherwise a process with a copy of a member's storage could change that member's address.
+  // The node may have been added by an earlier request, with another address. The address is updated only if
+  // the node has never run as a member. Otherwise a process with a copy of a member's storage could change
+  // that member's address.
   if (namesake?.id === id && namesake.address !== address && !formation.hellos.hasRun(id))
     await leaderAdmin.change({ update: id, address }, anyConfIndex, context, id)
   try {

@@ -20,13 +20,13 @@ export async function transferAsLeader(
   const { config, applier, tasks, succession, core, peers } = parts
   assertLeader(parts)
   if (target === config.id) return config.id
-  const isNamed = typeof target === 'number'
-  const who = isNamed ? `Node ${peers.nameOf(target)}` : 'Every other voter'
-  if (isNamed && !applier.membership.confState.voters.includes(target))
+  const isSingleTarget = typeof target === 'number'
+  const who = isSingleTarget ? `Node ${peers.nameOf(target)}` : 'Every other voter'
+  if (isSingleTarget && !applier.membership.confState.voters.includes(target))
     throw leaderRefusal(parts, 'not-a-voter', `${who} is not a voter`)
 
   const transferee = await tasks.raceAsRequest(
-    succession.findTransferee(isNamed ? [target] : target),
+    succession.findTransferee(isSingleTarget ? [target] : target),
     context,
     (cancellation) => refusalError('No voter has confirmed that it can take over', cancellation),
   )
@@ -42,7 +42,8 @@ export async function transferAsLeader(
 
   const started = `Leadership transfer to node ${peers.nameOf(transferee)} was started`
   const hasEnded = (): boolean => {
-    // `core.leader` follows the status only with the next Ready, and the caller must see the new leader.
+    // The caller must see the new leader in `core.leader`, which lags behind `status.leader` until the next
+    // Ready.
     const status = core.status()
     return status.leader !== null && status.leader === core.leader && status.transferee === null
   }

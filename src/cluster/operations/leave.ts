@@ -8,25 +8,25 @@ import type { RequestContext } from '../../common/time/waiters.ts'
 import { awaitClearance, type ClearanceParts } from './clearance.ts'
 
 /**
- * Running jobs and the stop hooks, which release the locks, share one deadline. If the jobs use it up, the
- * hooks still get this time.
+ * Running jobs finish first, and then the stop hooks release the locks. Both share one deadline, but the
+ * hooks get this much time even if the jobs have run until that deadline.
  */
 const minHookMs = 1000
 
 /**
- * Takes this node out of the membership, after which the caller must stop the node. A named node is evicted,
- * so that it rejoins at its next start.
+ * Takes this node out of the membership, after which the caller must stop the node. An evicted node that has
+ * the `name` option rejoins at its next start.
  * @throws RefusedError if the cluster may still need this node. The node then remains a member
  */
 export async function leaveCluster(parts: ClearanceParts, context: RequestContext): Promise<void> {
   const { config, tasks, stopHooks } = parts
   const { clock, log, electionTimeoutMs } = config
   await giveUpVote(parts, context)
-  // Locks and jobs are given up only now, so that the node keeps them if the call is refused. They get three
-  // quarters of the remaining time, because the eviction needs the rest.
-  const waitMs = Math.max(1, 0.75 * (context.deadline - clock.now()))
-  const waitUntil = clock.now() + waitMs
-  await stopHooks.run(() => Math.max(waitUntil - clock.now(), Math.min(waitMs, minHookMs)))
+  // Locks and jobs are given up only now, so that the node keeps them if the call is refused. This step gets
+  // three quarters of the remaining time, because the eviction needs the rest.
+  const hooksMs = Math.max(1, 0.75 * (context.deadline - clock.now()))
+  const hooksDeadline = clock.now() + hooksMs
+  await stopHooks.run(() => Math.max(hooksDeadline - clock.now(), Math.min(hooksMs, minHookMs)))
   try {
     const timeoutMs = Math.max(1, Math.min(5 * electionTimeoutMs, context.deadline - clock.now()))
     await awaitClearance(parts, 'eviction', tasks.context(timeoutMs, context.signal))

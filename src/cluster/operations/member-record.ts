@@ -20,7 +20,10 @@ export interface RecordStore {
   save(record: MemberRecord): Promise<void>
 }
 
-/** Without a record, a member takes any cluster that has a member of its name for its own. */
+/**
+ * Returns where a member that has lost its log looks for its cluster, and how it recognizes that cluster.
+ * Without a record, any cluster that has a member of its name is accepted.
+ */
 export function rejoinWith(record: MemberRecord | null, name: string): Rejoin {
   return {
     seeds: record?.peers ?? [],
@@ -34,7 +37,7 @@ export function rejoinWith(record: MemberRecord | null, name: string): Rejoin {
 /** Saves a record whenever the node's cluster or peers differ from the latest one, until the node stops. */
 export function keepRecordCurrent(parts: NodeParts, store: RecordStore): void {
   const { config, lifecycle, tasks, identity, applier } = parts
-  /** What was last compared with the record, so that most passes skip the comparison. */
+  /** What was last compared with the record. It is compared again only after a change or a failed save. */
   let compared: { readonly cluster: Cluster; readonly membership: Membership } | null = null
   let isSaving = false
 
@@ -51,7 +54,8 @@ export function keepRecordCurrent(parts: NodeParts, store: RecordStore): void {
     tasks.wake()
   }
 
-  // The step always returns false, because true would end the polling.
+  // The callback runs whenever the node has done work. It always returns false, because true ends the
+  // polling.
   tasks.pollAfterPasses(() => {
     const { cluster } = identity
     const { membership } = applier
@@ -70,7 +74,7 @@ function nextRecord({ config, applier }: NodeParts, cluster: Cluster, previous: 
   // A restarted node replays earlier memberships, whose addresses may all be obsolete.
   if (previous?.cluster.id === cluster.id && index < previous.index) return null
   const members = membersOf(membership)
-  // A node that has just joined learns the membership only from its first snapshot.
+  // A node that has just joined knows no members until its first snapshot, so it keeps the known addresses.
   const peers =
     members.length === 0
       ? (previous?.peers ?? config.seeds)

@@ -21,13 +21,16 @@ import type { ConfChangeSingle, ConfChangeV2, ConfState, NodeId } from '../../co
 import type { MembershipChange, RequestedChange } from '../state/membership-change.ts'
 import { type ChangeContext, findMember, type Membership } from '../state/membership.ts'
 
-/** A change that the leader can plan: members are given by id, and a joining node has a name. */
+/**
+ * A change that the leader can plan: an application's request, with members given by id, or an internal one.
+ */
 export type ResolvedChange =
   | RequestedChange
   /** Makes these members the voters, and all others learners. */
   | { readonly reassign: readonly NodeId[] }
   /** Takes learners out of the configuration. An evicted learner that has a name may rejoin under its id. */
   | { readonly evict: readonly NodeId[] }
+  /** Adds a node that has asked to join. */
   | (Addition & { readonly name: string })
   /** Removes a member to make room for a new member with the same name. */
   | { readonly remove: NodeId; readonly isReplaced: true }
@@ -174,12 +177,14 @@ function stepsToSetMembers(
   const newVoters = without(voters, members)
   const promoted = without(voters, confState.voters)
   const leaving = without(members, [...voters, ...learners])
-  const moved = without(members, leaving).filter((id) => (addresses[id] ?? known.get(id)) !== known.get(id))
+  const readdressed = without(members, leaving).filter(
+    (id) => (addresses[id] ?? known.get(id)) !== known.get(id),
+  )
   const changes = [
     ...singleChanges('AddNode', promoted),
     ...singleChanges('AddLearnerNode', without(learners, confState.learners)),
     ...singleChanges('RemoveNode', leaving),
-    ...singleChanges('UpdateNode', moved),
+    ...singleChanges('UpdateNode', readdressed),
   ]
   const context = Object.keys(addresses).length === 0 ? {} : { addresses }
   const steps = newVoters.length === 0 ? [] : [step(singleChanges('AddLearnerNode', newVoters), context)]
@@ -187,8 +192,8 @@ function stepsToSetMembers(
 }
 
 /**
- * Returns a change that has no effect, for an entry that only carries a context. The change updates a voter,
- * because an entry without changes would mean leaving a joint configuration.
+ * Returns a change that has no effect, for an entry that only carries a {@link ChangeContext}. The change
+ * updates a voter, because an entry without changes would mean leaving a joint configuration.
  */
 function noChange({ confState }: Membership): readonly ConfChangeSingle[] {
   return singleChanges('UpdateNode', confState.voters.slice(0, 1))
@@ -198,6 +203,7 @@ function promotion(id: NodeId): PlanStep {
   return { ...step(singleChanges('AddNode', [id])), promoted: [id] }
 }
 
+/** Returns a step. `fields` holds what Raft's configuration lacks, such as addresses and names. */
 function step(changes: readonly ConfChangeSingle[], fields: ChangeContext = {}): PlanStep {
   const context = Object.keys(fields).length === 0 ? null : encodeText(JSON.stringify(fields))
   return { change: { version: 2, transition: 'auto', changes, context }, promoted: [] }
