@@ -1,6 +1,7 @@
 /**
  * Turns the members' reports and their liveness into what the leader needs to manage the membership: the
- * facts for `voter-plan.ts`, and the learners to evict. This module keeps no state.
+ * facts for `voter-plan.ts`, and the learners to evict. A report is what a member periodically tells the
+ * others about itself. This module keeps no state.
  */
 
 import type { NodeId } from '../../core/types.ts'
@@ -20,11 +21,11 @@ export function clusterFacts(parts: NodeParts, reportOf: (id: NodeId) => MemberR
   const initialNames = new Set(identity.cluster?.initialMembers.map(({ name }) => name))
 
   const members = membersOf(membership).map(({ id, name, role }): MemberFacts => {
-    const current = id === self ? null : reportOf(id)
-    const report = current ?? reports.latest(id)
-    const state = liveness.stateOf(id, role === 'voter', current)
-    // Without the autopilot, the operator chooses the voters, so only the replacement of a voter that has
-    // lost its disk is promoted. With the autopilot, any named member may be promoted.
+    const recentReport = id === self ? null : reportOf(id)
+    const report = recentReport ?? reports.latest(id)
+    const state = liveness.stateOf(id, role === 'voter', recentReport)
+    // Without the autopilot, the operator chooses the voters, so a member is promoted only to fill a vacancy:
+    // a voter with its name has lost its disk. With the autopilot, any member with a name may be promoted.
     const isEligible = autopilot === null ? membership.vacancies.has(name) : membership.names.has(id)
     return {
       id,
@@ -60,7 +61,8 @@ export function clusterFacts(parts: NodeParts, reportOf: (id: NodeId) => MemberR
 export function deadLearners({ config, applier, reports, liveness }: NodeParts): ReadonlyMap<NodeId, string> {
   const { limits, autopilot } = config
   const wasLeaving = (id: NodeId): boolean => reports.latest(id)?.departure === 'leaving'
-  // The learner that was heard from last comes first.
+  // A learner without a name is managed by the application, so it is evicted only if it was leaving. The
+  // longest silence comes last, so those learners are the ones that exceed the limit.
   const silent = membersOf(applier.membership)
     .filter(({ id, role }) => role === 'learner' && (applier.membership.names.has(id) || wasLeaving(id)))
     .filter(({ id }) => liveness.isSilent(id, 0))

@@ -9,9 +9,10 @@ import { creationTime, type Metadata, writeMetadata } from '../peers/identity/me
 
 /**
  * Writes the metadata of the new cluster to the storage. The cluster and the storage get new ids. The origin
- * and the format level carry over, from `earlier.cluster` in a recovery, and from `backup` in a restore.
+ * (the id of the cluster in which the data began) and the format level carry over, from `earlier.cluster` in
+ * a recovery, and from `backup` in a restore.
  * @param earlier - for a recovery, the node's metadata. A restore has only the node's id and name
- * @param backup - for a restore, the id of the cluster in which the data began, and the data's format level
+ * @param backup - for a restore, the origin and the format level of the data
  */
 export async function renewIdentity(
   storage: AsyncStorage,
@@ -33,12 +34,13 @@ export async function renewIdentity(
     // This value is not used, because the membership in the log has the number of voters.
     voterCount: defaultVoterCount,
   }
-  // If an earlier recovery has not finished its invitations, they continue.
+  // The node will invite the empty nodes at the old initial members' addresses to join it (`invite.ts`). If
+  // an earlier recovery has not finished doing so, its list is kept.
   const oldAddresses = earlier.cluster?.initialMembers.flatMap(({ address }) => address ?? []) ?? []
   const invitees = earlier.invitees ?? oldAddresses
-  // A recovery keeps the node's on-disk state machine, and so its binding. What the node knew of the old
-  // members is dropped.
+  // `stateId` binds an on-disk state machine to this storage, and a recovery keeps that state machine.
   const stateId = earlier.stateId ?? storageId
+  // What the node knew of the old members is dropped.
   const kept = { ...earlier, peerIncarnations: undefined, shutOutFor: undefined }
   await writeMetadata(storage, { ...kept, stateId, storageId, cluster, invitees, isRenewed: true })
 }

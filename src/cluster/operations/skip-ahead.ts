@@ -5,9 +5,12 @@
  * The old cluster kept running after the backup, or after the surviving node fell behind, and handed out its
  * revisions and terms as fencing tokens. If the new cluster used the same numbers again, a resource would
  * accept writes from the holder of an old token. Skipping a distance from the old position is not enough: an
- * earlier restore may have skipped further, from this backup or from a newer one. The position is therefore
- * derived from the time. A cluster uses up indexes, revisions and terms more slowly than these rates, so the
- * cluster stays below the position of every later restore or recovery.
+ * earlier restore may have skipped further, from this backup or from a newer one.
+ *
+ * Each number therefore continues at its clock value: the wall time in milliseconds, multiplied by
+ * `indexesPerMs` or `termsPerMs`. A cluster uses up its numbers more slowly than these rates, so it stays
+ * below the position of every later restore or recovery. A number that has reached its clock value is "ahead
+ * of the clock", which shows that this clock or that of an earlier restore or recovery was wrong.
  */
 
 import { argumentError } from '../../base/errors.ts'
@@ -18,10 +21,7 @@ import { indexesPerMs, maxWallTime } from '../peers/time/skip-rate.ts'
 import type { SystemState } from '../state/system-state.ts'
 
 const termsPerMs = 1
-/**
- * The distance to skip from a position that is not in the past, which shows that either this clock or the
- * clock of an earlier restore or recovery was wrong.
- */
+/** A number that is ahead of the clock skips as far as its clock value grows in this time. */
 const fallbackMs = 1e6
 /** Longer than the resolution of any wall clock. */
 const pauseMs = 20
@@ -42,11 +42,11 @@ export async function skipAhead(from: EntryId, clock: Clock): Promise<EntryId> {
  * Advances the state of a backup, which was taken at `createdAt`, to the position at which the restored
  * cluster continues.
  *
- * If a number is ahead of the clock, a fixed distance would give every restore of the backup the same
- * position. The distance therefore grows with the backup's age. It grows at a sixteenth of the speed of the
- * clock, so that the clock soon catches up, and the position returns to the time without ever decreasing.
- * Until then, an older backup can get a higher position than a newer one. With a smaller fraction, two
- * restores that are `pauseMs` apart could get the same term.
+ * If a number is ahead of the clock, skipping only `fallbackMs` would give every restore of the backup the
+ * same position. A sixteenth of the backup's age is therefore added, so that a later restore skips further.
+ * The fraction is small, so that the clock value soon overtakes the result and is used again. Until then, an
+ * older backup can get a higher position than a newer one. With a much smaller fraction, two restores that
+ * are `pauseMs` apart could get the same term.
  *
  * @throws UsageError if the clock is too far in the future
  */
@@ -56,11 +56,11 @@ export async function skipRestored(
   clock: Clock,
 ): Promise<void> {
   const now = await readTimeAndPause(clock)
-  // A backup from the future has no known age. Its substitute is the time since the latest moment with the
-  // backup's time of day, which also grows with the clock, except once a day.
+  // If `createdAt` is in the future, the age is taken modulo one day. The result is positive, and still grows
+  // with the clock, except when it wraps around once a day.
   const ageMs = now >= createdAt ? now - createdAt : dayMs + ((now - createdAt) % dayMs)
   const skip = (value: number, perMs: number): number => {
-    // The number is ahead if it was so when the backup was taken, or is so now.
+    // The number may be ahead of the clock now, or may have been when the backup was taken.
     const isAhead = value >= Math.min(now, createdAt) * perMs
     return Math.max(now * perMs, isAhead ? value + Math.floor((fallbackMs + ageMs / 16) * perMs) : 0)
   }
@@ -69,7 +69,7 @@ export async function skipRestored(
   state.term = skip(state.term, termsPerMs)
 }
 
-/** Returns the time from which a position is derived, once that time is in the past. */
+/** Reads the wall time, and returns it after the clock has moved on. */
 async function readTimeAndPause(clock: Clock): Promise<number> {
   const now = Math.floor(clock.wallTime())
   if (now > maxWallTime) {
@@ -79,7 +79,7 @@ async function readTimeAndPause(clock: Clock): Promise<number> {
       now,
     )
   }
-  // The new cluster starts only once its position is in the past, even if another restore follows at once.
+  // The pause gives the next restore or recovery a later time, even if it follows at once.
   await sleep(clock, pauseMs)
   return now
 }

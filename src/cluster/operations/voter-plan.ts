@@ -7,23 +7,24 @@
  *   the operator asks. If the number followed the running members, it would grow during a surge, and the
  *   quorum would be lost when the surge ends. Shrinking during an outage would leave fewer copies of each
  *   write.
- * - Only the leader chooses. A member announces that it starts or leaves, and waits until the plan clears it
- *   (`clearance.ts`). If members decided for themselves, they could pass their votes to others that leave
- *   too.
+ * - Only the leader chooses. A member announces that it starts or leaves, and waits until the plan clears it,
+ *   that is, allows it to become ready or to go (`clearance.ts`). If members decided for themselves, they
+ *   could pass their votes to others that leave too.
  * - The names decide which members vote, so an operator can predict which members are safe to stop. A vote
  *   that has moved during an outage moves back afterward. `stop()` never moves a vote, because a member that
  *   stops cannot tell whether it will return.
  *
  * The target is the set of voters that the cluster should have (`chooseVoters`). A member works if it is
- * serving, and is neither stopping for a restart nor leaving for good. For example, with a `voterCount` of 3,
- * the voters a, b and c, the leader a and the learner d:
+ * serving, and is neither stopping for a restart nor leaving for good. A member that is down counts as dead
+ * after `voterTimeoutMs`. For example, with a `voterCount` of 3, the voters a, b and c, the leader a and the
+ * learner d:
  *
  * ```text
  * Situation               Target   Plan
- * b is down, not dead     a b c    No change. If b is going to be dead, d may not become ready
+ * b is down, not dead     a b c    No change. If b can time out, d is not cleared, since it may get b's vote
  * b is dead or leaving    a c d    The next voters are a, c and d
- * a is leaving            b c d    The next voters are a, b, c and d. The plan after that has the successors
- *                                  b, c and d, and the one that takes over demotes a
+ * a is leaving            b c d    The next voters are a, b, c and d. Then a transfers leadership to b, c or
+ *                                  d, and the new leader demotes a
  * ```
  */
 
@@ -90,7 +91,8 @@ export function planVoters(facts: ClusterFacts): VoterPlan {
   // A leader that is not in the target hands over as soon as it has no change left to make.
   const mustHandOver = !keepsLeader && !isChange
 
-  // While the leader keeps an additional vote for its transfer, a vote has yet to move, so all voters wait.
+  // While the leader keeps an additional vote for its transfer, a vote has yet to move, so no voter is
+  // cleared to become ready.
   const hasExcessVoter = voters.length > target.length
   const heldBack = new Set([...membersToHoldBack(facts), ...(hasExcessVoter ? idsOf(voters) : [])])
   return {
@@ -125,7 +127,8 @@ export function substitutesFor(removed: NodeId, facts: ClusterFacts): readonly N
 function stepWithoutLeader(facts: ClusterFacts, target: readonly MemberFacts[]): readonly NodeId[] {
   const { leader, members, voterCount } = facts
   const isLeaving = members.some(({ id, departure }) => id === leader && departure === 'leaving')
-  // The successor demotes a voter that is leaving or exceeds `voterCount`, so the leader can be added.
+  // The leader stays as an additional voter if its successor will then demote it, because it is leaving or
+  // exceeds `voterCount`.
   if (isLeaving || target.length >= voterCount) return [...idsOf(target), leader]
   // Otherwise the successor would keep the additional voter. The voters thus stay as they are, and leadership
   // moves first. Only if no voter can take over does the leader demote itself.
@@ -242,8 +245,9 @@ function rankOf(member: MemberFacts, chosen: readonly MemberFacts[], isReplaceab
  * changes.
  *
  * A rolling replacement stops the next server as soon as the previous replacement is ready. If the vote of
- * the first server had not moved by then, two of three voters would be gone. If the vote is going to a member
- * that is ready already, holding back that member would delay nothing, so the starting members wait too.
+ * the first server had not moved by then, two of three voters would be gone. The members that will be
+ * promoted are therefore held back. If they are all ready already, that would not pause the replacement, so
+ * the members that are still starting are held back too.
  */
 function membersToHoldBack(facts: ClusterFacts): readonly NodeId[] {
   const futureVoters = chooseVoters(afterTimeouts(facts))

@@ -1,6 +1,7 @@
 /**
  * Runs discovery (`formation/discovery.ts`) on a named node: at the start, and again while something is
- * wrong. Discovery finds what hellos cannot, because a hello needs the right id at the right address:
+ * wrong. Discovery asks an address who is there. It finds what a hello, the request in which two nodes
+ * compare their identities, cannot find, because a hello needs the right id at the right address:
  *
  * - An old cluster beside this restored or recovered one (`peers/health/split.ts`).
  * - A running cluster for which this node, an initial member, would wait in vain.
@@ -8,7 +9,8 @@
  * - This node's own eviction.
  *
  * A seed is an address from the `members` or `join` option. A node is renewed if its cluster comes from a
- * restore or a recovery.
+ * restore or a recovery. Such a cluster is split, and refuses calls, while the old cluster has a leader. A
+ * renewed node also invites empty nodes to join it (`invite.ts`).
  */
 
 import { splitAdvice, wrongAddressAdvice } from '../../common/api/errors.ts'
@@ -30,6 +32,7 @@ export async function watchPeers(parts: NodeParts): Promise<void> {
   const warnAt = clock.now() + intervalMs
   for (let isFirst = true; lifecycle.isServing; isFirst = false) {
     const discovery = await discover(config, addressesToAsk(parts, isFirst)).catch(() => null)
+    // The cast undoes the compiler's narrowing, which ignores the `await`.
     if (!(lifecycle.isServing as boolean)) return
     const hasOldCluster = identity.isRenewed && recordSplit(parts, discovery?.responses ?? [])
 
@@ -41,7 +44,8 @@ export async function watchPeers(parts: NodeParts): Promise<void> {
       await rejoinIfEvicted(parts, discovery)
     }
 
-    // A peer may be invited, or join a running cluster, while this node waits for it.
+    // Rounds are more frequent while this node waits for peers, which may be invited or join a running
+    // cluster meanwhile.
     const isWaiting = lifecycle.state === 'bootstrapping' || identity.invitees !== null
     await tasks.sleep(isWaiting || hasOldCluster ? electionTimeoutMs / 2 : intervalMs)
   }
@@ -168,7 +172,8 @@ function locateNewMembers({ applier, peers, liveness }: NodeParts, { nonMembers 
 
 /**
  * Uses the addresses in one member's response. The leader takes the responder's address if the responder is
- * inactive. A node without a leader takes it too, and greets the responder's leader. A follower does nothing.
+ * inactive. A node without a leader takes it too, and sends a hello to the responder's leader. A follower
+ * does nothing.
  */
 function contactMember(
   { config, applier, peers, liveness, formation }: NodeParts,
@@ -187,7 +192,8 @@ function contactMember(
   // also be a member that this node does not know.
   if (!responses.some(({ id }) => id === leader)) useAddressOf(leader)
   formation.hellos.greet(leader)
-  // Suppose that a copy of the leader has admitted this node, which therefore ignores the original. Only the
-  // hello of another member corrects that, and this node knows no other member before its first snapshot.
+  // If a clone of the leader has admitted this node, this node ignores the real leader until a hello from
+  // another member corrects it. Before its first snapshot, this node knows no members, so it greets the
+  // responder.
   if (applier.membership.confState.voters.length === 0) formation.hellos.greet(responder)
 }

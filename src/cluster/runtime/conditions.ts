@@ -1,4 +1,4 @@
-/** The conditions for which asynchronous code waits. `tasks.ts` evaluates them after each pass. */
+/** The conditions for which asynchronous code waits. `tasks.ts` decides when they are evaluated. */
 
 import { deferred } from '../../common/time/async.ts'
 

@@ -9,8 +9,8 @@
  *    cluster. That record and the log bind each member's id to the random id of one storage
  *    (ADR 0015).
  * 2. A node never takes part under an id that is bound to another storage. Until rule 1 is met, nothing
- *    depends on the node's id, so a named node that finds such a conflict draws a new id. A node with a
- *    numeric id stops with a `LogLostError` instead.
+ *    depends on the node's id, so a node with a `name` that finds such a conflict draws a new id. A node with
+ *    a fixed `id` stops with a `LogLostError` instead.
  *
  * ```text
  *           ┌───── the storage has a cluster ──────┐
@@ -26,10 +26,11 @@
  * listed, or a running cluster does not expect it at that position, the node draws a random id. If the log is
  * corrupt, `node/member/repair.ts` starts the node on an empty log, with a random id.
  *
- * `bootstrapping`: An initial member exchanges hellos with the others (`formation/hellos.ts`), until all
- * agree on the initial members and state, or until the member finds that the others have already created a
- * cluster that includes it (`formation/handshake.ts`). The member takes a new id if a peer knows the current
- * id with another storage, a cluster is running without the member, or a recovered node sends an invitation.
+ * `bootstrapping`: An initial member exchanges hellos, the requests that compare identities, with the others
+ * (`formation/hellos.ts`). It does so until all agree on the initial members and state, or until it finds
+ * that the others have already created a cluster that includes it (`formation/handshake.ts`). The member
+ * takes a new id if a peer knows the current id with another storage, a cluster is running without the
+ * member, or a recovered node invites it to join.
  *
  * `joining`: The leader adds the node as a learner. A named node asks to be added (`operations/join.ts`), and
  * replaces a silent member of its name. The leader then learns the storage id from a hello and commits that
@@ -62,8 +63,8 @@ import { invariant } from '../../base/errors.ts'
 export type Transitions<State extends string> = Readonly<Record<State, readonly State[]>>
 
 /**
- * Each transition to `joining`, except the first, changes the node's id. No such transition is possible from
- * `loading` on (rule 2).
+ * A transition to `joining` from any state but `opening` changes the node's id. No such transition is
+ * possible from `loading` on (rule 2).
  */
 export const startTransitions = {
   opening: ['bootstrapping', 'joining', 'loading'],

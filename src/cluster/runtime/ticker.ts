@@ -1,6 +1,7 @@
 /**
  * Turns elapsed time into ticks of the core, and decides how often the timer fires: at every tick, or once
- * per heartbeat interval while the node is idle. The driver calls the ticker around each pass.
+ * per heartbeat interval while the node is idle. The driver calls the ticker around each pass, that is, each
+ * run over its pending input.
  */
 
 import type { NodeId } from '../../core/types.ts'
@@ -17,6 +18,9 @@ interface Parts {
   readonly core: Pick<CoreHandle, 'leader' | 'timing'>
   readonly liveness: { lastSeen(peer: NodeId): number }
 }
+
+/** The shortest election timeout, in heartbeat intervals, with which a node may count as idle. */
+const minHeartbeatsToIdle = 5
 
 export class Ticker {
   readonly #options: Options
@@ -79,7 +83,10 @@ export class Ticker {
     return this.#parts.core.leader === id ? 2 * raft.electionTick : Math.ceil(raft.electionTick / 2)
   }
 
-  /** Randomized election timeouts prevent split votes only if they are measured precisely (§5.2). */
+  /**
+   * Returns whether this node may soon campaign. It then needs every tick, because randomized election
+   * timeouts prevent split votes only if they are measured precisely (§5.2).
+   */
   #isElectionNear(): boolean {
     const { id, clock, electionTimeoutMs } = this.#options
     const { core, liveness } = this.#parts
@@ -93,6 +100,6 @@ export class Ticker {
    */
   #isIdle(isBusy: boolean): boolean {
     const { electionTick, heartbeatTick } = this.#options.raft
-    return !isBusy && !this.#isElectionNear() && electionTick >= 5 * heartbeatTick
+    return !isBusy && !this.#isElectionNear() && electionTick >= minHeartbeatsToIdle * heartbeatTick
   }
 }
