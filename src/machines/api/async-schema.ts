@@ -5,11 +5,14 @@
  * rejection could end the leader's process.
  */
 
+/** A schema, or any object or function that it contains. */
 interface SchemaPart {
   readonly [Symbol.toStringTag]?: string
   readonly '~standard'?: { readonly vendor?: string }
   readonly _zod?: { readonly def: { readonly shape?: object } }
-  /** All nodes of a schema of ArkType. The schema's other properties also lead to unrelated schemas. */
+  /**
+   * The nodes of an ArkType schema. Its other properties are not searched: they lead to unrelated schemas.
+   */
   readonly references?: readonly { readonly predicate?: unknown }[]
 }
 
@@ -33,9 +36,10 @@ function search(schema: SchemaPart): boolean {
 }
 
 function childrenOf(part: SchemaPart): unknown[] {
+  // The `shape` of a Zod object is a getter, which the last line of this function would skip.
   if (part['_zod'] !== undefined) return [part['_zod'].def, part['_zod'].def.shape]
   // A schema of ArkType is a function.
   if (typeof part === 'function') return (part as SchemaPart).references?.map((node) => node.predicate) ?? []
-  // Getters are skipped, because they may run the application's code, as that of a default value does.
+  // Getters are skipped, because they may run the application's code, such as a function for a default value.
   return Object.values(Object.getOwnPropertyDescriptors(part)).map(({ value }): unknown => value)
 }

@@ -17,8 +17,9 @@ export type MachineCall =
 export const fireTimers: MachineCall = []
 
 /**
- * The result of {@link fireTimers} if due timers are left only because each needs a revision of its own. Any
- * other result is a number.
+ * The result of {@link fireTimers} if it has left due timers only because a timer that reads its `revision`
+ * needs a command of its own. The leader then sends further commands at once. Otherwise the result is the
+ * number of changes that the command has made.
  */
 export const needsRevisions = true
 

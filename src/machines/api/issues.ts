@@ -22,6 +22,7 @@ export function toIssues(issues: readonly LibraryIssue[], input: unknown): Issue
   // ArkType uses subclasses of Array, which `map` would keep and the codec would refuse.
   return [...issues].slice(0, limits.issues).map((issue) => {
     const keys = Array.from(issue.path ?? [], (one) => keyToText(typeof one === 'object' ? one.key : one))
+    // The part of the input at the issue's path is the invalid value.
     const value = keys.reduce((parent, key) => (parent as Record<string, unknown> | null)?.[key], input)
     const path = keys.slice(0, limits.keys).map((key) => key.slice(0, limits.keyLength))
     return { message: withoutValue(issue, value).slice(0, limits.messageLength), path }
@@ -39,10 +40,13 @@ function withoutValue({ message, received, actual }: LibraryIssue, value: unknow
   // Valibot ends its message with the value, as in `Expected number but received "abc"`.
   if (typeof received === 'string' && received !== 'undefined' && text.endsWith(` ${received}`))
     text = `${text.slice(0, -received.length)}…`
-  // ArkType 2 quotes it in parentheses, as in `must be positive (was -5)`, once for each branch of a union.
+  // ArkType 2 quotes the value in parentheses: before the problem, as in `(-5) must be…`, or after it, as in
+  // `must be positive (was -5)`. A union repeats the second form for each branch, so the rest of the message
+  // is cut. `(was missing)` quotes no value, and is kept.
   if (typeof actual === 'string')
     text = text.replace(`(${actual}) `, '').replace(/ \((was|SyntaxError:) (?!missing\)).*/s, '')
-  // The message cannot contain a longer value, and the conversion of a huge bigint would take seconds.
+  // Converting a huge bigint to text would take seconds, so a bigint is converted only if it could fit into
+  // the message. A decimal digit holds less than 4 bits.
   const isShortBigInt = typeof value === 'bigint' && BigInt.asIntN(4 * text.length, value) === value
   const quoted = isShortBigInt || ['string', 'number'].includes(typeof value) ? String(value) : ''
   // For other libraries and custom messages, the value itself is replaced. A value of fewer than four

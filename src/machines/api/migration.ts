@@ -5,7 +5,7 @@ import { isObject } from '../../base/validate.ts'
 import type { Table } from '../data/table.ts'
 import type { TimerOptions } from '../data/timers.ts'
 
-/** The names of the tables of a state, or of any member of a union of states. */
+/** The names of the tables of a state. `State extends unknown` applies the type to each member of a union. */
 type TableNames<State> = State extends unknown
   ? { [Name in keyof State]: State[Name] extends Table<infer _> ? Name : never }[keyof State]
   : never
@@ -39,8 +39,8 @@ type RowOf<State, Name> = State extends unknown
  * `node.metrics().machines` is `migration-failed`. If a step was only too slow, the leader tries again by
  * itself, at intervals that double. A migration also fails if it forgets to move a renamed field or to set a
  * new property, and the machine then refuses its calls even with `minVersion`. If an earlier migration of the
- * same release has completed, any new field that it has used is already stored, and only a migration can
- * change it.
+ * same release has completed, the initial value of each new field that the earlier migration has used is
+ * already stored, and only a migration can change that value.
  *
  * A timer keeps its key through a migration. If the keys of the rows change, move the timers in a step, with
  * `clearTimer` and `setTimer`. A step cannot read a timer's deadline, so store each deadline in its row.
@@ -82,10 +82,10 @@ export type Migration<State, Event = never> = {
    * The function runs in the watcher's process. A watcher meets old events during the rollout, and when it
    * resumes from an earlier position.
    *
-   * Without this property, a watcher whose `minVersion` covers an old event does not throw. It receives the
-   * event unconverted, and the item's `version` identifies the shape. A client that lacks this migration
-   * cannot convert later events back, so its watchers throw `outdated-client` at the first of them, unless
-   * this property is `'unchanged'`.
+   * Even without this property, a watcher does not throw if its `minVersion` covers the old event. It
+   * receives the event unconverted, and the item's `version` identifies the shape. A client that lacks this
+   * migration cannot convert later events back, so its watchers throw `outdated-client` at the first of them,
+   * unless this property is `'unchanged'`.
    *
    * The stored events stay as they are, so positions remain valid, `key` and `prefix` select by the original
    * key, and `events` may be added to a migration that has already run.
@@ -145,7 +145,8 @@ export type AnyMigration = Pick<Migration<unknown, unknown>, 'events'> &
 export type VersionedMigration = readonly [version: number, migration: AnyMigration]
 
 /**
- * Returns the functions of a migration.
+ * Validates the form of a migration, and returns its functions.
+ * @param option - the name of the migration's option, for error messages
  * @throws OptionsError if the migration has no name, has neither of the two forms, or has invalid `events`
  */
 export function functionsOf(option: string, migration: unknown): unknown[] {

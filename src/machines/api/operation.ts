@@ -1,7 +1,7 @@
 /**
- * An **operation** is work that a built-in machine offers to the `quorate-raft` command. It runs on the
- * member that the command has reached, and combines the machine's commands and queries. Only those are
- * replicated.
+ * An **operation** is work that a built-in machine offers to the `quorate-raft` command-line tool. It runs on
+ * the member to which the tool is connected, and calls the machine's commands and queries. The operation
+ * itself is not replicated.
  */
 
 import type { Encoded } from '../../common/encoding/encoded.ts'
@@ -13,6 +13,7 @@ export interface RetainedEvent {
   readonly revision: number
   readonly timestamp: number
   readonly data: Encoded
+  /** If present, the row that holds the event's `value`, which `data` then lacks. */
   readonly row?: Encoded | undefined
 }
 
@@ -22,7 +23,7 @@ export interface OperationContext<Client, QueryContext> {
   readonly clock: Clock
   /** Aborted when the operator's connection closes. */
   readonly signal: AbortSignal
-  /** Runs a command or a query, without the machine's `client`. */
+  /** Runs a command or a query by its name, even if `client` does not expose it. */
   readonly call: (method: string, ...args: unknown[]) => Promise<unknown>
   /** Long work awaits this between its steps, so that it yields to the event loop. */
   readonly pause: () => Promise<void>
@@ -30,19 +31,21 @@ export interface OperationContext<Client, QueryContext> {
   readonly capture: () => QueryContext
   /** The events that are retained for watchers (watch/history.ts). Later commands change them. */
   readonly history: {
-    /** 1 if no event has been dropped. */
+    /** The sequence number of the oldest retained event, which is 1 if no event has been dropped. */
     readonly first: number
+    /** All events of this revision and of later ones are retained. */
     readonly firstCompleteRevision: number
     retained(): readonly RetainedEvent[]
   }
 }
 
 export interface Operation {
-  /** Whether a read-only member refuses the operation. */
+  /** Whether the operation changes data, so that a read-only member refuses it. */
   readonly isChange: boolean
   /**
-   * Yields values of the default codec. The first argument is logged: it is a key or a prefix, or an array of
-   * objects with a `key`.
+   * Yields results that the default codec can encode. `context` is an {@link OperationContext}; the type
+   * `never` lets each operation declare its own parameters. The first of `args` is logged: it is a key, a
+   * prefix, or an array of objects with a `key`.
    */
   readonly run: (context: never, ...args: never[]) => AsyncIterable<unknown>
 }

@@ -52,9 +52,9 @@ export interface Watched<Event> {
   /** Whether this is the last event with this `revision` that the stream selects. */
   readonly isLast: boolean
   /**
-   * The version of `event`: that of the latest migration which had completed when the event was emitted, or
-   * 1, raised by each migration whose `events` have converted it. It is at least the `minVersion` of the
-   * watcher's definition.
+   * The version of `event`. An event is emitted with the version of the latest completed migration, or 1.
+   * Each later migration whose `events` convert the event raises that version. The version is at least the
+   * `minVersion` of the watcher's definition.
    */
   readonly version: number
 }
@@ -72,9 +72,11 @@ export interface HistoryOptions {
 }
 
 /**
- * A hidden option of `watch`, with which the built-in machines skip the barrier at the start of a watcher.
- * Without `after`, the watcher starts from the applied state of the member, so a client's next command need
- * not wait for the watcher. That is correct only for keys that no earlier event can have. With `after`, this
- * process must have read that position itself.
+ * A hidden option of `watch`, for the built-in machines. A watcher normally starts with a barrier, which
+ * waits until the member has caught up with the leader. This option skips the barrier, so that a client's
+ * next command need not wait for the watcher.
+ * - Without `after`, the watcher then starts from the applied state of the member, which may be old. That is
+ *   correct only if no earlier event can have one of the watched keys.
+ * - With `after`, this process must have read that position itself.
  */
 export const withoutBarrier: unique symbol = /* @__PURE__ */ Symbol.for('quorate:withoutBarrier')

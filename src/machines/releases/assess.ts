@@ -1,6 +1,6 @@
 /**
- * Decides whether a release can run on the data of a machine. Refusals, the status, warnings and the leader's
- * work all follow from the result of {@link assess}:
+ * Decides whether a release, the code that this member runs, can run on the stored data of a machine.
+ * Refusals, the status, warnings and the leader's work all follow from the result of {@link assess}:
  *
  * | State           | The data                            | Calls            | Timers | The leader          |
  * |-----------------|-------------------------------------|------------------|--------|---------------------|
@@ -8,7 +8,7 @@
  * | `uninitialized` | Lacks a field that `state()` has    | Run (1)          | Fire   | Adds that field     |
  * | `servable`      | Suits the release                   | Run              | Fire   | Runs due migrations |
  * | `behind`        | Needs a migration of the release    | Wait or fail (2) | Wait   | Runs due migrations |
- * | `incompatible`  | Would be misread. See {@link Cause} | Fail             | Wait   | Runs them too (3)   |
+ * | `incompatible`  | Would be misread. See {@link Cause} | Fail             | Wait   | Runs migrations (3) |
  *
  * 1. A command stores the initial values itself. A query first waits for the leader to store them.
  * 2. Calls fail if the migration has failed, or its version cannot be activated (replica/refusal.ts).
@@ -61,11 +61,12 @@ export function assess(
   if (!hasData(store)) return assessNew(release, droppedMachine)
 
   const version = dataVersion(store)
-  const ahead = `its data has had the migration to version ${version}, which this release lacks`
-  // A pending migration may carry out an edit, until an attempt has shown that it does not.
+  const aheadProblem = `its data has had the migration to version ${version}, which this release lacks`
+  // An edit (see `Cause`) is no problem while a pending migration may still adapt the data to it.
+  // `leavesEdit` records that the migration was tried, and has not done so.
   const mayMigrate = version < machine.version && failureOf(store)?.leavesEdit !== true
   const mismatch = incompatibility([
-    ['ahead', version > machine.version ? ahead : undefined],
+    ['ahead', version > machine.version ? aheadProblem : undefined],
     ['conflict', findConflict(name, machine, store)],
     ['early-field', findEarlyField(release.convertedFields, store)],
     ['edit', mayMigrate ? undefined : findEdit(release, store)],
@@ -88,13 +89,13 @@ function assessNew({ startProblem }: Release, droppedMachine: string | undefined
   const cannotStart = startProblem === null ? undefined : `it cannot be initialized. ${startProblem.message}`
   const mismatch = incompatibility([
     ['start-problem', cannotStart],
-    // The machine may be the dropped one under a new name.
+    // A new machine may be `droppedMachine` under a new name, and would then start without its data.
     ['edit', droppedMachine === undefined ? undefined : describeRenamedMachine(droppedMachine)],
   ])
   return mismatch ?? { state: 'new' }
 }
 
-/** Returns `null` if no cause has a problem. */
+/** Returns `null` if no check has found a problem. */
 function incompatibility(checks: readonly [Cause, problem: string | undefined][]): Assessment | null {
   const found = checks.filter(([, problem]) => problem !== undefined)
   const problem = found[0]?.[1]

@@ -1,6 +1,6 @@
 /**
- * Finds **edits**: the changes in a release with which a machine would misread its data, unless a migration
- * carries them out. A machine with an edit is paused. There are three kinds:
+ * Finds **edits**: changes in the application's code that would make a machine misread its data, unless a
+ * migration adapts the data to them. A machine with an edit is paused. There are three kinds:
  *
  * | Previous release      | This release                    | Without a migration                   |
  * |-----------------------|---------------------------------|---------------------------------------|
@@ -8,8 +8,8 @@
  * | The machine `shop`    | The machine `store` instead     | `store` would start empty             |
  * | `totals: { sold: 0 }` | `totals: { sold: 0, lost: 0 }`  | `totals.lost` would be `undefined`    |
  *
- * The first two only look like a rename. The member's option `droppedNames` lists the fields and machines
- * that the application drops on purpose.
+ * The first two kinds look like a rename, but the application may mean to drop one name and add another. It
+ * then lists the dropped field or machine in the member's option `droppedNames`.
  *
  * The data alone does not tell which release has caused a difference. Once a release has no edit, the leader
  * therefore records its {@link Declaration} in the row `declaration` of `meta`. The next release is compared
@@ -25,6 +25,7 @@ import type { Store, Write } from '../data/store.ts'
 import { fieldsOf, hasField, isTable } from '../data/transaction.ts'
 import { hasProperties, outlineOf, undeclaredFields } from './declarations.ts'
 
+/** The record of what the `state()` of a release has declared. */
 interface Declaration {
   /** The version of the latest migration that the data had. */
   readonly version: number
@@ -79,7 +80,7 @@ export function fieldsInUse(store: Store): string[] {
   return (declarationOf(store)?.fields ?? []).filter((field) => hasField(store, field))
 }
 
-/** Describes an edit since the recorded release that no migration has carried out on the data. */
+/** Describes an edit since the recorded release to which no migration has adapted the data. */
 export function findEdit(
   { name, initial, droppedNames }: { name: string; initial: Store; droppedNames: readonly string[] },
   store: Store,
@@ -118,7 +119,7 @@ function findRenamedField(
   )
 }
 
-/** A property is added if no recorded release has declared it, and its stored field lacks it. */
+/** Describes the properties of `state()` that no recorded release has declared, and that the data lacks. */
 function findAddedProperty(initial: Store, store: Store, previous: Declaration): string | undefined {
   const known = new Set(previous.known)
   const missingPaths = (path: string, declared: unknown, stored: unknown): string[] => {

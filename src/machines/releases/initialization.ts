@@ -14,7 +14,7 @@ import { hasInitialized, initializedWrite, usedInitialWrites } from './declarati
 import { dataVersion, hasData, reachedVersion, versionWrites } from './migrations.ts'
 import { type Step, tryMigration } from './steps.ts'
 
-/** Takes the place of the log entry if the writes will not be stored. */
+/** Timers need the time of a log entry. This placeholder serves for writes that will not be stored. */
 export const noEntry: TimerEntry = { timestamp: 0, elapsed: 0, maxEffectBytes: Infinity }
 
 /**
@@ -62,7 +62,8 @@ export function addInitialValues(
     const migrated = tryMigration(name, store, [version, migration], entry)
     if (migrated === null) {
       // The migration has failed. A release that can serve without it needs all fields for its commands. Any
-      // other release stores only the fields that the completed migrations have used.
+      // other release stores only the fields that the completed migrations have used, so that a corrected
+      // release can still change the other initial values.
       const canServe = dataVersion(store) >= minVersion
       const usedFields = new Set(steps.flatMap((step) => [...step.usedFields]))
       const keptFieldWrites = canServe ? fieldWrites : usedInitialWrites(fieldWrites, usedFields)
@@ -72,6 +73,8 @@ export function addInitialValues(
     steps.push(...migrated.steps)
   }
 
+  // The machine has no further migration up to `recordableVersion` (upgrade.ts), so its data reaches that
+  // version too.
   const endWrites = versionWrites(Math.max(reachedVersion(store), recordableVersion))
   store.apply(endWrites)
   return [store, [...fieldWrites, ...startWrites, ...writesOf(steps), ...endWrites]]
@@ -94,7 +97,10 @@ export function copyWrites(source: Store, field: string): Write[] {
   return [['fields', field, source.rows('fields').get(field) ?? null], ...rows]
 }
 
-/** Omits the cursors, because all steps become part of one effect, whose size is limited. */
+/**
+ * Returns the writes of the steps without their cursors (the record `progress`). All steps are stored in one
+ * log entry, which needs no cursor and has a limited size.
+ */
 function writesOf(steps: readonly Step[]): Write[] {
   return steps
     .flatMap((step) => step.writes)

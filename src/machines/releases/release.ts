@@ -1,6 +1,7 @@
 /**
- * One machine as this member's code defines it. A release is computed at the start, and never changes. The
- * stored data may come from any other release, so assess.ts compares the two.
+ * One machine as this member's code defines it. A {@link Release} is computed when the member starts, and
+ * never changes. The stored data may come from any other release of the application, so assess.ts compares
+ * the two.
  */
 
 import { OptionsError } from '../../base/errors.ts'
@@ -21,7 +22,10 @@ export interface Release {
   readonly initial: Store
   /** Why this release must not initialize the machine. It is reported only if the machine has no data. */
   readonly startProblem: OptionsError | null
-  /** The fields whose initial values are already migrated (initial-version.ts). */
+  /**
+   * The fields whose initial values already have the result of a migration, each with the version of that
+   * migration, which must not convert them again (initial-version.ts).
+   */
   readonly convertedFields: ReadonlyMap<string, number>
   /** Returns whether the store has been initialized with every field of `state()`. */
   readonly isInitialized: (store: Store) => boolean
@@ -40,8 +44,9 @@ export function examineRelease(
   const initial = initialStore(name, machine)
   const fields = fieldsOf(initial)
 
-  // Without a declared version, `findEarlyField` could not protect the data of an existing cluster. The
-  // problem then concerns every cluster, and not only a new one.
+  // A start problem usually affects only a machine without data. If `initialVersion` is omitted, however,
+  // `convertedFields` is empty, so an existing cluster could convert the initial value of a new field twice.
+  // The problem then stops every member.
   const startProblem = findStartProblem(name, machine, initial, supportedVersion)
   if (startProblem !== null && machine.initialVersion === undefined) throw startProblem
 

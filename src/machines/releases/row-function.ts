@@ -13,7 +13,8 @@ import { refusePromise } from '../api/synchronous.ts'
  * @throws TypeError if the result is probably a mistake, or whatever the function throws
  */
 export function callRowFunction(convert: RowFunction, row: unknown, key: string): unknown {
-  // `(row) => row.history.pop()` returns an object that is no longer a part of the row.
+  // The parts are collected before the call, because `(row) => row.history.pop()` removes the part that it
+  // returns.
   const formerParts = objectsIn(row)
   const result = refusePromise(convert(row, key), 'the function')
   if (result === row) return result
@@ -29,6 +30,7 @@ function findMistake(row: unknown, result: unknown, formerParts: ReadonlySet<unk
   if (result === undefined) return 'nothing'
   if (!isObject(row)) return null
   if (!isObject(result)) return `a ${typeof result} for a row that is an object`
+  // Only a collection, such as an array, a Set or a Map, may become an array.
   if (Array.isArray(result) && !(Symbol.iterator in row)) return 'an array for a row that is an object'
   return formerParts.has(result) || objectsIn(row).has(result) ? 'a part of the row' : null
 }
