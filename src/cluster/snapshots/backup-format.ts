@@ -43,6 +43,8 @@ export interface BackupInfo {
 export const backupMagic = 'QRTB'
 const versions = { oldest: 3, current: 4 }
 const maxFrameBytes = 256 * 1024
+const lengthBytes = 4
+const crcBytes = 4
 
 export async function* encodeBackup(
   info: BackupInfo,
@@ -52,10 +54,10 @@ export async function* encodeBackup(
   let crc = 0
   const frame = (payload: Uint8Array): Uint8Array => {
     crc = crc32(payload, crc)
-    const bytes = new Uint8Array(payload.length + 8)
+    const bytes = new Uint8Array(lengthBytes + payload.length + crcBytes)
     bytes.set(encodeUint32(payload.length))
-    bytes.set(payload, 4)
-    bytes.set(encodeUint32(crc), 4 + payload.length)
+    bytes.set(payload, lengthBytes)
+    bytes.set(encodeUint32(crc), lengthBytes + payload.length)
     return bytes
   }
   yield Uint8Array.of(...encodeText(backupMagic), versions.current)
@@ -112,7 +114,7 @@ async function* readFrames(reader: ChunkReader, start: number): AsyncGenerator<U
       throw new BackupError(`it is truncated within the frame that starts at byte ${offset}`)
     crc = crc32(payload, crc)
     if (crc !== expected) throw new BackupError(`the frame at byte ${offset} is corrupt`)
-    offset += payload.length + 8
+    offset += lengthBytes + payload.length + crcBytes
     if (payload.length === 0) break
     yield payload
   }

@@ -49,12 +49,13 @@ export class LogCompactor {
     const { trailingEntries, everyBytes, maxRetainedBytes } = snapshots
     const firstIndex = storage.firstIndex()
     const averageSize = this.#bytesAfter(firstIndex - 1) / Math.max(1, index - firstIndex + 1)
-    // The trailing entries take at most about a quarter of `everyBytes`. The 1 prevents a division by zero.
+    // Whatever the followers need, the log keeps the last `trailingEntries` entries up to the snapshot, or
+    // fewer if they would exceed about a quarter of `everyBytes`. Adding 1 prevents a division by zero.
     const target = index - Math.min(trailingEntries, Math.floor(everyBytes / (4 * averageSize + 1)))
 
-    // Up to `limit` bytes are retained for a follower. If the link is faster than the writes, the log grows
-    // by less than the size of a snapshot while that snapshot is transferred. The factor of 2 allows for the
-    // entries that already followed the snapshot when the transfer began.
+    // Up to `limit` bytes are retained for a follower. The limit must cover a snapshot transfer: if the link
+    // is faster than the writes, the log grows by less than `snapshotBytes` meanwhile. The factor of 2 allows
+    // for the entries that already followed the snapshot when the transfer began.
     const limit = Math.max(maxRetainedBytes, 2 * snapshotBytes)
     let compactTo = target
     for (const { id, state, match, next, pendingSnapshot } of followers) {
@@ -70,8 +71,8 @@ export class LogCompactor {
     }
 
     storage.compact(compactTo)
-    const firstNeeded = this.#samples.findLastIndex((sample) => sample.index <= compactTo)
-    this.#samples.splice(0, firstNeeded)
+    const firstNeededSample = this.#samples.findLastIndex((sample) => sample.index <= compactTo)
+    this.#samples.splice(0, firstNeededSample)
   }
 
   /** Returns an upper bound of the applied bytes after `index`. */

@@ -2,9 +2,9 @@
  * The snapshots that a leader is sending to its followers (§7). This file chooses the data to send, and
  * handles the outcome of each transfer. `snapshot-sender.ts` moves the data over the network.
  *
- * The log's snapshot cannot be sent if it is unreadable, or a marker without data (`snapshotter.ts`). The
- * followers then share one copy of the current state, the follower copy, which is deleted once no follower
- * needs it.
+ * The snapshot in the log cannot be sent if it is unreadable, or if it has no data because the state machine
+ * is on disk. The leader then writes its current state to the snapshot store. All followers share this
+ * **follower copy**, which is deleted once no follower needs it.
  */
 
 import { RefusedError, withoutFix } from '../../common/api/errors.ts'
@@ -36,7 +36,7 @@ export interface SendingParts {
 /** Lets one operation at a time capture the state, that is, write it to a snapshot. */
 export interface Capture {
   isPossible(): boolean
-  /** Does not wait for its turn, so `isPossible()` must be true. */
+  /** Runs `operation` at once, without waiting for another to end, so `isPossible()` must be true. */
   exclusively<T>(operation: () => Promise<T>): Promise<T>
 }
 
@@ -76,6 +76,7 @@ export class OutgoingSnapshots {
     const { clock, electionTimeoutMs } = this.#options
     const { tasks, core, peers, rpc } = this.#parts
     const { store } = this.#snapshotter
+    // Sleeps, and resolves to whether the transfer should continue.
     const pause = (ms: number): Promise<boolean> => tasks.sleep(ms).then(() => this.#isNeeded(message))
     const startedAt = clock.now()
     const peer = peers.nameOf(to)
@@ -105,7 +106,7 @@ export class OutgoingSnapshots {
       const isDamaged = result.isUnreadable && snapshot.index >= (this.#snapshotter.latest?.index ?? 0)
       const { count, damaged } = this.#countFailedTransfer(to, isDamaged)
       const keepsFailing = count >= failuresBeforeWarning
-      await this.#sendFailed(snapshot, to, { error: result.error, isDamaged, keepsFailing })
+      await this.#handleFailedTransfer(snapshot, to, { error: result.error, isDamaged, keepsFailing })
       // The core would retry at the first heartbeat after the report, but the cause is likely to last longer.
       // Each attempt after damaged data costs a whole new snapshot, so those attempts back off.
       await tasks.sleep(isDamaged ? retryDelayMs(electionTimeoutMs, damaged - 1) : electionTimeoutMs)
@@ -150,7 +151,7 @@ export class OutgoingSnapshots {
   }
 
   /** Logs a failed transfer. If the snapshot's data is damaged, also arranges to replace the snapshot. */
-  async #sendFailed(
+  async #handleFailedTransfer(
     snapshot: Snapshot,
     follower: NodeId,
     { error, isDamaged, keepsFailing }: { error: unknown; isDamaged: boolean; keepsFailing: boolean },
@@ -159,7 +160,7 @@ export class OutgoingSnapshots {
     const { core, peers } = this.#parts
     const { index } = snapshot
     const peer = peers.nameOf(follower)
-    // The index is only a field, because the logger suppresses a repetition only if its message is the same.
+    // The index stays out of the message text, because the logger only suppresses identical messages.
     const problem = `could not send a snapshot to node ${peer}: ${withoutFix(error)}`
     const fields = { peer, index, err: error }
 

@@ -37,7 +37,7 @@ export interface ReplayCost {
 export class SnapshotPolicy {
   readonly #options: Options
   readonly #applier: Pick<Applier, 'index' | 'database'>
-  /** Is told the sizes that are counted here, from which it estimates the size of the log. */
+  /** Receives the applied bytes that this class counts, and estimates the size of the log from them. */
   readonly #compactor: LogCompactor
   /** The replay cost. `bytes` includes an overhead for each operation. */
   #replay = { entries: 0, bytes: 0, durationMs: 0 }
@@ -54,23 +54,24 @@ export class SnapshotPolicy {
 
   /** @param lastSize - the size of the last snapshot in bytes */
   isDue(lastSize: number): boolean {
-    return (this.#isRequested || this.#reaches(1, lastSize)) && this.#mayRetry()
+    return (this.#isRequested || this.#costReaches(1, lastSize)) && this.#mayRetry()
   }
 
   /** Returns whether the replay cost is twice what makes a snapshot due, and no retry is being delayed. */
   isOverdue(lastSize: number): boolean {
-    return this.#reaches(2, lastSize) && this.#mayRetry()
+    return this.#costReaches(2, lastSize) && this.#mayRetry()
   }
 
   /** Returns whether the replay cost is at least `multiple` times what makes a snapshot due. */
-  #reaches(multiple: number, lastSize: number): boolean {
+  #costReaches(multiple: number, lastSize: number): boolean {
     const { everyEntries, everyBytes, everyApplyMs, minRatio } = this.#options.snapshots
     const { entries, bytes, durationMs } = this.#replay
-    // An on-disk state machine only syncs, whatever the size of its state, so `minRatio` does not apply.
+    // Rewriting a large state is only worthwhile after `minRatio` times its size in entries. That does not
+    // apply to an on-disk state machine (`database`), whose snapshot is only a sync.
     const minBytes = this.#applier.database === null ? minRatio * lastSize : 0
-    const isLong = entries >= multiple * everyEntries || bytes >= multiple * everyBytes
-    const isSlow = durationMs >= multiple * Math.max(everyApplyMs, minTimeSaved * this.#lastDurationMs)
-    return (isLong && bytes >= multiple * minBytes) || isSlow
+    const isLogLong = entries >= multiple * everyEntries || bytes >= multiple * everyBytes
+    const isReplaySlow = durationMs >= multiple * Math.max(everyApplyMs, minTimeSaved * this.#lastDurationMs)
+    return (isLogLong && bytes >= multiple * minBytes) || isReplaySlow
   }
 
   #mayRetry(): boolean {
@@ -119,7 +120,7 @@ export class SnapshotPolicy {
 
   /** Notes that a snapshot begins, and returns the function to call once the snapshot is in the log. */
   beginAttempt(): () => void {
-    // Only this cost is subtracted, because the entries that are applied meanwhile are not in the snapshot.
+    // Only the cost so far is subtracted, because the snapshot excludes the entries applied meanwhile.
     const covered = { ...this.#replay }
     const startedAt = this.#options.clock.now()
     return () => {

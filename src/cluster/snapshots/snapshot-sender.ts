@@ -40,17 +40,18 @@ const minBytesPerMs = 64
 /**
  * Returns how many parts may be in flight.
  *
- * A snapshot gets at least as many bytes in flight as the log. With fewer, a distant follower would receive
- * the snapshot more slowly than the log grows, and never catch up.
+ * A transfer should have at least as many bytes in flight as log replication (`maxInflightBytes`). With
+ * fewer, a distant follower would receive the snapshot more slowly than the log grows, and never catch up.
  *
- * The transport's queue takes precedence. A part that does not fit is refused, and the transfer restarts at
- * its first byte. That would happen in every attempt if the follower's disk stalls now and then.
+ * However, the parts must also fit into the transport's send queue. The transport refuses a part that does
+ * not fit, which restarts the transfer. With a larger window, a follower whose disk stalls now and then would
+ * make every attempt fail.
  */
-function windowOf({ raft, transport }: TransferOptions, partBytes: number): number {
+function maxWindowOf({ raft, transport }: TransferOptions, partBytes: number): number {
   const partsForRate = 1 + Math.ceil((raft.maxInflightBytes ?? 0) / partBytes)
 
-  // A socket counts a write until its last byte has left, which can double the bytes in the queue. The room
-  // for one part is left to headers and other messages.
+  // A socket counts a whole write as queued until its last byte has left, which can double the count, so only
+  // half of the queue is used. The room for one part is left to headers and other messages.
   const partsThatFit = Math.floor((transport.maxQueueBytes ?? Infinity) / 2 / partBytes) - 1
 
   return Math.max(1, Math.min(partsForRate, partsThatFit, maxPartsInFlight))
@@ -74,7 +75,7 @@ export async function sendSnapshot(
     Math.min(limits.maxSnapshotChunkBytes, maxMessageBytes / 2, snapshots.maxRate / 10),
   )
   // A pipeline sends its first request alone, so the transfer has begun by the time any other part arrives.
-  const pipeline = new Pipeline(clock, windowOf(options, partBytes), electionTimeoutMs)
+  const pipeline = new Pipeline(clock, maxWindowOf(options, partBytes), electionTimeoutMs)
 
   const transfer = randomId(random)
   let offset = 0

@@ -1,8 +1,8 @@
 /**
  * Determines this node's `Health`, which says whether it can serve requests. Each change is emitted as an
- * event, and the other members learn the health from this node's reports.
+ * event, and the other members learn the health from this node's periodic reports (`reports.ts`).
  *
- * Most values follow from the state of other parts. Two are measured here, from the reports of the peers:
+ * Most values follow from the state of other components. Two are measured here, from the peers' reports:
  *
  * - `network-stalled`: the leader's heartbeats arrive, but it does not respond to this node's reports.
  * - `lagging`: this node has still not applied an index that a peer had applied long ago.
@@ -43,8 +43,7 @@ const stallTimeouts = 5
 const overloadTimeouts = 10
 
 /**
- * The problems that are logged here, with a duration. The other values of `Health` are logged by their own
- * parts.
+ * The problems that are logged here, with a duration. Other components log the other values of `Health`.
  */
 const problems: Readonly<Partial<Record<Health, string>>> = {
   'disk-stalled': 'a write to the log has not completed',
@@ -86,8 +85,8 @@ export class HealthCheck {
     reports.onReceived((peer, { health, applied }, sentAt) => {
       const isResponse = sentAt !== null
       if (isResponse && peer === this.#contact.leader) this.#contact.waitingSince = clock.now()
-      // Only ready peers count. If a quorum was restored from old disks, a member that does not follow the
-      // leader has applied entries that this node will never get.
+      // Only ready peers count. After a quorum was restored from old disks, a peer that does not follow the
+      // leader, and so is not ready, may have applied entries that this node will never get.
       if (health === 'ready') this.#recordAppliedByPeer(applied)
     })
     parts.suspension.listeners.add(() => this.#publish())
@@ -101,7 +100,10 @@ export class HealthCheck {
     return this.#withoutSuspension
   }
 
-  /** The health apart from a suspension, as sent in reports. The first problem that applies is returned. */
+  /**
+   * The health that is sent in reports, which is the first problem that applies. It omits a suspension
+   * (`split` or `diverged`), which would hide from the peers whether this member can vote.
+   */
   get #withoutSuspension(): Health {
     const { lifecycle, liveness, writes, applier } = this.#parts
     if (!lifecycle.isRunning) return 'stopped'
@@ -152,7 +154,8 @@ export class HealthCheck {
     const ownIndex = this.#parts.applier.index
     const ahead = this.#ahead.filter(({ index }) => index > ownIndex)
     if (applied > (ahead.at(-1)?.index ?? ownIndex)) ahead.push({ index: applied, learnedAt: now })
-    // The node is `lagging` until it has applied the last overdue index, so the earlier ones are not needed.
+    // An index is overdue once it has been known for `#stallMs`. The node is `lagging` until it has applied
+    // the last overdue index, so the earlier ones are not needed.
     const lastOverdue = ahead.findLastIndex(({ learnedAt }) => now - learnedAt >= this.#stallMs)
     this.#ahead = ahead.slice(Math.max(0, lastOverdue))
   }
@@ -175,7 +178,7 @@ export class HealthCheck {
     this.#parts.events.enqueue('healthChanged', { from, to })
   }
 
-  /** Returns false if this file does not log that health, or the message was suppressed as a repetition. */
+  /** Logs `health`. Returns false if it has no message here, or the logger suppressed it as a repetition. */
   #log(health: Health): boolean {
     const { log } = this.#options
     if (health === 'ready') return log('info', 'this node is ready again', { health })

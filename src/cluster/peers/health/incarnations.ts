@@ -6,7 +6,7 @@
  * copy could help to elect a leader that lacks committed entries. Each node therefore *accepts* one process
  * of every other member, and ignores any other process with that id.
  *
- * - A *process* is one incarnation of a member. Its random *token* accompanies all its messages.
+ * - A *process*, or *incarnation*, is one run of a member. Its random *token* accompanies all its messages.
  * - Its *progress* is a counter that rises as it writes to its log. Its *lineage* is the process and its
  *   predecessors on the same storage (`identity/incarnation.ts`).
  * - A *copy* is a process on a cloned or rolled-back storage.
@@ -18,12 +18,12 @@
  * 1. If Q's lineage lacks P, or some of the progress that this node has seen of P, then Q is ignored.
  * 2. Otherwise Q is a *challenger*: a restart of P, or a fresh clone. This node sends a hello to the member.
  * 3. If Q responds, Q is accepted. If P still runs, P gets the hello instead, and learns of the challenger.
- *    P then raises its progress, so that Q fails the first test from then on, and cannot take over during a
- *    later restart of P.
+ *    P then raises its progress, so that Q is ignored under step 1 from then on, and cannot take over
+ *    during a later restart of P.
  *
- * The transport sends that hello to the recorded address first, and never closes a working connection to it
- * for a newcomer. A member that moves after a power loss is therefore accepted only once the connections to
- * its old address have timed out.
+ * The hello of step 2 reaches a running P because the transport tries the member's recorded address first,
+ * and never replaces a working connection to that address. A member that moves after a power loss is
+ * therefore accepted only once the connections to its old address have timed out.
  *
  * During a partition, two nodes may accept different processes of a member. Once they exchange hellos, one
  * choice *prevails* (`#conflictRule`), and the other process is *shut out*: it no longer takes part, even
@@ -33,18 +33,20 @@
  *
  * Four kinds of copies are detected too late (docs/guide/failures.md#undetectable-copies):
  *
- * - A copy that lacks at most two election timeouts of progress looks like a restart, until the original is
- *   heard from or a leader misses acknowledged entries. If both processes have acknowledged writes by then,
- *   both may be shut out.
- * - A copy may reach only members that know nothing later. If both sides have a quorum, they ignore each
- *   other while the copies keep their own leader. If only the copies have one, they keep serving. If that
- *   quorum includes a member that is no copy, the members with later data follow it, and can lose that data.
- * - The copy of a sole voter serves before it hears from a learner. It ignores members that joined after it
- *   was made. A learner that it knows and that has later data shuts it out, or only ignores it if another
- *   member already follows it. That learner can lose its data once the copy has restarted eight times, or if
- *   the voters have changed since the copy was made.
- * - A process that is cloned with its memory has the same token. The one that falls behind shuts itself out
- *   once its leader, or any member if it has no leader, reports the newer data. It does not while it leads.
+ * - A very recent copy, which lacks at most two election timeouts of progress. It looks like a restart until
+ *   the original is heard from, or a leader finds that acknowledged entries are missing. If both processes
+ *   have acknowledged writes by then, both may be shut out.
+ * - A copy that reaches only members with no newer data, and forms a quorum with them. If the members with
+ *   newer data also have a quorum, the two sides ignore each other for as long as the copy's side keeps its
+ *   own leader. If only the copy's side has a quorum, it keeps serving. If that quorum includes a member that
+ *   is not a copy, the members with newer data follow that quorum, and can lose their newer data.
+ * - A copy of a sole voter. It serves before it hears from a learner, and ignores the members that joined
+ *   after the copy was made. A known learner with newer data shuts the copy out, or only ignores the copy if
+ *   another member already follows the copy. That learner can lose its data once the copy has restarted
+ *   `maxAncestors` times, or if the voters have changed since the copy was made.
+ * - A process that is cloned with its memory, so that both processes have the same token. The one that falls
+ *   behind shuts itself out once its leader, or any member if it has no leader, reports the newer data. It
+ *   does not shut itself out while it is the leader.
  *
  * For each hello, `formation/hellos.ts` calls `observe`, and then `merge` if the sender is accepted.
  */
@@ -116,13 +118,13 @@ export class Incarnations {
   #hasUnsaved = false
 
   // This process.
-  /** The progress, which may not be stored yet. */
+  /** The progress of this process. It may be ahead of the stored value. */
   #progress = 0
   /** The value of `writes.dataWrites` when the progress was last raised. */
   #countedWrites = 0
   /** Whether a peer has accepted this process. */
-  #isAccepted = false
-  /** The token of the latest copy because of which this process has raised its progress. */
+  #isAcceptedByPeer = false
+  /** The token of the latest copy that has made this process raise its progress. */
   #lastCopyToken: number | null = null
 
   /** The earliest time for the next periodic write, or `Infinity` during a write. */
@@ -139,8 +141,8 @@ export class Incarnations {
     reports.provide('incarnation', () => identity.incarnation as Incarnation)
     reports.onReceived((peer, { incarnation }, sentAt) => {
       this.#record(peer, incarnation)
-      // A peer responds only to the process that it accepts.
-      this.#isAccepted ||= sentAt !== null
+      // `sentAt` is set if the report is a response, and a peer responds only to the process that it accepts.
+      this.#isAcceptedByPeer ||= sentAt !== null
     })
   }
 
@@ -150,7 +152,10 @@ export class Incarnations {
     return this.#accepted.has(member)
   }
 
-  /** Returns false only if this node accepts a process of the peer, and `token` belongs to another one. */
+  /**
+   * Returns whether to accept input that carries `token` from a peer. The result is false only if there is a
+   * token, and this node has accepted a process of the peer with another token.
+   */
   accepts(peer: NodeId, token: unknown): boolean {
     const known = this.#accepted.get(peer)
     return known === undefined || token === undefined || token === known.incarnation.token
@@ -161,7 +166,7 @@ export class Incarnations {
    * itself, and must not prevail as a member with a leader.
    */
   get leader(): NodeId | null {
-    return this.#isAccepted ? this.#parts.liveness.activeLeader : null
+    return this.#isAcceptedByPeer ? this.#parts.liveness.activeLeader : null
   }
 
   /** Whether the other members are in contact with a process that this node does not accept. */
@@ -181,9 +186,9 @@ export class Incarnations {
   }
 
   /**
-   * The accepted incarnations of the other members. The voters come first, so that they are never left out.
+   * The accepted incarnations of the other members. The voters come first, so that `maxListed` cuts learners.
    */
-  get #list(): IncarnationList {
+  get #acceptedList(): IncarnationList {
     const { voters } = this.#parts.applier.membership.confState
     const rank = ([id]: IncarnationList[number]): number => Number(!voters.includes(id))
     return Array.from(this.#accepted, ([id, { incarnation }]) => [id, incarnation] as const)
@@ -221,7 +226,7 @@ export class Incarnations {
   reportFor(peer: NodeId): IncarnationReport {
     return {
       lineage: this.#parts.identity.lineage,
-      accepted: this.#list,
+      accepted: this.#acceptedList,
       hasLeader: this.leader !== null,
       challenger: this.#accepted.get(peer)?.challenger ?? null,
     }
@@ -271,14 +276,14 @@ export class Incarnations {
     const { lifecycle, identity, peers } = this.#parts
     // The process of this member that the peer accepts.
     const seen = report.accepted.find(([id]) => id === this.#options.id)?.[1]
-    this.#isAccepted ||= seen?.token === this.#token
+    this.#isAcceptedByPeer ||= seen?.token === this.#token
     const prevails = this.#conflictRule(peer, report)
 
-    // The other members.
+    // Merge the peer's choices for the other members.
     this.recordReport(peer, report)
     this.#adoptPrevailingChoices(report.accepted, prevails)
 
-    // This member. A rival is a copy of this member that the peer accepts instead of this process.
+    // A rival is a copy of this member that the peer accepts instead of this process.
     const own = identity.incarnation
     if (own === null || !lifecycle.isServing) return
     const rival = seen === undefined || includes(identity.lineage, seen) ? null : seen
@@ -293,7 +298,7 @@ export class Incarnations {
     // lacks. Only an accepted process raises its progress, and not twice in a row for the same copy.
     const copyToken = rival?.token ?? report.challenger
     const isNewCopy = copyToken !== null && copyToken !== this.#token && copyToken !== this.#lastCopyToken
-    if (!isNewCopy || !this.#isAccepted) return
+    if (!isNewCopy || !this.#isAcceptedByPeer) return
     this.#lastCopyToken = copyToken
     await this.#save({ raisesProgress: true })
   }
@@ -355,7 +360,7 @@ export class Incarnations {
     for (const id of this.#accepted.keys()) if (removed.has(id)) this.#accepted.delete(id)
     // An old copy also writes before anyone has accepted it, and must not outrank the original because of
     // those writes.
-    const hasProgressed = this.#isAccepted && writes.dataWrites > this.#countedWrites
+    const hasProgressed = this.#isAcceptedByPeer && writes.dataWrites > this.#countedWrites
     if (hasProgressed || this.#hasUnsaved) void tasks.spawn(this.#save({ raisesProgress: hasProgressed }))
   }
 
@@ -370,7 +375,7 @@ export class Incarnations {
     this.#hasUnsaved = false
     this.#saveAt = Infinity
     await identity.setIncarnations({
-      peerIncarnations: this.#list,
+      peerIncarnations: this.#acceptedList,
       incarnation: { ...(identity.incarnation as Incarnation), progress: this.#progress },
     })
     this.#saveAt = clock.now() + electionTimeoutMs

@@ -15,7 +15,8 @@
  * ```
  *
  * Followers exchange no Raft messages with each other, so only a leader and its followers can see each other
- * as active, and only the leader has the third kind of evidence. Reports need no leader.
+ * as active, and only the leader observes both kinds of evidence over time. Reports are status summaries that
+ * the members exchange periodically, even without a leader (`reports.ts`).
  */
 
 import { memberIds } from '../../../core/conf-state.ts'
@@ -47,7 +48,7 @@ const activeTimeouts = 2
 const aliveTimeouts = 4
 /** After this long without a leader, a quorum is presumed lost. The limit allows for two split votes. */
 export const noQuorumTimeouts = 5
-/** A learner must have served for this long before it takes the vote of a working member. */
+/** A learner must have served for this long before it replaces a working voter. */
 const stableTimeouts = 10
 
 export class Liveness {
@@ -104,8 +105,8 @@ export class Liveness {
   }
 
   /**
-   * Whether this node leads, but has long not heard from a majority. Without `checkQuorum`, a leader that has
-   * been cut off keeps its role until it hears from its successor.
+   * Whether this node leads, but has not heard from a majority for `noQuorumTimeouts`. Without `checkQuorum`,
+   * a leader that has been cut off keeps its role until it hears from its successor.
    */
   get leadsWithoutQuorum(): boolean {
     const { id: self, clock, electionTimeoutMs } = this.#options
@@ -175,8 +176,8 @@ export class Liveness {
   observe(): void {
     const { core, applier } = this.#parts
     const now = this.#options.clock.now()
-    // A process that was paused has heard from nobody, and would otherwise take all members for dead when it
-    // resumes.
+    // The observations start over in a new term, and after a pause of this process. A paused process has
+    // heard from nobody, and would otherwise take all members for dead when it resumes.
     const { term, at } = this.#lastObservation
     if (term !== core.leaderTerm || now - at > this.#activeMs) this.#observed.clear()
     this.#lastObservation = { term: core.leaderTerm, at: now }
@@ -206,7 +207,7 @@ export class Liveness {
     return isRestartedVoter ? 'serving' : 'suspect'
   }
 
-  /** Returns whether a member has served for long enough to take the vote of a working member. */
+  /** Returns whether a member has served for long enough to replace a working voter. */
   isStable(id: NodeId): boolean {
     const { autopilot, electionTimeoutMs } = this.#options
     const stableMs = Math.min(autopilot?.voterTimeoutMs ?? 0, stableTimeouts * electionTimeoutMs)
@@ -232,7 +233,8 @@ export class Liveness {
     if (id === this.#options.id) return 'serving'
     // A member whose Raft responses do not reach the leader adds nothing to a quorum.
     if (report === null || !this.isActive(id)) return 'failing'
-    // A member that awaits its vote has caught up, and becomes ready once the leader has decided.
+    // With `isAwaitingVote`, the member has caught up, and is `starting` only until the leader has decided
+    // whether to make it a voter.
     const isReady = report.health === 'ready' || (report.health === 'starting' && report.isAwaitingVote)
     return isReady ? 'serving' : 'failing'
   }

@@ -1,6 +1,7 @@
 /**
  * Exchanges reports with the other members, so that each member knows the state of all members, even without
- * a leader.
+ * a leader. A report is a summary of one member's state, such as its health and its applied index
+ * (`MemberReport`).
  *
  * Once per election timeout, each member sends its report to each voter, and the leader also sends its report
  * to the learners. A response carries the responder's own report, and the latest report that the responder
@@ -48,10 +49,10 @@ interface Known {
 }
 
 /**
- * A response relays at most one report per this many bytes of `maxMessageBytes`. A report is smaller, which
- * leaves room for the responder's own report.
+ * The space that a response allows for each relayed report, to stay within `maxMessageBytes`. A report is
+ * smaller than this, which leaves room for the responder's own report.
  */
-const maxRelayedBytes = 800
+const bytesPerRelayedReport = 800
 
 export class Reports {
   readonly #options: Options
@@ -69,7 +70,10 @@ export class Reports {
     this.#parts = parts
   }
 
-  /** Sets the source of a field of this node's report. Each part provides the fields that it owns. */
+  /**
+   * Registers the function that computes one field of this node's report. Each component of the node
+   * registers the fields that it owns, as `health-check.ts` does for `health`.
+   */
   provide<Name extends keyof MemberReport>(name: Name, provider: () => MemberReport[Name]): void {
     Object.assign(this.#providers, { [name]: provider })
   }
@@ -81,7 +85,7 @@ export class Reports {
 
   /** Returns the latest report of a member, which may be this node. */
   latest(id: NodeId): MemberReport | null {
-    return id === this.#options.id ? this.#own() : (this.#known.get(id)?.report ?? null)
+    return id === this.#options.id ? this.#buildOwnReport() : (this.#known.get(id)?.report ?? null)
   }
 
   /**
@@ -152,13 +156,17 @@ export class Reports {
       // and the lists would make the response grow with the square of the number of members.
       known.report && { ...known.report, voters: [] },
     ])
-    const limit = Math.floor(this.#options.maxMessageBytes / maxRelayedBytes)
-    // If not all reports fit, the silent members are left out.
+    const limit = Math.floor(this.#options.maxMessageBytes / bytesPerRelayedReport)
+    // If not all reports fit, the members that have been silent for longest are left out.
     if (others.length > limit) others.sort(([, ageOfA], [, ageOfB]) => ageOfA - ageOfB)
-    return { report: this.#own(), others: others.filter(([id]) => id !== peer).slice(0, limit) }
+    return { report: this.#buildOwnReport(), others: others.filter(([id]) => id !== peer).slice(0, limit) }
   }
 
-  #own(): MemberReport {
+  /**
+   * Builds this node's report. The fields that are not listed here come from the functions registered with
+   * `provide`. The cast is needed because the compiler cannot check that each field has been registered.
+   */
+  #buildOwnReport(): MemberReport {
     const { role, zone } = this.#options
     const { lifecycle, core, applier } = this.#parts
     const provided = Object.entries(this.#providers).map(([name, provide]) => [name, provide()] as const)
@@ -180,7 +188,7 @@ export class Reports {
     const sentAt = clock.now()
     this.#pending.add(peer)
     try {
-      const request = { type: 'report', report: this.#own() } as const
+      const request = { type: 'report', report: this.#buildOwnReport() } as const
       const response = await rpc.request(peer, request, 2 * electionTimeoutMs).catch(() => null)
       if (response === null || lifecycle.hasStopped()) return null
       for (const relayed of response.others) this.#mergeRelayed(relayed, sentAt)
@@ -203,21 +211,23 @@ export class Reports {
   }
 
   /**
-   * Keeps the better of what this node and a peer know of a third member.
+   * Merges what a peer knows of a third member, `id`, into `#known`.
    *
-   * The peer has measured `ageMs` at an unknown moment between `sentAt` and now. Members relay their
-   * knowledge back and forth, so an error in the direction that is kept would add up. Each case therefore
-   * assumes the moment that makes the peer's knowledge look worse.
+   * `ageMs` is the length of that member's silence, which the peer has measured at an unknown moment between
+   * `sentAt` and now. Members relay these ages back and forth, so an estimate that favored the peer's value
+   * would drift further with each exchange. Both branches therefore use the estimate that favors this node's.
    */
   #mergeRelayed([id, ageMs, report]: RelayedReport, sentAt: number): void {
     const ours = this.#known.get(id)
     if (ours === undefined) return
     if (report === null) {
-      // If neither has a report, the longer wait is kept. An error would inflate the silence of a new member.
+      // If neither node has a report, the longer silence wins. Counting back from now gives the shortest
+      // possible silence, so relaying cannot inflate the silence of a new member.
       const silentSince = this.#options.clock.now() - ageMs
       if (ours.report === null && silentSince < ours.silentSince) this.#known.set(id, { report, silentSince })
     } else if (ours.report === null || sentAt - ageMs > ours.silentSince) {
-      // The newer report is kept. An error would keep a dead member alive.
+      // The newer report wins. Counting back from `sentAt` gives the earliest possible time of the peer's
+      // report, so relaying cannot make a dead member look alive.
       this.#known.set(id, { report: withKnownValues(report), silentSince: sentAt - ageMs })
     }
   }

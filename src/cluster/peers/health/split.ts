@@ -1,10 +1,11 @@
 /**
- * Decides whether this member is split, and must do no work for the application.
+ * Suspends this member's work for the application while the cluster is split.
  *
- * The old members may start after a restore or a recovery, and elect their own leader. Both clusters would
- * then acknowledge writes, grant the same locks and run the same jobs. Only the restored or recovered member
- * looks for that leader, in `operations/watch-peers.ts`. The members that have joined the new cluster learn
- * the result from that member's reports.
+ * Restoring a backup, or recovering from a lost quorum, creates a new cluster that replaces an old one. The
+ * cluster is **split** if the old members start again and elect their own leader. Both clusters would then
+ * acknowledge writes, grant the same locks and run the same jobs. Only the restored or recovered member looks
+ * for that leader, in `operations/watch-peers.ts`. The members that have joined the new cluster learn the
+ * result from that member's periodic reports (`reports.ts`).
  */
 
 import { memberIds } from '../../../core/conf-state.ts'
@@ -44,16 +45,16 @@ export class Split {
 
   /**
    * Returns whether `theirs`, with these `members`, may be the old cluster that `ours` replaces. That is so
-   * if they have the same origin, or if `theirs` has recorded several of the addresses in this node's
-   * options.
+   * if they have the same origin (the cluster in which their data began), or if at least two of the addresses
+   * in this node's options belong to `members`.
    *
    * The origins alone are not enough, because a backup may have been restored over an empty cluster that was
    * created by accident. A single shared address is no evidence, because an unrelated cluster can be given
    * the address of a member that is down.
    *
    * Addresses that all belong to members of this cluster are no evidence either, because no old member is
-   * left to return at them. A cluster from the same manifests in another namespace records the same host
-   * names, and one stale DNS answer would otherwise let that cluster stop this cluster.
+   * left to return at them. A cluster deployed from the same Kubernetes manifests in another namespace has
+   * the same host names, and one stale DNS answer would otherwise let that cluster suspend this one.
    */
   isOldCluster(ours: Cluster, theirs: Cluster, members: readonly Member[]): boolean {
     if (originOf(ours) === originOf(theirs)) return true
@@ -80,6 +81,7 @@ export class Split {
     if (this.#parts.suspension.has('split') || this.#isLoggedAsSplit) this.#update()
   }
 
+  /** Suspends this member while it or any live member has found a split, and resumes it otherwise. */
   #update(): void {
     const { id: self, log } = this.#options
     const { suspension, applier, peers, reports, liveness } = this.#parts

@@ -51,11 +51,12 @@ export class Strangers {
     if (confState.voters.length === 0) return true
     // All members that this node knows may have been replaced, so that none is left to confirm the leader.
     const isLeaderless = liveness.activeLeader === null && liveness.hasNoQuorum
-    // A removed node exchanges no reports, and a leader without `checkQuorum` never becomes leaderless, so
-    // neither would otherwise accept a new member.
+    // Two more kinds of node would otherwise never accept a new member: a removed node, which gets no reports
+    // that could confirm one, and a cut-off leader without `checkQuorum`, which never becomes leaderless.
     return lifecycle.isRemoved || isLeaderless || liveness.leadsWithoutQuorum
   }
 
+  /** Records the strangers among the voters that a member has listed in its periodic report. */
   #confirm(voters: readonly Member[]): void {
     const { applier, peers } = this.#parts
     const { confState, removed } = applier.membership

@@ -1,6 +1,8 @@
 /**
  * Records why a running member must do no work for the application, although it still votes and replicates.
- * See `split.ts` and `requests/checksums.ts` for the two reasons.
+ *
+ * - `split`: the cluster was restored or recovered, but the old cluster still has a leader (`split.ts`).
+ * - `diverged`: the checksum of this member's state differs from the others' (`requests/checksums.ts`).
  */
 
 import { type Cancellation, refusalError } from '../../../common/time/waiters.ts'
@@ -27,7 +29,7 @@ export class Suspension {
     this.#parts = parts
   }
 
-  /** `null` unless the member is suspended. A split comes first, because it also ends the held locks. */
+  /** `null` unless the member is suspended. A split has priority, because it also ends the held locks. */
   get cause(): Cause | null {
     return this.#causes.split ?? this.#causes.diverged
   }
@@ -48,9 +50,9 @@ export class Suspension {
   }
 
   /**
-   * Returns the rejection for a call of the application, or `null` if this member is not suspended. If the
-   * promise rejected at once, a caller's retry loop would run in microtasks only, and the member would never
-   * notice the end of the suspension.
+   * Returns the rejection for a call of the application, or `null` if this member is not suspended. The
+   * promise rejects after one tick. Without that delay, a caller's retry loop would starve the event loop,
+   * and the member would never notice the end of the suspension.
    */
   refusal(): Promise<never> | null {
     if (this.cause === null) return null
